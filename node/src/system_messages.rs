@@ -21,17 +21,20 @@ const AT_ONCE: usize = 64;
 /// What became of a message for one account.
 pub(crate) type Told = (AccountId, Result<(), Refusal>);
 
+/// What a message of the system may mean, 0 being nothing said; else what is wrong, for the caller to name the field.
+pub(crate) fn checked_operation(given: i8) -> Result<i8, String> {
+    match given {
+        0 | operation::NORMAL => Ok(operation::NORMAL),
+        application @ operation::APPLICATION_FIRST.. => Ok(application),
+        other => Err(format!("{other}; valid: 1, 31 to 127")),
+    }
+}
+
 /// A message as the system may send it: whatever its sender said of sender, room and receivers is left out.
 pub(crate) fn checked(mut message: TimMessage) -> Result<TimMessage, Refusal> {
     message.ms_type = message_kind::SYSTEM;
-    message.od_type = match message.od_type {
-        0 | operation::NORMAL => operation::NORMAL,
-        application @ operation::APPLICATION_FIRST.. => application,
-        other => {
-            let detail = format!("message.odType: {other}; valid: 1, 31 to 127");
-            return Err(Refusal::field(ErrorCode::Parameters, detail));
-        }
-    };
+    message.od_type = checked_operation(message.od_type)
+        .map_err(|observed| Refusal::field(ErrorCode::Parameters, format!("message.odType: {observed}")))?;
     message.from_tid = None;
     message.room_tid = None;
     let bytes = Envelope::seal_system(message.clone(), Tid::default()).0.len();

@@ -33,7 +33,7 @@ pub static UNREADABLE_FILE: Cause = Cause {
     reason: "UnreadableFile",
     what: "A configuration file cannot be read.",
     why: "It is missing, not readable for this user, or not valid YAML or TOML.",
-    meaning: "Nothing was started or changed.",
+    meaning: "What stands in it does not count: a start does not begin, and administrators named in it are refused.",
     remedy: "check path and permissions of the file",
     severity: Severity::Stays,
 };

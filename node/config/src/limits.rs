@@ -67,9 +67,9 @@ pub struct Limits {
     pub virtual_rooms_per_owner_max: u32,
     /// Virtual rooms that one session may subscribe to.
     pub subscriptions_per_session_max: u32,
-    /// Bytes of live streams that may wait for one subscriber; beyond, the oldest frames are dropped. Files that webtim sends are
-    /// streams: one that is larger than this arrives with holes where the receiver is much slower than the sender. For live video
-    /// alone a lower value keeps slow viewers closer to the present.
+    /// Bytes of live streams, big data and other frames that are not stored that may wait for one session; beyond, the oldest are
+    /// dropped. Files are sent so: one that is larger than this arrives with holes where the receiver is much slower than the
+    /// sender. For live video alone a lower value keeps slow viewers closer to the present.
     pub stream_bytes_per_session_max: u32,
     /// Bytes of live streams that may wait in this node or for another one; beyond, new frames are dropped.
     pub stream_bytes_per_node_max: u32,

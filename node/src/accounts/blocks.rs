@@ -92,11 +92,8 @@ async fn is_known(node: &Node, account: &AccountId) -> Result<bool, BlockError> 
     if found.map_err(BlockError::Database)?.is_some() {
         return Ok(true);
     }
-    if !node.accounts.users.are_elsewhere() {
-        return Ok(false);
-    }
-    let exists = Box::pin(node.accounts.exists(node, account)).await;
-    exists.map_err(BlockError::Users)
+    let is_elsewhere = Box::pin(node.accounts.is_elsewhere(node, account)).await;
+    is_elsewhere.map_err(BlockError::Users)
 }
 
 /// Lifts a block.

@@ -72,6 +72,10 @@ pub(crate) fn rule(error_type: &str) -> Option<Reason> {
             "that is said by the database of accounts.database, and changed there",
             "leave the request out",
         ),
+        "no_accounts_here" => reason(
+            "there are no accounts to register or change: accounts.users is \"anyone\"",
+            "log in with any name, without a password",
+        ),
         "malformed" => reason(
             "who is to lead the room is not in it, or they are too many",
             "name members, at most 256",

@@ -42,7 +42,8 @@ impl Databases {
     ) -> Result<Detached, Report> {
         let conversation = placement::room_conversation(room);
         self.at(&conversation.0, true, |database, epoch| async move {
-            database.detach_from_room(epoch, room, account).await
+            let now_ns = crate::clock::wall_ns();
+            database.detach_from_room(epoch, room, account, now_ns).await
         })
         .await
     }

@@ -388,7 +388,7 @@ impl Connection {
             match loss {
                 Loss::Connection => return Poll::Ready(()),
                 Loss::Frames => {
-                    let dropped = self.out.drop_streams();
+                    let dropped = self.out.drop_unstored();
                     self.node.metrics.frames_dropped.add(dropped, &[]);
                 }
             }

@@ -14,6 +14,7 @@ mod pool;
 mod probe;
 mod receipt;
 mod unread;
+mod unstored;
 mod upgrade;
 
 pub(crate) use addresses::{AddressRate, AddressRates, network};

@@ -1,8 +1,9 @@
 //! Frames on their way to one client: bounded, so that a client that does not read costs bounded memory.
 //!
-//! Frames of live streams wait apart from all others: they go out when nothing else waits, and when they are too many the
-//! oldest are dropped. So a stream that is too fast for its subscriber neither delays its messages nor ends its connection.
+//! Frames that are stored nowhere wait apart ([`Unstored`]) and go out when nothing else waits. So a stream or a file that is too
+//! fast for its receiver does not end the connection, and messages pass it.
 
+use super::unstored::{Lane, Unstored};
 use crate::session::CloseReason;
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -20,22 +21,15 @@ pub(crate) struct Outbox {
     in_hand: Option<u32>,
     /// Bytes that were taken and have not all gone out.
     in_hand_bytes: usize,
-    /// Boxed: few clients have any.
-    streams: Option<Box<Streams>>,
-    stream_limit_bytes: usize,
+    /// Boxed: few clients have any. Never empty.
+    unstored: Option<Box<Unstored>>,
+    unstored_limit_bytes: usize,
     closing: Option<CloseReason>,
-}
-
-/// Frames of live streams that wait; never none.
-#[derive(Debug, Default)]
-struct Streams {
-    frames: VecDeque<Bytes>,
-    bytes: usize,
 }
 
 impl Outbox {
     /// So many bytes may wait beside the largest frame, which may have any size.
-    pub(crate) fn new(limit_bytes: usize, stream_limit_bytes: usize) -> Self {
+    pub(crate) fn new(limit_bytes: usize, unstored_limit_bytes: usize) -> Self {
         Self {
             frames: VecDeque::new(),
             waiting_bytes: 0,
@@ -43,8 +37,8 @@ impl Outbox {
             limit_bytes,
             in_hand: None,
             in_hand_bytes: 0,
-            streams: None,
-            stream_limit_bytes,
+            unstored: None,
+            unstored_limit_bytes,
             closing: None,
         }
     }
@@ -59,32 +53,36 @@ impl Outbox {
         }
     }
 
-    /// Adds a frame of a live stream; how many older ones were dropped for it.
+    /// Adds a frame of a live stream; how many were dropped for it.
     pub(crate) fn push_stream(&mut self, frame: Bytes) -> u64 {
-        let streams = self.streams.get_or_insert_default();
-        streams.bytes += frame.len();
-        streams.frames.push_back(frame);
-        let mut dropped = 0;
-        while streams.bytes > self.stream_limit_bytes && streams.frames.len() > 1 {
-            streams.pop();
-            dropped += 1;
-        }
-        dropped
+        self.push_unstored(Lane::Stream, frame)
     }
 
-    fn pop_stream(&mut self) -> Option<Bytes> {
-        let streams = self.streams.as_mut()?;
-        let frame = streams.pop();
-        if streams.frames.is_empty() {
-            self.streams = None;
+    /// Adds a frame for the account that is not stored; how many were dropped for it. While the client keeps up it has its place
+    /// among the messages.
+    pub(crate) fn push_relayed(&mut self, frame: Bytes) -> u64 {
+        if self.is_behind() || self.unstored.as_deref().is_some_and(Unstored::has_relayed) {
+            return self.push_unstored(Lane::Relayed, frame);
         }
+        self.push(frame);
+        0
+    }
+
+    fn push_unstored(&mut self, lane: Lane, frame: Bytes) -> u64 {
+        let unstored = self.unstored.get_or_insert_default();
+        unstored.push(lane, frame, self.unstored_limit_bytes)
+    }
+
+    fn pop_unstored(&mut self) -> Option<Bytes> {
+        let frame = self.unstored.as_mut()?.pop();
+        self.unstored.take_if(|unstored| unstored.count() == 0);
         frame
     }
 
-    /// Takes the next frame; one of a live stream when there is no other.
+    /// Takes the next frame; one that waits apart when there is no other.
     pub(crate) fn pop(&mut self) -> Option<Bytes> {
         let Some(frame) = self.frames.pop_front() else {
-            let frame = self.pop_stream()?;
+            let frame = self.pop_unstored()?;
             self.in_hand_bytes += frame.len();
             return Some(frame);
         };
@@ -110,23 +108,22 @@ impl Outbox {
         self.in_hand.or_else(|| self.frames.iter().find_map(sync_id))
     }
 
-    /// Drops the frames of live streams that wait; how many there were.
-    pub(crate) fn drop_streams(&mut self) -> u64 {
-        let streams = self.streams.take();
-        streams.map_or(0, |streams| streams.frames.len() as u64)
+    /// Drops the frames that wait apart; how many there were.
+    pub(crate) fn drop_unstored(&mut self) -> u64 {
+        self.unstored.take().map_or(0, |unstored| unstored.count() as u64)
     }
 
-    /// Bytes that the client has not taken, but for live streams that wait.
+    /// Bytes that the client has not taken, but for those that wait apart.
     pub(crate) fn held_bytes(&self) -> usize {
         self.waiting_bytes + self.in_hand_bytes
     }
 
-    /// Bytes of live streams that wait.
-    pub(crate) fn stream_bytes(&self) -> usize {
-        self.streams.as_ref().map_or(0, |streams| streams.bytes)
+    /// Bytes that wait apart.
+    pub(crate) fn unstored_bytes(&self) -> usize {
+        self.unstored.as_deref().map_or(0, Unstored::bytes)
     }
 
-    /// Whether the client is so far behind that what is not stored is dropped.
+    /// Whether the client is so far behind that whatever can wait has to.
     pub(crate) fn is_behind(&self) -> bool {
         self.waiting_bytes > self.limit_bytes / 2
     }
@@ -143,16 +140,8 @@ impl Outbox {
 
     /// Length of the next frame, if any waits.
     pub(crate) fn next_bytes(&self) -> Option<usize> {
-        let stream = || self.streams.as_ref()?.frames.front();
-        self.frames.front().or_else(stream).map(Bytes::len)
-    }
-}
-
-impl Streams {
-    fn pop(&mut self) -> Option<Bytes> {
-        let frame = self.frames.pop_front()?;
-        self.bytes -= frame.len();
-        Some(frame)
+        let unstored = || self.unstored.as_ref()?.front();
+        self.frames.front().or_else(unstored).map(Bytes::len)
     }
 }
 
@@ -198,35 +187,44 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_loses_its_oldest_frames_and_goes_behind_everything_else() {
-        let mut outbox = Outbox::new(10, 10);
-        assert_eq!(
-            outbox.push_stream(Bytes::from_static(b"larger than the limit")),
-            0
-        );
-        assert_eq!(outbox.push_stream(Bytes::from_static(b"one")), 1);
-        assert_eq!(outbox.push_stream(Bytes::from_static(b"two")), 0);
-        assert_eq!(outbox.push_stream(Bytes::from_static(b"three")), 1);
+    fn a_stream_goes_behind_everything_else() {
+        let mut outbox = Outbox::new(10, 1_000);
+        let piece = Bytes::from(vec![0; 400]);
+        assert_eq!([(); 3].map(|()| outbox.push_stream(piece.clone())), [0, 0, 1]);
         outbox.push(Bytes::from_static(b"message"));
         assert!(outbox.closing().is_none());
-        assert_eq!((outbox.held_bytes(), outbox.stream_bytes()), (7, 8));
+        assert_eq!((outbox.held_bytes(), outbox.unstored_bytes()), (7, 800));
         let order: Vec<Bytes> = std::iter::from_fn(|| outbox.pop()).collect();
-        assert_eq!(order, [&b"message"[..], b"two", b"three"]);
+        assert_eq!(order, [&b"message"[..], &piece, &piece]);
         assert!(outbox.next_bytes().is_none());
-        assert_eq!((outbox.held_bytes(), outbox.stream_bytes()), (15, 0));
+        assert_eq!((outbox.held_bytes(), outbox.unstored_bytes()), (807, 0));
         outbox.flushed();
         assert_eq!(outbox.held_bytes(), 0);
     }
 
     #[test]
+    fn pieces_of_a_file_keep_their_order_while_the_client_catches_up() {
+        let mut outbox = Outbox::new(10, 1_000);
+        for piece in ["piece 1", "piece 2", "piece 3"] {
+            assert_eq!(outbox.push_relayed(piece.into()), 0);
+        }
+        assert_eq!(outbox.pop().unwrap(), "piece 1");
+        outbox.push_relayed("piece 4".into());
+        outbox.push("message".into());
+        assert!(outbox.closing().is_none());
+        let order: Vec<Bytes> = std::iter::from_fn(|| outbox.pop()).collect();
+        assert_eq!(order, ["message", "piece 2", "piece 3", "piece 4"]);
+    }
+
+    #[test]
     fn streams_that_wait_can_be_dropped_and_nothing_else() {
-        let mut outbox = Outbox::new(10, 10);
+        let mut outbox = Outbox::new(10, 1_000);
         for frame in [&b"one"[..], b"two", b"three"] {
             outbox.push_stream(Bytes::from_static(frame));
         }
         outbox.push(Bytes::from_static(b"message"));
-        assert_eq!(outbox.drop_streams(), 2);
-        assert_eq!(outbox.stream_bytes(), 0);
+        assert_eq!(outbox.drop_unstored(), 3);
+        assert_eq!(outbox.unstored_bytes(), 0);
         outbox.push_stream(Bytes::from_static(b"four"));
         let order: Vec<Bytes> = std::iter::from_fn(|| outbox.pop()).collect();
         assert_eq!(order, [&b"message"[..], b"four"]);

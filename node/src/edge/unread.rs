@@ -1,5 +1,5 @@
-//! What a client has not read, among what the node holds for all of them. Where that is too much, frames of live
-//! streams that wait are dropped first, whosever they are; a connection ends only where that is not enough.
+//! What a client has not read, among what the node holds for all of them. Where that is too much, frames that are
+//! stored nowhere are dropped first, whosever they are; a connection ends only where that is not enough.
 
 use super::Outbox;
 use super::pool::{Loss, Pool, Share};
@@ -12,8 +12,8 @@ const UNCOUNTED_BYTES: usize = 4 << 10;
 /// The shares of one client. Who has read everything has none.
 #[derive(Debug, Default)]
 pub(super) struct Unread {
-    /// Live streams that wait.
-    streams: Option<Box<Share>>,
+    /// Live streams, and what else waits and is stored nowhere.
+    unstored: Option<Box<Share>>,
     /// Everything else, and what is being written whatever it is: half a frame cannot be taken back.
     rest: Option<Box<Share>>,
 }
@@ -31,9 +31,9 @@ fn count(share: &mut Option<Box<Share>>, bytes: usize, pool: &Arc<Pool>, loss: L
 impl Unread {
     /// Counts what an outbox holds; ready when others need the memory, with what has to go.
     pub(super) fn poll_count(&mut self, out: &Outbox, pool: &Arc<Pool>, context: &Context<'_>) -> Poll<Loss> {
-        count(&mut self.streams, out.stream_bytes(), pool, Loss::Frames);
+        count(&mut self.unstored, out.unstored_bytes(), pool, Loss::Frames);
         count(&mut self.rest, out.held_bytes(), pool, Loss::Connection);
-        for (share, loss) in [(&self.streams, Loss::Frames), (&self.rest, Loss::Connection)] {
+        for (share, loss) in [(&self.unstored, Loss::Frames), (&self.rest, Loss::Connection)] {
             if let Some(share) = share
                 && share.poll_yields(context).is_ready()
             {
@@ -45,7 +45,7 @@ impl Unread {
 
     /// Ready when others need any of what was counted last.
     pub(super) fn poll_yields(&self, context: &Context<'_>) -> Poll<()> {
-        let mut shares = [&self.streams, &self.rest].into_iter().flatten();
+        let mut shares = [&self.unstored, &self.rest].into_iter().flatten();
         match shares.any(|share| share.poll_yields(context).is_ready()) {
             true => Poll::Ready(()),
             false => Poll::Pending,
@@ -86,7 +86,7 @@ mod tests {
             new.poll_count(&viewer, &pool, &context),
             Poll::Ready(Loss::Frames)
         );
-        assert_eq!(viewer.drop_streams(), 1);
+        assert_eq!(viewer.drop_unstored(), 1);
         assert!(new.poll_count(&viewer, &pool, &context).is_pending());
         assert!(old.poll_count(&lagging, &pool, &context).is_pending());
 
@@ -106,15 +106,15 @@ mod tests {
         let mut unread = Unread::default();
         let mut out = streamed(&[20 * KIB]);
         assert!(unread.poll_count(&out, &pool, &context).is_pending());
-        assert!(unread.streams.is_some() && unread.rest.is_none());
+        assert!(unread.unstored.is_some() && unread.rest.is_none());
         assert_eq!(out.pop().map(|frame| frame.len()), Some(20 * KIB));
         assert!(unread.poll_count(&out, &pool, &context).is_pending());
         assert!(
-            unread.streams.is_none() && unread.rest.is_some(),
+            unread.unstored.is_none() && unread.rest.is_some(),
             "it is on its way"
         );
         out.flushed();
         assert!(unread.poll_count(&out, &pool, &context).is_pending());
-        assert!(unread.streams.is_none() && unread.rest.is_none());
+        assert!(unread.unstored.is_none() && unread.rest.is_none());
     }
 }

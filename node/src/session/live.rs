@@ -193,12 +193,13 @@ impl Live {
     }
 
     fn relayed(&mut self, node: &Node, relayed: &super::Relayed, out: &mut Outbox) {
-        if out.is_behind() {
-            node.metrics.frames_dropped.add(1, &[]);
-            return;
-        }
         match relayed.frame(self.encoding) {
-            Ok(frame) if self.takes(&frame) => out.push(frame),
+            Ok(frame) if self.takes(&frame) => {
+                let dropped = out.push_relayed(frame);
+                if dropped > 0 {
+                    node.metrics.frames_dropped.add(dropped, &[]);
+                }
+            }
             Ok(_) => node.metrics.frames_dropped.add(1, &[]),
             Err(error) => tracing::debug!(%error, "a relayed message is dropped"),
         }

@@ -132,6 +132,12 @@ impl StorageKeys {
         self.keyed(b"presence event", &parts)
     }
 
+    /// The identity of one of the events about an account that is taken out of a room.
+    pub(crate) fn departure_event(&self, room: &ConversationId, version: i64, place: i64) -> RowKey {
+        let parts = [&room.0[..], &version.to_be_bytes(), &place.to_be_bytes()];
+        self.keyed(b"departure event", &parts)
+    }
+
     /// What recognises a client's own retry: conversation, sender, client id and content together. The client id stands in
     /// front: clients count upwards, and an index over what grows is written at one place instead of everywhere.
     pub(crate) fn client(

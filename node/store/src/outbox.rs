@@ -3,6 +3,7 @@
 //!
 //! An event stands in the partition of what it is about and moves with it. What it says is sealed.
 
+mod departure;
 mod presence;
 
 use std::fmt::Write as _;
@@ -23,6 +24,7 @@ use crate::seal::Place;
 use crate::statement::{Cell, KeyColumn, KeyRows, Row, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
+pub(crate) use departure::Departure;
 
 /// Most events that are read at once.
 pub const MAX_EVENTS_READ: u32 = 1_000;

@@ -34,7 +34,8 @@ impl UnreadableCall {
     }
 }
 
-/// The fields of a call.
+/// The fields of a call, by their names in small letters: the reference's decoder takes any case, so what it reads must not be
+/// passed over here, least of all a password.
 #[derive(Debug, Default, Clone, PartialEq)]
 pub struct HttpCall(Map<String, Value>);
 
@@ -46,24 +47,46 @@ impl HttpCall {
         }
         let media_type = content_type.split(';').next().unwrap_or_default().trim();
         if media_type.eq_ignore_ascii_case(FORM) {
-            let pairs: Vec<(String, String)> = serde_urlencoded::from_bytes(body)
-                .map_err(|error| UnreadableCall::NotAForm(error.to_string()))?;
-            let pairs = pairs
-                .into_iter()
-                .map(|(name, value)| (name, Value::String(value)));
-            return Ok(Self(pairs.collect()));
+            return Self::read_form(body);
         }
         match read_json(body) {
-            Ok(Value::Object(members)) => Ok(Self(members)),
+            Ok(Value::Object(members)) => Ok(Self::of(members)),
             // Lists of accounts come bare where nobody reads them.
             Ok(_) => Ok(Self::default()),
             Err(error) => Err(UnreadableCall::NotJson(error.to_string())),
         }
     }
 
+    fn read_form(text: &[u8]) -> Result<Self, UnreadableCall> {
+        let pairs: Vec<(String, String)> = serde_urlencoded::from_bytes(text)
+            .map_err(|error| UnreadableCall::NotAForm(error.to_string()))?;
+        let pairs = pairs.into_iter();
+        Ok(Self::of(pairs.map(|(name, value)| (name, Value::String(value)))))
+    }
+
+    fn of(fields: impl IntoIterator<Item = (String, Value)>) -> Self {
+        let fields = fields.into_iter();
+        Self(fields.map(|(name, value)| (name.to_lowercase(), value)).collect())
+    }
+
+    /// The same with the fields of the address' query, behind those of the body.
+    ///
+    /// # Errors
+    /// [`UnreadableCall::NotAForm`] where the query is none.
+    pub fn with_query(mut self, query: &str) -> Result<Self, UnreadableCall> {
+        for (name, value) in Self::read_form(query.as_bytes())?.0 {
+            self.0.entry(name).or_insert(value);
+        }
+        Ok(self)
+    }
+
+    fn get(&self, field: &str) -> Option<&Value> {
+        self.0.get(&field.to_lowercase())
+    }
+
     /// A text that may be missing; `null` is as good as absent.
     pub fn optional_text(&self, field: &str) -> Result<Option<String>, UnreadableCall> {
-        match self.0.get(field) {
+        match self.get(field) {
             None | Some(Value::Null) => Ok(None),
             Some(Value::String(text)) => Ok(Some(text.clone())),
             Some(_) => Err(UnreadableCall::field(field, "a text is needed")),
@@ -78,7 +101,7 @@ impl HttpCall {
 
     /// A number that is needed.
     pub fn number(&self, field: &str) -> Result<i64, UnreadableCall> {
-        let number = match self.0.get(field) {
+        let number = match self.get(field) {
             Some(Value::Number(number)) => number.as_i64(),
             Some(Value::String(text)) => text.trim().parse().ok(),
             _ => None,
@@ -88,7 +111,7 @@ impl HttpCall {
 
     /// A number that may be missing; `null` and an empty text, as forms have it, are as good as absent.
     pub fn optional_number(&self, field: &str) -> Result<Option<i64>, UnreadableCall> {
-        match self.0.get(field) {
+        match self.get(field) {
             None | Some(Value::Null) => Ok(None),
             Some(Value::String(text)) if text.is_empty() => Ok(None),
             Some(_) => self.number(field).map(Some),
@@ -97,7 +120,7 @@ impl HttpCall {
 
     /// A list of accounts that is needed: bare, separated by commas in a form, or in `TimNodes`.
     pub fn accounts(&self, field: &str) -> Result<Vec<String>, UnreadableCall> {
-        let read = match self.0.get(field) {
+        let read = match self.get(field) {
             Some(Value::String(text)) if text.starts_with(['[', '{']) => {
                 serde_json::from_str(text).unwrap_or_default()
             }
@@ -127,7 +150,7 @@ impl HttpCall {
 
     /// The text of a nested object; forms hold it as text.
     fn object(&self, field: &str, needed: &str) -> Result<Bytes, UnreadableCall> {
-        match self.0.get(field) {
+        match self.get(field) {
             Some(Value::String(text)) => Ok(text.clone().into()),
             Some(object @ Value::Object(_)) => Ok(object.to_string().into()),
             _ => Err(UnreadableCall::field(field, needed)),
@@ -176,6 +199,17 @@ mod tests {
                 (Some("Alice"), Some(1))
             );
         }
+    }
+
+    #[test]
+    fn names_are_known_in_any_case_and_the_query_fills_up() {
+        let call = HttpCall::read(br#"{"Name": "a", "PassWord": "b"}"#, "").unwrap();
+        assert_eq!(call.text("password").unwrap(), "b");
+        let call = call.with_query("name=other&domain=c%20d").unwrap();
+        assert_eq!(
+            (call.text("name").unwrap(), call.text("domain").unwrap()),
+            ("a".to_owned(), "c d".to_owned())
+        );
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Whether a token is the issuer's, for us, and good now. No I/O, and no clock of its own.
 
+use super::super::CREDENTIAL_BYTES_MAX;
 use super::keys::Known;
 use jsonwebtoken::{Algorithm, Validation};
 use serde_json::{Map, Value};
@@ -86,17 +87,20 @@ pub(super) fn identity(
     let claims = claims.ok_or("its signature fits no key of the issuer for its kid and algorithm")?;
     check(config, &claims, now)?;
     let text = |claim: &str| match claims.get(claim)? {
-        Value::String(text) if !text.is_empty() => Some(text.clone()),
+        Value::String(text) if (1..=CREDENTIAL_BYTES_MAX).contains(&text.len()) => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),
         _ => None,
     };
     let domain = match config.domain_claim.as_str() {
         "" => None,
-        claim => Some(text(claim).ok_or("it lacks the claim that accounts.jwt.domain_claim names")?),
+        claim => Some(text(claim).ok_or(
+            "it lacks the claim that accounts.jwt.domain_claim names, or that is longer than 256 bytes",
+        )?),
     };
     Ok(Identity {
-        name: text(&config.account_claim)
-            .ok_or("it lacks the claim that accounts.jwt.account_claim names")?,
+        name: text(&config.account_claim).ok_or(
+            "it lacks the claim that accounts.jwt.account_claim names, or that is longer than 256 bytes",
+        )?,
         domain,
     })
 }
@@ -186,6 +190,7 @@ mod tests {
             ("nbf", json!(NOW + 31)),
             ("sub", Value::Null),
             ("sub", json!("")),
+            ("sub", json!("a".repeat(257))),
             ("org", Value::Null),
         ] {
             let mut claims = claims();

@@ -1,9 +1,9 @@
 //! Whose the users are, where they are not the cluster's own: anybody, or those of a database of the operator's.
 //!
-//! Their accounts have rows here all the same, without a password, from their first login on: profiles, deletion and
-//! everything else work as for others. Who may write to whom may be said by them; then a message is vouched for by its
-//! session's node, as one within a room is, and their answer is remembered for a short named time. Who is in which room may
-//! be said by them as well, see [`rooms`].
+//! Their accounts have rows here all the same, without a password, from their first login on, or from when a backend gives them
+//! a profile: that, deletion and everything else work as for others. Who may write to whom may be said by them; then a message is
+//! vouched for by its session's node, as one within a room is, and their answer is remembered for a short named time. Who is in
+//! which room may be said by them as well, see [`rooms`].
 
 mod alignment;
 mod directory;
@@ -224,6 +224,17 @@ async fn not_blocked(node: &Node, from: &AccountId, to: &AccountId) -> Result<()
 }
 
 impl Accounts {
+    /// Whether another system has such an account, also one that has never been here.
+    pub(crate) async fn is_elsewhere(&self, node: &Node, account: &AccountId) -> Result<bool, Refusal> {
+        let may_exist = self.users.are_elsewhere() && node.ids.is_valid(account.as_str());
+        Ok(may_exist && self.exists(node, account).await?)
+    }
+
+    /// Gives an account of another system its row before its first login; whether it has one.
+    pub(crate) async fn introduce(&self, node: &Node, account: &AccountId) -> Result<bool, Refusal> {
+        Ok(self.is_elsewhere(node, account).await? && self.ensure(node, account).await?)
+    }
+
     /// The row of an account whose password is not known here; whether it may be used: one that was deleted may not.
     pub(super) async fn ensure(&self, node: &Node, account: &AccountId) -> Result<bool, Refusal> {
         if self.there(node, account).await? {

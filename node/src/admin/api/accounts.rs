@@ -1,11 +1,11 @@
 //! Accounts: registration, passwords, profiles, login tokens.
 
-use super::body::{Body, Params};
+use super::OrProblem;
+use super::body::{Body, Params, Path};
 use crate::admin::access::{Admin, Caller, Operate, Read};
 use crate::admin::operations;
-use crate::admin::problem::{Document, Problem};
+use crate::admin::problem::Problem;
 use axum::Json;
-use axum::extract::Path;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -123,7 +123,7 @@ impl From<TimUserBean> for Profile {
 
 /// Makes an account.
 #[utoipa::path(post, path = "/api/v1/accounts", tag = "accounts", security(("token" = ["admin"])), request_body = Registration,
-    responses((status = 201, body = Account), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "registerAccount", responses((status = 201, description = "The id of the new account.", body = Account), OrProblem))]
 pub(super) async fn register(
     caller: Caller<Admin>,
     Body(given): Body<Registration>,
@@ -139,7 +139,7 @@ pub(super) async fn register(
 
 /// The id of the account with a name.
 #[utoipa::path(get, path = "/api/v1/accounts", tag = "accounts", security(("token" = ["read"])), params(Named),
-    responses((status = 200, body = Account), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "findAccount", responses((status = 200, description = "Its id.", body = Account), OrProblem))]
 pub(super) async fn find(
     caller: Caller<Read>,
     Params(named): Params<Named>,
@@ -155,8 +155,8 @@ pub(super) async fn find(
 
 /// Sets the password of an account, whatever it was. Sessions go on; end them apart.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/password", tag = "accounts", security(("token" = ["admin"])),
-    params(("account" = String, Path, description = "Id of the account.")), request_body = Password,
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "setPassword", params(("account" = String, Path, description = "Id of the account.")), request_body = Password,
+    responses((status = 204, description = "The password is set."), OrProblem))]
 pub(super) async fn set_password(
     caller: Caller<Admin>,
     Path(account): Path<String>,
@@ -170,8 +170,8 @@ pub(super) async fn set_password(
 
 /// The profile of an account.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/profile", tag = "accounts", security(("token" = ["read"])),
-    params(("account" = String, Path, description = "Id of the account.")),
-    responses((status = 200, body = Profile), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "readProfile", params(("account" = String, Path, description = "Id of the account.")),
+    responses((status = 200, description = "What it says of itself.", body = Profile), OrProblem))]
 pub(super) async fn profile(
     caller: Caller<Read>,
     Path(account): Path<String>,
@@ -184,8 +184,8 @@ pub(super) async fn profile(
 
 /// Changes the profile of an account.
 #[utoipa::path(patch, path = "/api/v1/accounts/{account}/profile", tag = "accounts", security(("token" = ["operate"])),
-    params(("account" = String, Path, description = "Id of the account.")), request_body = Profile,
-    responses((status = 200, body = Profile), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "changeProfile", params(("account" = String, Path, description = "Id of the account.")), request_body = Profile,
+    responses((status = 200, description = "The whole profile, as it is now.", body = Profile), OrProblem))]
 pub(super) async fn change_profile(
     caller: Caller<Operate>,
     Path(account): Path<String>,
@@ -199,8 +199,8 @@ pub(super) async fn change_profile(
 
 /// Makes a token with which one client can log in once, on any node, as the account.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/tokens", tag = "accounts", security(("token" = ["admin"])),
-    params(("account" = String, Path, description = "Id of the account.")),
-    responses((status = 201, body = LoginToken), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "makeLoginToken", params(("account" = String, Path, description = "Id of the account.")),
+    responses((status = 201, description = "The token; it is told only here.", body = LoginToken), OrProblem))]
 pub(super) async fn make_token(
     caller: Caller<Admin>,
     Path(account): Path<String>,

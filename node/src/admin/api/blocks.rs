@@ -1,11 +1,11 @@
 //! Blocked accounts.
 
-use super::body::{Body, Params};
+use super::OrProblem;
+use super::body::{Body, Params, Path};
 use crate::admin::access::{Caller, Operate, Read};
 use crate::admin::operations;
-use crate::admin::problem::{Document, Problem};
+use crate::admin::problem::Problem;
 use axum::Json;
-use axum::extract::Path;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_core::id::NodeName;
@@ -55,10 +55,10 @@ pub(super) struct Blocks {
     next: Option<String>,
 }
 
-/// Who was told of a change.
+/// Which nodes know of a change.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Told {
+pub(super) struct ToldNodes {
     /// Nodes that could not be told at once; they find out by themselves within a minute.
     untold_nodes: Vec<String>,
 }
@@ -98,38 +98,38 @@ pub(super) fn names(nodes: &[NodeName]) -> Vec<String> {
 
 /// Blocks an account: it cannot log in, and its sessions end on every node.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/block", tag = "blocks", security(("token" = ["operate"])),
-    params(("account" = String, Path, description = "Id of the account.")), request_body = BlockUntil,
-    responses((status = 200, body = Told), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "blockAccount", params(("account" = String, Path, description = "Id of the account.")), request_body = BlockUntil,
+    responses((status = 200, description = "The account is blocked.", body = ToldNodes), OrProblem))]
 pub(super) async fn block(
     caller: Caller<Operate>,
     Path(account): Path<String>,
     Body(given): Body<BlockUntil>,
-) -> Result<Json<Told>, Problem> {
+) -> Result<Json<ToldNodes>, Problem> {
     let account = operations::account("account", &account)?;
     let work = operations::block(Arc::clone(&caller.node), account.clone(), given.until_ms()?);
     let untold = caller.change("block_account", Some(&account), work).await?;
     let untold_nodes = names(&untold);
-    Ok(Json(Told { untold_nodes }))
+    Ok(Json(ToldNodes { untold_nodes }))
 }
 
 /// Lifts the block of an account, if it has one.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/block", tag = "blocks", security(("token" = ["operate"])),
-    params(("account" = String, Path, description = "Id of the account.")),
-    responses((status = 200, body = Told), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "unblockAccount", params(("account" = String, Path, description = "Id of the account.")),
+    responses((status = 200, description = "The account is not blocked.", body = ToldNodes), OrProblem))]
 pub(super) async fn unblock(
     caller: Caller<Operate>,
     Path(account): Path<String>,
-) -> Result<Json<Told>, Problem> {
+) -> Result<Json<ToldNodes>, Problem> {
     let account = operations::account("account", &account)?;
     let work = operations::block(Arc::clone(&caller.node), account.clone(), 0);
     let untold = caller.change("unblock_account", Some(&account), work).await?;
     let untold_nodes = names(&untold);
-    Ok(Json(Told { untold_nodes }))
+    Ok(Json(ToldNodes { untold_nodes }))
 }
 
 /// Who is blocked, page by page.
 #[utoipa::path(get, path = "/api/v1/blocks", tag = "blocks", security(("token" = ["read"])), params(Page),
-    responses((status = 200, body = Blocks), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "listBlocks", responses((status = 200, description = "A page of blocks.", body = Blocks), OrProblem))]
 pub(super) async fn list(caller: Caller<Read>, Params(page): Params<Page>) -> Result<Json<Blocks>, Problem> {
     let (limit, after) = page.bounds()?;
     let all = caller

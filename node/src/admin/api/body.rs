@@ -1,9 +1,11 @@
-//! Bodies and parameters of requests: what they hold beside the known fields is refused with the nearest name.
+//! Paths, parameters and bodies of requests. A parameter or field that is not known is refused with the nearest name.
 
 use crate::admin::limits;
 use crate::admin::problem::{self, Problem};
 use crate::admin::routes::AdminState;
-use axum::extract::{FromRequest, FromRequestParts, Request};
+use axum::extract::path::ErrorKind;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{self, FromRequest, FromRequestParts, Request};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use serde::de::DeserializeOwned;
@@ -15,6 +17,10 @@ use utoipa::openapi::{RefOr, Schema, schema::Object};
 /// The JSON body of a request. The fields are those of its schema, which is what the API describes.
 #[derive(Debug)]
 pub(super) struct Body<T>(pub(super) T);
+
+/// What stands in the path.
+#[derive(Debug)]
+pub(super) struct Path<T>(pub(super) T);
 
 /// The parameters after the question mark.
 #[derive(Debug)]
@@ -35,6 +41,26 @@ impl<T: DeserializeOwned + PartialSchema + Send> FromRequestParts<AdminState> fo
     async fn from_request_parts(parts: &mut Parts, _: &AdminState) -> Result<Self, Problem> {
         params(parts.uri.query().unwrap_or_default()).map(Self)
     }
+}
+
+impl<T: DeserializeOwned + Send> FromRequestParts<AdminState> for Path<T> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
+        let path = extract::Path::from_request_parts(parts, state).await;
+        path.map(|extract::Path(values)| Self(values))
+            .map_err(|rejection| unreadable(&rejection))
+    }
+}
+
+/// The path holds what its parameters cannot be.
+fn unreadable(rejection: &PathRejection) -> Problem {
+    if let PathRejection::FailedToDeserializePathParams(error) = rejection
+        && let ErrorKind::InvalidUtf8InPathParam { key } = error.kind()
+    {
+        return Problem::field(key, "is not UTF-8");
+    }
+    invalid(&format!("the path cannot be read: {rejection}"))
 }
 
 fn invalid(observed: &str) -> Problem {

@@ -1,14 +1,14 @@
 //! Deleted accounts.
 
+use super::OrProblem;
 use super::blocks;
-use super::body::Params;
+use super::body::{Params, Path};
 use crate::accounts::deletion;
 use crate::admin::access::{Admin, Caller, Read};
 use crate::admin::operations;
-use crate::admin::problem::{Document, Problem};
+use crate::admin::problem::Problem;
 use crate::node::Node;
 use axum::Json;
-use axum::extract::Path;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -104,8 +104,8 @@ async fn begin(node: Arc<Node>, account: AccountId, sent: SentMessages) -> Resul
 /// Deletes an account for good: nobody logs in as it any more and its sessions end at once; what it has stored is erased
 /// by the nodes afterwards, whichever of them live. May be asked for again. Nobody gets the id again.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}", tag = "accounts", security(("token" = ["admin"])),
-    params(("account" = String, Path, description = "Id of the account."), How),
-    responses((status = 202, body = Begun), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "deleteAccount", params(("account" = String, Path, description = "Id of the account."), How),
+    responses((status = 202, description = "The deletion has begun.", body = Begun), OrProblem))]
 pub(super) async fn delete(
     caller: Caller<Admin>,
     Path(account): Path<String>,
@@ -124,7 +124,7 @@ pub(super) async fn delete(
 
 /// The deletions that have begun and are not done.
 #[utoipa::path(get, path = "/api/v1/deletions", tag = "accounts", security(("token" = ["read"])),
-    responses((status = 200, body = Deletions), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "listDeletions", responses((status = 200, description = "All that go on.", body = Deletions), OrProblem))]
 pub(super) async fn list(caller: Caller<Read>) -> Result<Json<Deletions>, Problem> {
     let node = Arc::clone(&caller.node);
     let work = async move { Box::pin(deletion::list(&node)).await.map_err(Problem::database) };

@@ -1,13 +1,13 @@
 //! What was said in conversations, for callers of the highest role; every page that is read is in the audit log.
 
-use super::body::Params;
+use super::OrProblem;
+use super::body::{Params, Path};
 use crate::admin::access::{Admin, Caller, Concerned};
 use crate::admin::operations;
 use crate::admin::operations::rooms;
-use crate::admin::problem::{Document, Problem};
+use crate::admin::problem::Problem;
 use crate::commands::in_name_of::{HistoryAsked, HistoryOf};
 use axum::Json;
-use axum::extract::Path;
 use base64::Engine as _;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -65,7 +65,8 @@ pub(super) struct Message {
 pub(super) struct History {
     /// Newest first.
     messages: Vec<Message>,
-    /// What `newest` has to be for the page before; absent when there is nothing older.
+    /// What `newest` has to be for the page before. That one may be empty: the oldest entries of a conversation can be
+    /// notices, which are not shown. Absent on an empty page, and behind the very first entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
 }
@@ -119,8 +120,8 @@ fn page(messages: Vec<TimMessage>) -> Json<History> {
 
 /// What two accounts have said to each other, newest first.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/history/{peer}", tag = "history", security(("token" = ["admin"])),
-    params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other."), Part),
-    responses((status = 200, body = History), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "readHistory", params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other."), Part),
+    responses((status = 200, description = "A page of messages.", body = History), OrProblem))]
 pub(super) async fn of_accounts(
     caller: Caller<Admin>,
     Path((account, peer)): Path<(String, String)>,
@@ -145,8 +146,8 @@ pub(super) async fn of_accounts(
 
 /// What was said in a room, newest first.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}/history", tag = "history", security(("token" = ["admin"])),
-    params(("room" = String, Path, description = "Id of the room."), Part),
-    responses((status = 200, body = History), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "readRoomHistory", params(("room" = String, Path, description = "Id of the room."), Part),
+    responses((status = 200, description = "A page of messages.", body = History), OrProblem))]
 pub(super) async fn of_room(
     caller: Caller<Admin>,
     Path(room): Path<String>,

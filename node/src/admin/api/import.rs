@@ -1,10 +1,11 @@
 //! Many accounts at once, with the hashes of their passwords: from another cluster, or from the reference engine.
 
+use super::OrProblem;
 use super::accounts::Profile;
 use crate::admin::access::{Admin, Caller, Concerned};
 use crate::admin::limits;
 use crate::admin::operations;
-use crate::admin::problem::{Document, Problem};
+use crate::admin::problem::Problem;
 use crate::admin::routes::AdminState;
 use crate::node::Node;
 use axum::Json;
@@ -59,8 +60,8 @@ pub(super) struct Imported {
 /// Makes accounts of lines of JSON, one account each. May be repeated: accounts that are there stay as they are. A hash of
 /// the reference engine is replaced by one of ours at the first login.
 #[utoipa::path(post, path = "/api/v1/accounts/import", tag = "accounts", security(("token" = ["admin"])),
-    request_body(content = Line, content_type = "application/x-ndjson", description = "A line per account, at most 10000."),
-    responses((status = 200, body = Imported), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "importAccounts", request_body(content = Line, content_type = "application/x-ndjson", description = "A line per account, at most 10000."),
+    responses((status = 200, description = "What became of the lines.", body = Imported), OrProblem))]
 pub(super) async fn import(
     caller: Caller<Admin>,
     State(state): State<AdminState>,

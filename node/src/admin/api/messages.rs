@@ -1,13 +1,13 @@
 //! What the system tells accounts, and messages in the name of a connection.
 
-use super::body::Body;
+use super::OrProblem;
+use super::body::{Body, Path};
 use crate::admin::access::{Admin, Caller, Concerned, Operate};
 use crate::admin::operations;
-use crate::admin::problem::{Document, Problem};
+use crate::admin::problem::Problem;
 use crate::system_messages;
 use axum::Json;
 use axum::body::Bytes;
-use axum::extract::Path;
 use axum::http::StatusCode;
 use base64::Engine as _;
 use serde::{Deserialize, Serialize};
@@ -42,7 +42,7 @@ pub(super) struct SystemMessage {
 
 /// Who has been told.
 #[derive(Serialize, ToSchema)]
-pub(super) struct Told {
+pub(super) struct ToldAccounts {
     /// How many accounts have the message, or get it when they come.
     told: usize,
     /// Who has not, and why; to be repeated with the same id.
@@ -78,8 +78,9 @@ impl SystemMessage {
         if self.text.is_none() && data.is_none() {
             return Err(Problem::field("text", "text or data is needed"));
         }
+        let operation = system_messages::checked_operation(self.operation.unwrap_or_default());
         let message = TimMessage {
-            od_type: self.operation.unwrap_or_default(),
+            od_type: operation.map_err(|observed| Problem::field("operation", &observed))?,
             id: self.id,
             data_string: self.text,
             data_binary: data.map(Bytes::from),
@@ -104,18 +105,18 @@ fn untold((account, problem): (AccountId, Problem)) -> Untold {
 /// Tells accounts something in the name of the system: their devices get it at once, or when they come. It is in nobody's
 /// history.
 #[utoipa::path(post, path = "/api/v1/system-messages", tag = "messages", security(("token" = ["operate"])),
-    request_body = SystemMessage,
-    responses((status = 200, body = Told), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "sendSystemMessage", request_body = SystemMessage,
+    responses((status = 200, description = "Who has been told, and who has not.", body = ToldAccounts), OrProblem))]
 pub(super) async fn tell(
     caller: Caller<Operate>,
     Body(given): Body<SystemMessage>,
-) -> Result<Json<Told>, Problem> {
+) -> Result<Json<ToldAccounts>, Problem> {
     let accounts = operations::targets("accounts", &given.accounts)?;
     let (count, message) = (accounts.len(), given.message()?);
     let concerned = Concerned::from(&accounts[..]);
     let work = operations::tell(Arc::clone(&caller.node), accounts, message);
     let left = caller.change("send_system_message", concerned, work).await?;
-    Ok(Json(Told {
+    Ok(Json(ToldAccounts {
         told: count - left.len(),
         untold: left.into_iter().map(untold).collect(),
     }))
@@ -124,9 +125,9 @@ pub(super) async fn tell(
 /// Sends a message in the name of a connection, as if its client had sent it: under the account's rights and rates. The
 /// connection gets the answers.
 #[utoipa::path(post, path = "/api/v1/connections/{connection}/messages", tag = "messages", security(("token" = ["admin"])),
-    params(("connection" = String, Path, description = "Id of the connection, as the answer to its login names it (`n2`).")),
+    operation_id = "sendAsConnection", params(("connection" = String, Path, description = "Id of the connection, as the answer to its login names it (`n2`).")),
     request_body = Frame,
-    responses((status = 202), (status = "default", body = Document, content_type = "application/problem+json")))]
+    responses((status = 202, description = "The connection has taken the message; what becomes of it, its client is told."), OrProblem))]
 pub(super) async fn send_as(
     caller: Caller<Admin>,
     Path(connection): Path<String>,
@@ -138,4 +139,17 @@ pub(super) async fn send_as(
     let concerned = Concerned::default().connection(session);
     caller.change("send_as_connection", concerned, work).await?;
     Ok(StatusCode::ACCEPTED)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_wrong_is_named_as_the_caller_has_named_it() {
+        let given = r#"{"accounts": [], "text": "x", "operation": 2}"#;
+        let given: SystemMessage = serde_json::from_str(given).unwrap();
+        let problem = given.message().unwrap_err();
+        assert_eq!(problem.told().1, "operation: 2; valid: 1, 31 to 127");
+    }
 }

@@ -31,9 +31,11 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post, put};
 use axum::{Router, middleware};
+use std::collections::BTreeMap;
 use tim_catalogue::administration as causes;
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
-use utoipa::{Modify, OpenApi};
+use utoipa::openapi::{Content, Ref, RefOr, ResponseBuilder};
+use utoipa::{IntoResponses, Modify, OpenApi};
 
 /// The whole API.
 #[derive(Debug, OpenApi)]
@@ -102,6 +104,19 @@ impl Modify for Token {
             .description(Some("A token that `tim-node admin-token` has printed."));
         let components = api.components.get_or_insert_default();
         components.add_security_scheme("token", SecurityScheme::Http(bearer.build()));
+    }
+}
+
+/// What every operation answers where it does not do what it is for.
+struct OrProblem;
+
+impl IntoResponses for OrProblem {
+    fn responses() -> BTreeMap<String, RefOr<utoipa::openapi::Response>> {
+        let document = Content::new(Some(Ref::from_schema_name("Problem")));
+        let response = ResponseBuilder::new()
+            .description("What is wrong, and what to do.")
+            .content("application/problem+json", document);
+        BTreeMap::from([("default".to_owned(), response.build().into())])
     }
 }
 
@@ -198,4 +213,65 @@ async fn nothing() -> Problem {
 async fn no_such_method() -> Problem {
     let observed = "this path has no such method";
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, &causes::NO_SUCH_PATH, observed)
+}
+
+/// What programs that make clients of the document stumble over.
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::Value;
+    use std::collections::BTreeSet;
+
+    fn described() -> Value {
+        serde_json::from_str(&document()).unwrap()
+    }
+
+    fn operations(document: &Value) -> impl Iterator<Item = &Value> {
+        let paths = document["paths"].as_object().unwrap().values();
+        paths.flat_map(|path| path.as_object().unwrap().values())
+    }
+
+    fn references<'document>(part: &'document Value, found: &mut Vec<&'document str>) {
+        match part {
+            Value::Object(members) => {
+                found.extend(members.get("$ref").and_then(Value::as_str));
+                members.values().for_each(|member| references(member, found));
+            }
+            Value::Array(items) => items.iter().for_each(|item| references(item, found)),
+            _ => {}
+        }
+    }
+
+    #[test]
+    fn every_operation_has_an_id_of_its_own() {
+        let document = described();
+        let mut ids = BTreeSet::new();
+        for operation in operations(&document) {
+            let id = operation["operationId"].as_str().unwrap();
+            assert!(ids.insert(id), "{id} is there twice");
+        }
+        assert!(!ids.is_empty());
+    }
+
+    #[test]
+    fn every_response_is_described() {
+        for operation in operations(&described()) {
+            for (status, response) in operation["responses"].as_object().unwrap() {
+                let description = response["description"].as_str().unwrap_or_default();
+                assert!(!description.is_empty(), "{}: {status}", operation["operationId"]);
+            }
+        }
+    }
+
+    #[test]
+    fn every_reference_leads_somewhere() {
+        let document = described();
+        let mut found = Vec::new();
+        references(&document, &mut found);
+        assert!(!found.is_empty());
+        for reference in found {
+            let place = reference.strip_prefix('#').unwrap();
+            assert!(document.pointer(place).is_some(), "{reference}");
+        }
+    }
 }

@@ -1,14 +1,14 @@
 //! Rooms. What changes one is asked in the name of its founder, or of the account that `by` names: under that account's
 //! rights, and with the notices that members get of it.
 
+use super::OrProblem;
 use super::blocks::Page;
-use super::body::{Body, Params};
+use super::body::{Body, Params, Path};
 use crate::admin::access::{Caller, Concerned, Operate, Read};
 use crate::admin::operations::rooms::{self, About, request};
-use crate::admin::problem::{Document, Problem};
+use crate::admin::problem::Problem;
 use crate::commands::Actor;
 use axum::Json;
-use axum::extract::Path;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -150,7 +150,7 @@ impl RoomChange {
 
 /// Founds a room.
 #[utoipa::path(post, path = "/api/v1/rooms", tag = "rooms", security(("token" = ["operate"])), request_body = NewRoom,
-    responses((status = 201, body = RoomId), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "createRoom", responses((status = 201, description = "The id of the new room.", body = RoomId), OrProblem))]
 pub(super) async fn create(
     caller: Caller<Operate>,
     Body(given): Body<NewRoom>,
@@ -172,8 +172,8 @@ pub(super) async fn create(
 
 /// A room that has not ended.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}", tag = "rooms", security(("token" = ["read"])),
-    params(("room" = String, Path, description = "Id of the room.")),
-    responses((status = 200, body = Room), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "findRoom", params(("room" = String, Path, description = "Id of the room.")),
+    responses((status = 200, description = "What is known of it.", body = Room), OrProblem))]
 pub(super) async fn find(caller: Caller<Read>, Path(room): Path<String>) -> Result<Json<Room>, Problem> {
     let node = &caller.node;
     let room = rooms::room_id(node, "room", &room)?;
@@ -198,8 +198,8 @@ pub(super) async fn find(caller: Caller<Read>, Path(room): Path<String>) -> Resu
 
 /// Changes what is said about a room, who manages it, or whose it is.
 #[utoipa::path(patch, path = "/api/v1/rooms/{room}", tag = "rooms", security(("token" = ["operate"])),
-    params(("room" = String, Path, description = "Id of the room.")), request_body = RoomChange,
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "changeRoom", params(("room" = String, Path, description = "Id of the room.")), request_body = RoomChange,
+    responses((status = 204, description = "The room is changed."), OrProblem))]
 pub(super) async fn change(
     caller: Caller<Operate>,
     Path(room): Path<String>,
@@ -215,8 +215,8 @@ pub(super) async fn change(
 
 /// Ends a room in which nobody is but the founder.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}", tag = "rooms", security(("token" = ["operate"])),
-    params(("room" = String, Path, description = "Id of the room.")),
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "endRoom", params(("room" = String, Path, description = "Id of the room.")),
+    responses((status = 204, description = "The room has ended."), OrProblem))]
 pub(super) async fn cancel(caller: Caller<Operate>, Path(room): Path<String>) -> Result<StatusCode, Problem> {
     let by = By { by: None, text: None };
     ask(&caller, ("cancel_room", request::CANCEL_ROOM), (room, None), by).await
@@ -224,8 +224,8 @@ pub(super) async fn cancel(caller: Caller<Operate>, Path(room): Path<String>) ->
 
 /// Who is in a room, page by page.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}/members", tag = "rooms", security(("token" = ["read"])),
-    params(("room" = String, Path, description = "Id of the room."), Page),
-    responses((status = 200, body = Accounts), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "listRoomMembers", params(("room" = String, Path, description = "Id of the room."), Page),
+    responses((status = 200, description = "A page of members.", body = Accounts), OrProblem))]
 pub(super) async fn members(
     caller: Caller<Read>,
     Path(room): Path<String>,
@@ -238,8 +238,8 @@ pub(super) async fn members(
 
 /// Whom a room keeps out, page by page.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}/banned", tag = "rooms", security(("token" = ["read"])),
-    params(("room" = String, Path, description = "Id of the room."), Page),
-    responses((status = 200, body = Accounts), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "listRoomBans", params(("room" = String, Path, description = "Id of the room."), Page),
+    responses((status = 200, description = "A page of accounts.", body = Accounts), OrProblem))]
 pub(super) async fn banned(
     caller: Caller<Read>,
     Path(room): Path<String>,
@@ -252,8 +252,8 @@ pub(super) async fn banned(
 
 /// Takes an account into a room, whether it has applied or not. A ban of the room is lifted by it.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms", security(("token" = ["operate"])),
-    params(("room" = String, Path, description = "Id of the room."), ("account" = String, Path, description = "Id of the account."), By),
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "pullIntoRoom", params(("room" = String, Path, description = "Id of the room."), ("account" = String, Path, description = "Id of the account."), By),
+    responses((status = 204, description = "The account is a member."), OrProblem))]
 pub(super) async fn pull(
     caller: Caller<Operate>,
     Path((room, account)): Path<(String, String)>,
@@ -265,8 +265,8 @@ pub(super) async fn pull(
 
 /// Removes a member from a room; it may come back.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms", security(("token" = ["operate"])),
-    params(("room" = String, Path, description = "Id of the room."), ("account" = String, Path, description = "Id of the account."), By),
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "kickFromRoom", params(("room" = String, Path, description = "Id of the room."), ("account" = String, Path, description = "Id of the account."), By),
+    responses((status = 204, description = "The account is no member."), OrProblem))]
 pub(super) async fn kick(
     caller: Caller<Operate>,
     Path((room, account)): Path<(String, String)>,
@@ -278,8 +278,8 @@ pub(super) async fn kick(
 
 /// Turns down the application of an account to a private room.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}/applications/{account}", tag = "rooms", security(("token" = ["operate"])),
-    params(("room" = String, Path, description = "Id of the room."), ("account" = String, Path, description = "Id of the account."), By),
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "rejectApplication", params(("room" = String, Path, description = "Id of the room."), ("account" = String, Path, description = "Id of the account."), By),
+    responses((status = 204, description = "The application is turned down."), OrProblem))]
 pub(super) async fn reject(
     caller: Caller<Operate>,
     Path((room, account)): Path<(String, String)>,
@@ -291,8 +291,8 @@ pub(super) async fn reject(
 
 /// Removes an account from a room and keeps it out.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/banned/{account}", tag = "rooms", security(("token" = ["operate"])),
-    params(("room" = String, Path, description = "Id of the room."), ("account" = String, Path, description = "Id of the account."), By),
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "banFromRoom", params(("room" = String, Path, description = "Id of the room."), ("account" = String, Path, description = "Id of the account."), By),
+    responses((status = 204, description = "The account is kept out."), OrProblem))]
 pub(super) async fn ban(
     caller: Caller<Operate>,
     Path((room, account)): Path<(String, String)>,

@@ -1,16 +1,16 @@
 //! What accounts have to do with others: their friends, whom they have blocked, and the rooms they are in. What is changed
 //! is changed in the name of the account, with the notices that the other side gets of it.
 
+use super::OrProblem;
 use super::blocks::Page;
-use super::body::Params;
+use super::body::{Params, Path};
 use super::rooms::{in_room, page_of};
 use crate::admin::access::{Caller, Concerned, Operate, Read};
 use crate::admin::operations;
 use crate::admin::operations::rooms::{self, About, request};
-use crate::admin::problem::{Document, Problem};
+use crate::admin::problem::Problem;
 use crate::commands::in_name_of::List;
 use axum::Json;
-use axum::extract::Path;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -57,8 +57,8 @@ async fn listed(
 
 /// The friends of an account, page by page.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/roster", tag = "rosters", security(("token" = ["read"])),
-    params(("account" = String, Path, description = "Id of the account."), Page),
-    responses((status = 200, body = Roster), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "listRoster", params(("account" = String, Path, description = "Id of the account."), Page),
+    responses((status = 200, description = "A page of friends.", body = Roster), OrProblem))]
 pub(super) async fn friends(
     caller: Caller<Read>,
     Path(account): Path<String>,
@@ -70,8 +70,8 @@ pub(super) async fn friends(
 
 /// Whom an account has blocked, page by page.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/blocked-accounts", tag = "rosters", security(("token" = ["read"])),
-    params(("account" = String, Path, description = "Id of the account."), Page),
-    responses((status = 200, body = Roster), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "listBlockedAccounts", params(("account" = String, Path, description = "Id of the account."), Page),
+    responses((status = 200, description = "A page of accounts.", body = Roster), OrProblem))]
 pub(super) async fn blocked(
     caller: Caller<Read>,
     Path(account): Path<String>,
@@ -84,8 +84,8 @@ pub(super) async fn blocked(
 
 /// The rooms that an account is in, page by page.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms", tag = "rosters", security(("token" = ["read"])),
-    params(("account" = String, Path, description = "Id of the account."), Page),
-    responses((status = 200, body = Rooms), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "listRoomsOfAccount", params(("account" = String, Path, description = "Id of the account."), Page),
+    responses((status = 200, description = "A page of rooms.", body = Rooms), OrProblem))]
 pub(super) async fn rooms_of(
     caller: Caller<Read>,
     Path(account): Path<String>,
@@ -97,8 +97,8 @@ pub(super) async fn rooms_of(
 
 /// The rooms that an account has blocked, page by page.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/blocked-rooms", tag = "rosters", security(("token" = ["read"])),
-    params(("account" = String, Path, description = "Id of the account."), Page),
-    responses((status = 200, body = Rooms), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "listBlockedRooms", params(("account" = String, Path, description = "Id of the account."), Page),
+    responses((status = 200, description = "A page of rooms.", body = Rooms), OrProblem))]
 pub(super) async fn blocked_rooms(
     caller: Caller<Read>,
     Path(account): Path<String>,
@@ -125,8 +125,8 @@ async fn with_peer(
 
 /// Asks another account to be a friend, or says yes to it.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters", security(("token" = ["operate"])),
-    params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other."), Words),
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "addToRoster", params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other."), Words),
+    responses((status = 204, description = "The other is asked, or a friend now."), OrProblem))]
 pub(super) async fn add(
     caller: Caller<Operate>,
     Path(both): Path<(String, String)>,
@@ -138,8 +138,8 @@ pub(super) async fn add(
 
 /// Ends a friendship, on both sides.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters", security(("token" = ["operate"])),
-    params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other.")),
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "removeFromRoster", params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other.")),
+    responses((status = 204, description = "They are not friends."), OrProblem))]
 pub(super) async fn remove(
     caller: Caller<Operate>,
     Path(both): Path<(String, String)>,
@@ -150,8 +150,8 @@ pub(super) async fn remove(
 
 /// Blocks another account for an account; a friendship ends.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/blocked-accounts/{peer}", tag = "rosters", security(("token" = ["operate"])),
-    params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other.")),
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "blockPeer", params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other.")),
+    responses((status = 204, description = "The other is blocked."), OrProblem))]
 pub(super) async fn block(
     caller: Caller<Operate>,
     Path(both): Path<(String, String)>,
@@ -162,8 +162,8 @@ pub(super) async fn block(
 
 /// Lifts what an account has blocked.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/blocked-accounts/{peer}", tag = "rosters", security(("token" = ["operate"])),
-    params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other.")),
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "unblockPeer", params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other.")),
+    responses((status = 204, description = "The other is not blocked."), OrProblem))]
 pub(super) async fn unblock(
     caller: Caller<Operate>,
     Path(both): Path<(String, String)>,
@@ -191,8 +191,8 @@ async fn with_room(
 
 /// Has an account join an open room, or apply to a private one. What it has blocked of the room ends with it.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}", tag = "rosters", security(("token" = ["operate"])),
-    params(("account" = String, Path, description = "Id of the account."), ("room" = String, Path, description = "Id of the room."), Words),
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "joinRoom", params(("account" = String, Path, description = "Id of the account."), ("room" = String, Path, description = "Id of the room."), Words),
+    responses((status = 204, description = "The account is in the room, or has applied."), OrProblem))]
 pub(super) async fn join(
     caller: Caller<Operate>,
     Path(both): Path<(String, String)>,
@@ -203,8 +203,8 @@ pub(super) async fn join(
 
 /// Has an account leave a room.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/rooms/{room}", tag = "rosters", security(("token" = ["operate"])),
-    params(("account" = String, Path, description = "Id of the account."), ("room" = String, Path, description = "Id of the room.")),
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "leaveRoom", params(("account" = String, Path, description = "Id of the account."), ("room" = String, Path, description = "Id of the room.")),
+    responses((status = 204, description = "The account has left."), OrProblem))]
 pub(super) async fn leave(
     caller: Caller<Operate>,
     Path(both): Path<(String, String)>,
@@ -214,8 +214,8 @@ pub(super) async fn leave(
 
 /// Has an account leave a room, so that nobody can take it in again; to join ends that.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/blocked-rooms/{room}", tag = "rosters", security(("token" = ["operate"])),
-    params(("account" = String, Path, description = "Id of the account."), ("room" = String, Path, description = "Id of the room.")),
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "blockRoom", params(("account" = String, Path, description = "Id of the account."), ("room" = String, Path, description = "Id of the room.")),
+    responses((status = 204, description = "The account has left, and cannot be taken in."), OrProblem))]
 pub(super) async fn block_room(
     caller: Caller<Operate>,
     Path(both): Path<(String, String)>,

@@ -1,13 +1,13 @@
 //! Who is online, and the end of sessions.
 
+use super::OrProblem;
 use super::blocks::{Page, names};
-use super::body::Params;
+use super::body::{Params, Path};
 use crate::accounts::online::{self, Devices};
 use crate::admin::access::{Caller, Operate, Read};
 use crate::admin::operations;
-use crate::admin::problem::{Document, Problem};
+use crate::admin::problem::Problem;
 use axum::Json;
-use axum::extract::Path;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ pub(super) struct Online {
 pub(super) struct WhoIsOnline {
     /// In an order of the cluster's own, each account once.
     accounts: Vec<Online>,
-    /// Cursor of the next page; absent on the last one.
+    /// Cursor of the next page, which is empty if all who were to come have gone meanwhile; absent on the last one.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
     /// Nodes that have not answered; who is connected to them is missing.
@@ -81,8 +81,8 @@ fn shown((account, devices): (tim_core::id::AccountId, Devices)) -> Online {
 
 /// Whether an account is online, and where.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/sessions", tag = "sessions", security(("token" = ["read"])),
-    params(("account" = String, Path, description = "Id of the account.")),
-    responses((status = 200, body = Sessions), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "listSessions", params(("account" = String, Path, description = "Id of the account.")),
+    responses((status = 200, description = "Its sessions on all nodes.", body = Sessions), OrProblem))]
 pub(super) async fn of_account(
     caller: Caller<Read>,
     Path(account): Path<String>,
@@ -106,8 +106,8 @@ pub(super) async fn of_account(
 
 /// Ends the sessions of an account on every node. Its clients are told to stay away (ack 20); it may log in again.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/sessions", tag = "sessions", security(("token" = ["operate"])),
-    params(("account" = String, Path, description = "Id of the account.")),
-    responses((status = 200, body = Ended), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "endSessions", params(("account" = String, Path, description = "Id of the account.")),
+    responses((status = 200, description = "How many sessions were ended.", body = Ended), OrProblem))]
 pub(super) async fn end(
     caller: Caller<Operate>,
     Path(account): Path<String>,
@@ -123,7 +123,7 @@ pub(super) async fn end(
 
 /// Who is online in the whole cluster, page by page.
 #[utoipa::path(get, path = "/api/v1/sessions", tag = "sessions", security(("token" = ["read"])), params(Page),
-    responses((status = 200, body = WhoIsOnline), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "listOnline", responses((status = 200, description = "A page of accounts.", body = WhoIsOnline), OrProblem))]
 pub(super) async fn list(
     caller: Caller<Read>,
     Params(page): Params<Page>,
@@ -134,14 +134,15 @@ pub(super) async fn list(
         .transpose()?;
     let node = &caller.node;
     let listed = caller.read("list_online", async {
-        Ok(online::list(node, after.as_ref(), limit).await)
+        // One more tells whether another page follows.
+        Ok(online::list(node, after.as_ref(), limit + 1).await)
     });
-    let page = listed.await?;
+    let mut page = listed.await?;
+    // Answers of nodes are bounded, so a page may be short and not the last.
+    let more = page.more || page.accounts.len() > limit;
+    page.accounts.truncate(limit);
     let accounts: Vec<Online> = page.accounts.into_iter().map(shown).collect();
-    let next = accounts
-        .last()
-        .filter(|_| page.more)
-        .map(|last| last.account.clone());
+    let next = accounts.last().filter(|_| more).map(|last| last.account.clone());
     Ok(Json(WhoIsOnline {
         accounts,
         next,

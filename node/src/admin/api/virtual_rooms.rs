@@ -1,11 +1,11 @@
 //! Virtual rooms of accounts.
 
-use super::body::{Body, Params};
+use super::OrProblem;
+use super::body::{Body, Params, Path};
 use crate::admin::access::{Caller, Concerned, Operate};
 use crate::admin::operations;
-use crate::admin::problem::{Document, Problem};
+use crate::admin::problem::Problem;
 use axum::Json;
-use axum::extract::Path;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -30,8 +30,8 @@ pub(super) struct VirtualRoom {
 /// Makes a virtual room for an account. One that nobody pushes into for a while ends
 /// (`sessions.virtual_room_idle_seconds`).
 #[utoipa::path(post, path = "/api/v1/virtual-rooms", tag = "virtual rooms", security(("token" = ["operate"])),
-    request_body = Owner,
-    responses((status = 201, body = VirtualRoom), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "createVirtualRoom", request_body = Owner,
+    responses((status = 201, description = "The id of the new room.", body = VirtualRoom), OrProblem))]
 pub(super) async fn create(
     caller: Caller<Operate>,
     Body(given): Body<Owner>,
@@ -47,8 +47,8 @@ pub(super) async fn create(
 
 /// Removes a virtual room of an account. One that is not there, or belongs to another account, is passed over.
 #[utoipa::path(delete, path = "/api/v1/virtual-rooms/{room}", tag = "virtual rooms", security(("token" = ["operate"])),
-    params(("room" = String, Path, description = "Id of the virtual room."), Owner),
-    responses((status = 204), (status = "default", body = Document, content_type = "application/problem+json")))]
+    operation_id = "removeVirtualRoom", params(("room" = String, Path, description = "Id of the virtual room."), Owner),
+    responses((status = 204, description = "The account has no such room."), OrProblem))]
 pub(super) async fn remove(
     caller: Caller<Operate>,
     Path(room): Path<String>,

@@ -18,7 +18,9 @@ use tim_core::id::{AccountId, NodeName, SessionId, VirtualRoomId};
 use tim_core::presence::SessionEntry;
 use tim_core::stream::{Operation, Outcome};
 use tim_store::Account;
-use tim_wire::{ClientFrame, Command, ConnectionId, LoginToken, Tid, TimAuth, TimMessage, TimUserBean};
+use tim_wire::{
+    ClientFrame, Command, ConnectionId, ErrorCode, LoginToken, Tid, TimAuth, TimMessage, TimUserBean,
+};
 
 /// Latest end of a block, in Unix seconds: the last second of the year 9999.
 const BLOCK_UNTIL_MAX: i64 = 253_402_300_799;
@@ -62,17 +64,32 @@ pub(super) async fn set_password(node: Arc<Node>, account: AccountId, new: Strin
     set.then_some(()).ok_or_else(Problem::no_such_account)
 }
 
+/// Of users of another system who have never been here it is empty, as clients are told.
 pub(super) async fn profile(node: &Node, account: &AccountId) -> Result<TimUserBean, Problem> {
-    Ok(commands::profile(&find(node, account).await?))
+    let found = node.databases.find_account(account).await;
+    if let Some(found) = found.map_err(Problem::database)? {
+        return Ok(commands::profile(&found));
+    }
+    let is_elsewhere = Box::pin(node.accounts.is_elsewhere(node, account)).await?;
+    is_elsewhere
+        .then(TimUserBean::default)
+        .ok_or_else(Problem::no_such_account)
 }
 
-/// Fields that are given replace those that are there; the profile as it is then.
+/// Fields that are given replace those that are there; the profile as it is then. Backends name people when they make them, which
+/// may be in another system and before their first login.
 pub(super) async fn change_profile(
     node: Arc<Node>,
     account: AccountId,
     given: TimUserBean,
 ) -> Result<TimUserBean, Problem> {
-    Box::pin(commands::store_profile(&node, &account, &given)).await?;
+    let store = || Box::pin(commands::store_profile(&node, &account, &given));
+    let mut stored = store().await;
+    let is_missing = matches!(&stored, Err(refusal) if refusal.code == ErrorCode::Account);
+    if is_missing && Box::pin(node.accounts.introduce(&node, &account)).await? {
+        stored = store().await;
+    }
+    stored?;
     Box::pin(profile(&node, &account)).await
 }
 

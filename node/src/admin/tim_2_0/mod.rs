@@ -1,5 +1,5 @@
-//! The HTTP admin API of tim 2.0, for backends that speak it: POST, console user and password in headers, JSON or a form
-//! in the body, a `TimAck` as the answer (section 19.1 of the wire protocol).
+//! The HTTP admin API of tim 2.0, for backends that speak it: console user and password in headers, JSON or a form in the body or
+//! the fields in the query, a `TimAck` as the answer (section 19.1 of the wire protocol).
 //!
 //! What the reference registers and leaves empty does here what its name says ([`people`]).
 
@@ -17,10 +17,11 @@ use crate::system_messages;
 use axum::body::Body;
 use axum::extract::{FromRequest, Request, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::post;
+use axum::routing::{MethodFilter, MethodRouter, on};
 use axum::{Router, middleware};
+use std::borrow::Cow;
 use std::convert::Infallible;
 use std::sync::Arc;
 use tim_catalogue::administration::INVALID_REQUEST;
@@ -52,7 +53,7 @@ async fn caller(parts: &Parts, state: &AdminState) -> Result<Caller<Admin>, Resp
     let node = started(state).map_err(|problem| refused(&problem))?;
     let from = address(parts).map_err(|problem| refused(&problem))?;
     let text = |name| header_text(&parts.headers, name);
-    let (name, password) = (text("username"), text("password"));
+    let (name, password) = (&*text("username"), &*text("password"));
     let fits = state.access.by_password(&node, (name, password), from);
     if let Err(problem) = Box::pin(fits).await {
         Observed::refused(Interface::Tim20, &node, (None, from), problem.name());
@@ -81,7 +82,9 @@ impl FromRequest<AdminState> for Call {
             .await
             .map_err(|problem| refused(&problem))?;
         let kind = header_text(&parts.headers, header::CONTENT_TYPE.as_str());
-        let input = HttpCall::read(&body, kind).map_err(|error| refused(&error.into()))?;
+        let input = HttpCall::read(&body, &kind)
+            .and_then(|call| call.with_query(parts.uri.query().unwrap_or_default()))
+            .map_err(|error| refused(&error.into()))?;
         Ok(Self { caller, input })
     }
 }
@@ -95,7 +98,7 @@ impl FromRequest<AdminState> for FrameCall {
         let body = limits::body(body, state)
             .await
             .map_err(|problem| refused(&problem))?;
-        let text = |name: &str| header_text(&parts.headers, name).to_owned();
+        let text = |name: &str| header_text(&parts.headers, name).into_owned();
         Ok(Self {
             caller,
             id: text("id"),
@@ -105,9 +108,19 @@ impl FromRequest<AdminState> for FrameCall {
     }
 }
 
-fn header_text<'header>(headers: &'header HeaderMap, name: &str) -> &'header str {
-    let value = headers.get(name).and_then(|value| value.to_str().ok());
-    value.unwrap_or_default()
+/// Names and passwords have all letters there are, and come as they are.
+fn header_text<'header>(headers: &'header HeaderMap, name: &str) -> Cow<'header, str> {
+    let value = headers.get(name).map(HeaderValue::as_bytes);
+    String::from_utf8_lossy(value.unwrap_or_default())
+}
+
+/// The reference asks for no method.
+fn call<Handler, Extracted>(handler: Handler) -> MethodRouter<AdminState>
+where
+    Handler: axum::handler::Handler<Extracted, AdminState>,
+    Extracted: 'static,
+{
+    on(MethodFilter::POST.or(MethodFilter::GET), handler)
 }
 
 fn refused(problem: &Problem) -> Response {
@@ -129,17 +142,17 @@ fn told(outcome: Result<Ack, Problem>) -> Response {
 /// The routes, at the root of the admin port.
 pub(super) fn router(state: AdminState) -> Router<AdminState> {
     Router::new()
-        .route("/timToken", post(token))
-        .route("/timRegister", post(register))
-        .route("/timResetAuth", post(reset_password))
-        .route("/timModifyUserInfo", post(change_profile))
-        .route("/timVroom", post(virtual_room))
-        .route("/timBlockUser", post(block))
-        .route("/timBlockList", post(blocks))
-        .route("/timOnline", post(who_is_online))
-        .route("/timDetect", post(probe))
-        .route("/timOsMessage", post(system_message))
-        .route("/timMessage", post(message))
+        .route("/timToken", call(token))
+        .route("/timRegister", call(register))
+        .route("/timResetAuth", call(reset_password))
+        .route("/timModifyUserInfo", call(change_profile))
+        .route("/timVroom", call(virtual_room))
+        .route("/timBlockUser", call(block))
+        .route("/timBlockList", call(blocks))
+        .route("/timOnline", call(who_is_online))
+        .route("/timDetect", call(probe))
+        .route("/timOsMessage", call(system_message))
+        .route("/timMessage", call(message))
         .merge(people::router())
         .route_layer(middleware::from_fn_with_state(state.clone(), switched_on))
         .route_layer(middleware::from_fn_with_state(state, in_turn))

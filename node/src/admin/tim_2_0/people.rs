@@ -1,7 +1,7 @@
 //! Rosters and rooms: what the reference answers for rooms of its own, and the paths that it registers and leaves empty.
 //! Those have the names of the server API's arguments as fields: `fromnode` in whose name, `tonode`, `room`, `msg`.
 
-use super::{Call, json, refused, told};
+use super::{Call, call, json, refused, told};
 use crate::admin::access::Concerned;
 use crate::admin::ack::Ack;
 use crate::admin::operations;
@@ -12,18 +12,17 @@ use crate::commands::Actor;
 use crate::commands::in_name_of::List;
 use axum::Router;
 use axum::response::Response;
-use axum::routing::post;
 use std::sync::Arc;
 
 /// What the audit calls an operation, and tim's number of it.
 type What = (&'static str, i32);
 
 pub(super) fn router() -> Router<AdminState> {
-    let roster = |what: What| post(move |call| with_peer(call, what));
-    let room = |what: What| post(move |call| with_room(call, what));
+    let roster = |what: What| call(move |given| with_peer(given, what));
+    let room = |what: What| call(move |given| with_room(given, what));
     Router::new()
-        .route("/timNewRoom", post(new_room))
-        .route("/timModifyRoomInfo", post(change_room))
+        .route("/timNewRoom", call(new_room))
+        .route("/timModifyRoomInfo", call(change_room))
         .route("/timAddroster", roster(("add_to_roster", request::ADD_ROSTER)))
         .route(
             "/timRmroster",
@@ -44,9 +43,9 @@ pub(super) fn router() -> Router<AdminState> {
             "/timBlockRoomMember",
             room(("ban_from_room", request::BLOCK_ROOM_MEMBER)),
         )
-        .route("/timBlockRosterList", post(blocked_accounts))
-        .route("/timBlockRoomList", post(blocked_rooms))
-        .route("/timBlockRoomMemberlist", post(banned))
+        .route("/timBlockRosterList", call(blocked_accounts))
+        .route("/timBlockRoomList", call(blocked_rooms))
+        .route("/timBlockRoomMemberlist", call(banned))
 }
 
 async fn new_room(call: Call) -> Response {

@@ -7,8 +7,9 @@ use tim_core::placement;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
+use crate::outbox::Departure;
 use crate::read;
-use crate::schema::{CONVERSATION, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
+use crate::schema::{CONVERSATION, OUTBOX, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
 use crate::statement::KeyRows;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -27,7 +28,8 @@ pub enum Detached {
 
 impl Database {
     /// Takes an account out of a room, whatever it was to it. A room that it founded goes to the manager, or else the
-    /// member, who has been in it for longest, and ends where nobody is left.
+    /// member, who has been in it for longest, and ends where nobody is left. The events of it are stored with it; `now_ns` is the
+    /// wall clock in Unix nanoseconds.
     ///
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it is done again.
@@ -36,6 +38,7 @@ impl Database {
         epoch: Epoch,
         room: &RoomId,
         account: &AccountId,
+        now_ns: i64,
     ) -> Result<Detached, StoreError> {
         let conversation = placement::room_conversation(room);
         let successor = self.successor(epoch, &conversation, account).await?;
@@ -46,7 +49,7 @@ impl Database {
                     .admit_one(&conversation.0, epoch, Access::Write)
                     .await?;
                 let done = transaction
-                    .detach_from_room(conversation, account, successor)
+                    .detach_from_room(conversation, (account, successor), now_ns)
                     .await?;
                 Ok((transaction, done))
             })
@@ -131,8 +134,8 @@ impl Transaction {
     async fn detach_from_room(
         &mut self,
         id: &ConversationId,
-        account: &AccountId,
-        successor: Option<&AccountId>,
+        (account, successor): (&AccountId, Option<&AccountId>),
+        now_ns: i64,
     ) -> Result<Detached, StoreError> {
         let Some((state, true)) = self.lock_conversation(id).await? else {
             return Ok(Detached::Done);
@@ -179,6 +182,17 @@ impl Transaction {
             let nothing = RoomMember::stranger(account.clone());
             let changed = self.database.member_row(slot, &conversation, &nothing, version)?;
             self.upsert(&ROOM_MEMBER, vec![changed]).await?;
+        }
+        let events = self.database.events_of_departure(&Departure {
+            account,
+            was_member,
+            before: &room,
+            after: &left,
+            version,
+            at_ns: now_ns.max(state.last_timestamp_ns.saturating_add(1)),
+        })?;
+        if !events.is_empty() {
+            self.insert_new(&OUTBOX, events).await?;
         }
         Ok(Detached::Done)
     }

@@ -43,7 +43,7 @@ pub(crate) async fn an_account(database: &Database, pair: &Pair, room: &Room) {
     database.detach_from_chat(EPOCH, &pair.id).await.unwrap();
     let founder = crate::support::account("member-0");
     let done = database
-        .detach_from_room(EPOCH, &room.id, &founder)
+        .detach_from_room(EPOCH, &room.id, &founder, NOW_NS)
         .await
         .unwrap();
     assert_eq!(done, Detached::Done);

@@ -5,13 +5,15 @@ use tim_core::id::{AccountId, ConversationId, DeviceClass, Seq};
 use tim_core::placement;
 use tim_store::{
     Account, AccountRow, Block, Created, CursorAdvance, Database, DeletedId, Deletion, Detached,
-    EntriesAfter, HistoryQuery, ListEntry, Listed, ListedConversation, Listing, Removal,
+    EntriesAfter, Happened, HistoryQuery, ListEntry, Listed, ListedConversation, Listing, Recipient, Removal,
+    RoomNews,
 };
 
+use crate::outbox::announcing;
 use crate::repartition::{HALF, Split};
 use crate::room::Room;
 use crate::support::{
-    EPOCH, Engine, Fresh, Pair, account, append_one, on_every_engine, state_of, stored, submission,
+    EPOCH, Engine, Fresh, NOW_NS, Pair, account, append_one, on_every_engine, state_of, stored, submission,
 };
 
 on_every_engine!(
@@ -128,7 +130,10 @@ async fn delete(database: &Database, deletion: &Deletion) {
                     .unwrap();
             }
             Listed::Room(room) => {
-                let done = database.detach_from_room(EPOCH, room, account).await.unwrap();
+                let done = database
+                    .detach_from_room(EPOCH, room, account, NOW_NS)
+                    .await
+                    .unwrap();
                 assert_eq!(done, Detached::Done);
             }
         }
@@ -360,9 +365,20 @@ async fn what_was_said_to_a_deleted_account_goes_with_who_said_it(engine: Engine
     assert_eq!(rows_that_name_it(&fresh).await, "0");
 }
 
+/// What others outside were told of departures, oldest first.
+async fn departures(database: &Database) -> Vec<(RoomNews, AccountId)> {
+    let events = database.waiting_events(Recipient::Webhook, 100).await.unwrap();
+    let told = events.into_iter().filter_map(|event| match event.happened {
+        Some(Happened::RoomChanged { change, by, .. }) => Some((change, by)),
+        _ => None,
+    });
+    told.filter(|(change, _)| !matches!(change, RoomNews::Created | RoomNews::Joined(_)))
+        .collect()
+}
+
 async fn a_room_goes_to_whoever_is_in_it_longest(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let database = fresh.node().await;
+    let database = announcing(&fresh, false).await;
     let (alice, carol) = (account("alice"), account("carol"));
     let room = room_of(&database, "alice", &["carol", "bob"]).await;
     let of = |id: &Room| {
@@ -373,8 +389,12 @@ async fn a_room_goes_to_whoever_is_in_it_longest(engine: Engine) {
             states[0].clone().unwrap().room.unwrap()
         }
     };
+    let later = NOW_NS + 1_000;
     for _ in 0..2 {
-        let done = database.detach_from_room(EPOCH, &room.id, &alice).await.unwrap();
+        let done = database
+            .detach_from_room(EPOCH, &room.id, &alice, later)
+            .await
+            .unwrap();
         assert_eq!(done, Detached::Done);
         let left = of(&room).await;
         assert_eq!(
@@ -383,15 +403,26 @@ async fn a_room_goes_to_whoever_is_in_it_longest(engine: Engine) {
             "carol came before bob"
         );
     }
-    for (leaving, founder) in [("carol", account("bob")), ("bob", AccountId::system())] {
+    for (leaving, founder, now_ns) in [
+        ("carol", account("bob"), later + 10),
+        ("bob", AccountId::system(), later + 20),
+    ] {
         let done = database
-            .detach_from_room(EPOCH, &room.id, &account(leaving))
+            .detach_from_room(EPOCH, &room.id, &account(leaving), now_ns)
             .await
             .unwrap();
         assert_eq!(done, Detached::Done);
         assert_eq!(of(&room).await.founder, founder);
     }
     assert!(of(&room).await.cancelled, "nobody is left");
+    let told = [
+        (RoomNews::Modified, alice.clone()),
+        (RoomNews::Left(alice.clone()), alice),
+        (RoomNews::Modified, carol.clone()),
+        (RoomNews::Left(carol.clone()), carol),
+        (RoomNews::Cancelled, account("bob")),
+    ];
+    assert_eq!(departures(&database).await, told, "each once");
 }
 
 async fn the_task_is_found_by_others_and_begins_once(engine: Engine) {

@@ -5,7 +5,7 @@
 use crate::support::administered::{Administered, JSON};
 use crate::support::operators::Operators;
 use crate::support::raw::{self, DOMAIN, Raw, auth};
-use crate::support::{Cluster, reference};
+use crate::support::{Cluster, http, reference};
 use serde_json::{Value, json};
 use tim_wire::structs::business;
 use tim_wire::{Command, Encoding, TimAck, TimAuth, TimReq, Token};
@@ -86,6 +86,23 @@ async fn a_backend_without_a_password_names_the_account_or_its_login() {
     // In no domain that name is somebody else's, who is not there.
     let (_, refused) = it.post("/timToken", JSON, r#"{"name":"alice"}"#).await;
     assert_eq!(refused["error"]["code"], 4106, "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_password_is_looked_at_however_a_backend_writes_it() {
+    let it = Administered::start(1, "tim_2_0_api = true").await;
+    it.register("alice").await;
+    let console = [("username", "console"), ("password", "let me in")];
+    for (password, is_right) in [("secret", true), ("mistyped", false)] {
+        let asked = json!({"name": "alice", "Password": password, "domain": DOMAIN});
+        let (_, given) = it.post("/timToken", JSON, &asked.to_string()).await;
+        assert_eq!(given["ok"], is_right, "{given}");
+        let path = format!("/timToken?name=alice&password={password}&domain={DOMAIN}");
+        let answer = http::request_with(it.cluster.nodes[0].admin_port, ("GET", &path), &console, b"");
+        let given: Value = serde_json::from_slice(&answer.await.unwrap().1).unwrap();
+        assert_eq!(given["ok"], is_right, "{given}");
+    }
+    assert!(!it.cluster.log(0).contains("mistyped"), "queries are in no log");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

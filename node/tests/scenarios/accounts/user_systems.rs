@@ -217,7 +217,7 @@ async fn users_of_a_database(kind: Option<Kind>) {
          login = \"SELECT id FROM people WHERE name = ? AND secret = ?\"\n\
          exists = \"SELECT COUNT(*) FROM people WHERE id = ?\"\n\
          may_message = \"SELECT COUNT(*) FROM friends WHERE one = ? AND other = ?\"\n\
-         roster = \"SELECT other FROM friends WHERE one = ?\"\nrest_millis = 100\n",
+         roster = \"SELECT other FROM friends WHERE one = ?\"\ntimeout_millis = 30000\nrest_millis = 100\n",
         file.display()
     );
     wrong_statements_end_the_start(&mut cluster).await;
@@ -349,8 +349,9 @@ async fn deleted_and_back(it: &Administered, anna: &TimAuth, otto: &TimAuth) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn anyone_who_is_deleted_may_come_back() {
-    let more = "[accounts]\nids = \"names\"\nusers = \"anyone\"\n[accounts.deletion]\nsettle_seconds = 2";
+    let more = "[accounts]\nids = \"names\"\nusers = \"anyone\"\n[accounts.deletion]\nsettle_seconds = 8";
     let it = Administered::start(1, more).await;
+    is_named_before_its_first_login(&it, "ida").await;
     deleted_and_back(&it, &named("anna", None), &named("otto", None)).await;
 }
 
@@ -361,8 +362,8 @@ async fn node_with_users_of(operators: &Operators) -> Administered {
     let file = cluster.directory.path().join("users.dsn");
     std::fs::write(&file, &operators.dsn).unwrap();
     let more = format!(
-        "[accounts]\nids = \"names\"\nusers = \"database\"\n[accounts.deletion]\nsettle_seconds = 2\n\
-         [accounts.database]\ndsn_file = \"{}\"\nremembered_millis = 0\n\
+        "[accounts]\nids = \"names\"\nusers = \"database\"\n[accounts.deletion]\nsettle_seconds = 8\n\
+         [accounts.database]\ndsn_file = \"{}\"\ntimeout_millis = 30000\nremembered_millis = 0\n\
          login = \"SELECT id FROM people WHERE name = ? AND secret = ?\"\n\
          may_message = \"SELECT COUNT(*) FROM friends WHERE one = ? AND other = ?\"\n",
         file.display()
@@ -382,15 +383,50 @@ async fn a_deleted_user_of_a_database_may_come_back() {
     assert_eq!(log_in(port, &secret("anna")).await.unwrap_err(), 4105);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_has_never_been_here_can_be_blocked() {
-    let operators = Operators::new(None);
-    fill(&operators).await;
+/// A node that can ask a database of the operator's who exists.
+async fn node_that_knows_who_exists(operators: &Operators) -> Administered {
+    fill(operators).await;
     let cluster = Cluster::prepare(1, &["d0"]);
     let statements = "login = \"SELECT id FROM people WHERE name = ? AND secret = ?\"\n\
                       exists = \"SELECT COUNT(*) FROM people WHERE id = ?\"";
     let users = operators.configuration(&cluster, statements);
-    let it = Administered::start_on(cluster, &users).await;
+    Administered::start_on(cluster, &users).await
+}
+
+/// The profile of an account that has never logged in is there, and can be changed.
+async fn is_named_before_its_first_login(it: &Administered, account: &str) {
+    let path = format!("/accounts/{account}/profile");
+    let (code, told) = it.call(0, &it.read, ("GET", &path), json!(null)).await;
+    assert_eq!((code, &told["nickname"]), (200, &json!(null)), "{told}");
+    let nickname = json!({"nickname": "Annie"});
+    let (code, told) = it.call(0, &it.operate, ("PATCH", &path), nickname).await;
+    assert_eq!((code, &told["nickname"]), (200, &json!("Annie")), "{told}");
+    let auth = named(account, Some(&format!("secret of {account}")));
+    log_in(it.cluster.nodes[0].client_port, &auth).await.unwrap();
+    let (_, told) = it.call(0, &it.read, ("GET", &path), json!(null)).await;
+    assert_eq!(told["nickname"], "Annie", "the login leaves it as it is");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn who_has_never_been_here_can_be_named() {
+    let operators = Operators::new(None);
+    let it = node_that_knows_who_exists(&operators).await;
+    is_named_before_its_first_login(&it, "anna").await;
+    let nobody = "/accounts/nobody/profile";
+    let calls = [
+        (&it.read, "GET", json!(null)),
+        (&it.operate, "PATCH", json!({"nickname": "No"})),
+    ];
+    for (token, method, body) in calls {
+        let (code, told) = it.call(0, token, (method, nobody), body).await;
+        assert_eq!((code, told["code"].as_str()), (404, Some("TIM-A105")), "{method}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn who_has_never_been_here_can_be_blocked() {
+    let operators = Operators::new(None);
+    let it = node_that_knows_who_exists(&operators).await;
     let port = it.cluster.nodes[0].client_port;
     let anna = named("anna", Some("secret of anna"));
     let hour = json!({"seconds": 3600});

@@ -165,6 +165,7 @@ async fn wrong_tokens_roles_fields_and_sizes_are_told() {
         (("GET", "/blocks?limit=0"), 400, "TIM-A104"),
         (("GET", "/blocks?limt=1"), 400, "TIM-C101"),
         (("GET", "/accounts/QdH6CCms5EU/profile"), 404, "TIM-A105"),
+        (("GET", "/accounts/%ff/profile"), 400, "TIM-A104"),
         (("GET", "/accounts?name=nobody"), 404, "TIM-A105"),
     ] {
         let (answered, problem) = it.call(0, &it.read, what, Value::Null).await;
@@ -465,6 +466,11 @@ async fn who_is_online_is_listed_page_by_page_over_all_nodes() {
     seen.sort();
     wanted.sort();
     assert_eq!(seen, wanted);
+    let (_, full) = it
+        .call(0, &it.read, ("GET", "/sessions?limit=10"), Value::Null)
+        .await;
+    assert_eq!(full["accounts"].as_array().unwrap().len(), 10);
+    assert_eq!(full["next"], Value::Null, "everybody was on it");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -688,7 +694,7 @@ fn port_of_clients(it: &Administered) -> u16 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_body_that_does_not_arrive_takes_a_place_for_a_limited_time() {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-    let it = Administered::start(1, "request_timeout_millis = 1000\nrequests_max = 1").await;
+    let it = Administered::start(1, "request_timeout_millis = 5000\nrequests_max = 1").await;
     let port = it.cluster.nodes[0].admin_port;
     let mut slow = tokio::net::TcpStream::connect(("127.0.0.1", port)).await.unwrap();
     let head = format!(

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
+use crate::support::administered::Administered;
 use crate::support::raw::Raw;
 use crate::support::receiver::{Receiver, Told};
 use crate::support::{Cluster, PATIENCE};
@@ -129,12 +130,8 @@ async fn who_goes_is_told_outside_also_where_friends_are_not_to_know() {
     assert!(bob.silent(Command::Presence, TOGETHER).await);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rooms_tell_who_comes_and_what_is_said() {
-    let receiver = Receiver::start().await;
-    let mut cluster = prepare(1, &receiver, "include_content = true");
-    cluster.run_all().await;
-    let (mut alice, _bob, ids) = friends(&cluster, [0, 0]).await;
+/// A room with members that its founder has taken in; its id.
+async fn new_room(founder: &mut Raw, members: &[&str]) -> String {
     let ask = |rtype, node: &str, other: Option<&str>| TimReq {
         rtype: Some(rtype),
         node: Some(node.to_owned()),
@@ -142,13 +139,25 @@ async fn rooms_tell_who_comes_and_what_is_said() {
         req_int: Some(2),
         ..TimReq::default()
     };
-    alice
+    founder
         .send_struct(Command::Business, &ask(business::NEW_ROOM, "topic", None))
         .await;
-    let room = alice.ack(Command::Business).await.n.unwrap();
-    let pull = ask(business::PULL_ROOM, &room, Some(&ids[1]));
-    alice.send_struct(Command::Business, &pull).await;
-    assert!(alice.ack(Command::Business).await.ok);
+    let room = founder.ack(Command::Business).await.n.unwrap();
+    for member in members {
+        let pull = ask(business::PULL_ROOM, &room, Some(member));
+        founder.send_struct(Command::Business, &pull).await;
+        assert!(founder.ack(Command::Business).await.ok);
+    }
+    room
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rooms_tell_who_comes_and_what_is_said() {
+    let receiver = Receiver::start().await;
+    let mut cluster = prepare(1, &receiver, "include_content = true");
+    cluster.run_all().await;
+    let (mut alice, _bob, ids) = friends(&cluster, [0, 0]).await;
+    let room = new_room(&mut alice, &[&ids[1]]).await;
     let said = TimMessage {
         ms_type: message_kind::ROOM,
         od_type: operation::NORMAL,
@@ -169,6 +178,39 @@ async fn rooms_tell_who_comes_and_what_is_said() {
         .await;
     let created = |event: &Value| event["change"] == "created" && event["by"] == ids[0];
     assert!(of_type(&receiver, "room.changed").iter().any(created));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rooms_tell_that_an_account_was_deleted() {
+    let receiver = Receiver::start().await;
+    let cluster = prepare(1, &receiver, "events = [\"room.changed\"]");
+    let webhooks = cluster.extra.clone();
+    let more = format!("{webhooks}[accounts.deletion]\nsettle_seconds = 8");
+    let it = Administered::start_on(cluster, &more).await;
+    let (mut alice, mut bob, ids) = friends(&it.cluster, [0, 0]).await;
+    let alone = new_room(&mut alice, &[]).await;
+    let handed_over = new_room(&mut alice, &[&ids[1]]).await;
+    let joined = new_room(&mut bob, &[&ids[0]]).await;
+    let path = format!("/accounts/{}", ids[0]);
+    let (code, begun) = it.call(0, &it.admin, ("DELETE", &path), Value::Null).await;
+    assert_eq!(code, 202, "{begun}");
+    let changes = |it: &Receiver, room: &str| -> Vec<String> {
+        let told = of_type(it, "room.changed").into_iter();
+        let told = told.filter(|event| event["room"] == room && event["by"] == ids[0]);
+        told.map(|event| event["change"].as_str().unwrap().to_owned())
+            .collect()
+    };
+    for (room, told) in [
+        (&alone, &["created", "cancelled"][..]),
+        (&handed_over, &["created", "joined", "modified", "left"]),
+        (&joined, &["left"]),
+    ] {
+        receiver
+            .until("what became of a room", |it| changes(it, room) == told)
+            .await;
+    }
+    let left = |event: &Value| event["change"] == "left" && event["account"] == ids[0];
+    assert!(of_type(&receiver, "room.changed").iter().any(left));
 }
 
 /// Different events: one that was accepted when its node was killed comes again under its id.

@@ -397,3 +397,24 @@ async fn a_client_that_reads_slowly_gets_a_large_message_once() {
     );
     bob.ping().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn files_reach_whole_who_reads_slower_than_they_are_sent() {
+    /// Together more than a socket holds, and less than may wait for a session.
+    const PIECES: u8 = 120;
+    let cluster = Cluster::start(1, &["d0"]).await;
+    let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
+    let mut alice = cluster.login(0, "alice").await;
+    let mut bob = cluster.login(0, "bob").await;
+    for piece in 0..PIECES {
+        alice
+            .send_big(Command::BigBinary, &bob_id, &vec![piece; 100_000])
+            .await;
+    }
+    // Everything is on its way, and nothing of it has been read.
+    alice.ping().await;
+    for piece in 0..PIECES {
+        let (from, data) = bob.big(Command::BigBinary).await;
+        assert!(from == alice_id && data == vec![piece; 100_000], "{piece}");
+    }
+}

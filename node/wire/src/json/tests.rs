@@ -69,6 +69,14 @@ fn base64_may_be_broken_into_lines() {
 }
 
 #[test]
+fn bytes_may_be_a_list_of_numbers() {
+    let stream: TimStream = read(r#"{"VNode":"room","body":[1,2,255]}"#).unwrap();
+    assert_eq!(stream.body.as_deref(), Some(&[1, 2, 255][..]));
+    let stream: TimStream = read(r#"{"VNode":"room","body":[1,256,"2"]}"#).unwrap();
+    assert_eq!(stream.body, None);
+}
+
+#[test]
 fn a_wrong_type_leaves_the_other_members() {
     let message: TimMessage = read(
         r#"{"msType":"2","odType":1,"toTid":{"node":"bob","termtyp":[{"a":[]}]},"mid":1.5,"udtype":70000,

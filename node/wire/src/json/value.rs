@@ -104,6 +104,22 @@ impl JsonValue for Bytes {
         };
         decoded.ok().map(Self::from)
     }
+
+    /// As a list of numbers, as arrays of JavaScript are written and the reference reads them too.
+    fn from_list<'de, A: SeqAccess<'de>>(
+        mut list: A,
+        memory: &mut ElementMemory,
+    ) -> Result<Option<Self>, A::Error> {
+        let (mut bytes, mut are_bytes) = (Vec::new(), true);
+        while let Some(element) = list.next_element_seed(Lenient::<i64>::new(memory))? {
+            charge::<u8, A::Error>(memory)?;
+            match element.and_then(|number| u8::try_from(number).ok()) {
+                Some(byte) => bytes.push(byte),
+                None => are_bytes = false,
+            }
+        }
+        Ok(are_bytes.then(|| bytes.into()))
+    }
 }
 
 /// Books an element of type `T`.
