@@ -3,7 +3,7 @@
 use crate::support::administered::Administered;
 use crate::support::database::{Kind, Server};
 use crate::support::raw::{self, Raw};
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{Cluster, PATIENCE, loud_lines};
 use serde_json::{Value, json};
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -62,7 +62,7 @@ impl Deployment {
     /// The cluster, once it serves.
     pub async fn running(&self) -> Arc<Running> {
         let start = || async {
-            let cluster = Cluster::prepare(self.n_nodes, &["d0", "d1"]);
+            let cluster = Cluster::prepare(self.n_nodes, &["d0", "d1"]).steady();
             // The grace: a busy machine must not have the nodes push what a test is about to ask for.
             let sessions = format!(
                 "[limits]\nregistrations_per_address_per_minute = 0\n\
@@ -95,12 +95,11 @@ impl Drop for Running {
     /// Whatever clients did wrong is no news to whoever runs the cluster.
     fn drop(&mut self) {
         let cluster = &self.administered.cluster;
-        let logs = (0..cluster.nodes.len()).map(|node| cluster.log(node));
-        let loud = |line: &&str| line.contains(" WARN ") || line.contains(" ERROR ");
-        let loud: Vec<String> = logs
-            .flat_map(|log| log.lines().filter(loud).map(str::to_owned).collect::<Vec<_>>())
-            .collect();
-        assert!(loud.is_empty(), "above INFO was logged: {loud:#?}");
+        for node in 0..cluster.nodes.len() {
+            let log = cluster.log(node);
+            let loud = loud_lines(&log);
+            assert!(loud.is_empty(), "above INFO was logged: {loud:#?}");
+        }
     }
 }
 

@@ -47,6 +47,11 @@ impl Administered {
         Self::start_on(Cluster::prepare(nodes, &["d0", "d1"]), more).await
     }
 
+    /// The same where no node is killed or stopped, see [`Cluster::steady`].
+    pub async fn start_steady(nodes: usize, more: &str) -> Self {
+        Self::start_on(Cluster::prepare(nodes, &["d0", "d1"]).steady(), more).await
+    }
+
     /// The same with the server API of tim 2.1, by the lines of its section.
     pub async fn start_with_server_api(nodes: usize, more: &str, server_api: &str) -> Self {
         let mut cluster = Cluster::prepare(nodes, &["d0", "d1"]);

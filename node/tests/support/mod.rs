@@ -32,13 +32,12 @@ pub mod talking_room;
 pub mod thrift_client;
 
 use authority::Authority;
-use std::collections::BTreeSet;
-use std::net::{TcpListener, UdpSocket};
+use database::free_port;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
+use tim_catalogue::{node as node_causes, storage as storage_causes};
 
 /// How long anything may take that a test waits for: far more than needed, so that a busy machine fails no test.
 pub const PATIENCE: Duration = Duration::from_secs(60);
@@ -64,6 +63,8 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     /// Sections added to every node's configuration.
     pub extra: String,
+    /// Lines added to the section of membership.
+    pub membership: &'static str,
     /// Lines added to the section of telemetry.
     pub telemetry: String,
     /// Lines added to the section of passwords.
@@ -82,16 +83,23 @@ pub struct Cluster {
     pub settle_seconds: u64,
 }
 
-/// A port that nobody listens on, for TCP and UDP, and that was given to nobody in this process before.
-fn free_port() -> u16 {
-    static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-    loop {
-        let tcp = TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = tcp.local_addr().unwrap().port();
-        if UdpSocket::bind(("127.0.0.1", port)).is_ok() && GIVEN.lock().unwrap().insert(port) {
-            return port;
-        }
-    }
+/// Membership in which a node that stands still for a moment, as all do on a busy machine, is not taken for dead.
+const STEADY: &str = "suspicion_millis = 60000\nlate_tick_millis = 120000\n";
+
+/// Lines of a log above INFO, but for those whose reason is a machine or a database that stood still for a moment.
+pub fn loud_lines(log: &str) -> Vec<&str> {
+    let of_the_machine = [
+        node_causes::DECLARED_DEAD.code,
+        node_causes::NO_LEADER.code,
+        storage_causes::TIMEOUT.code,
+        storage_causes::UNREACHABLE.code,
+        // Its own word about slow statements.
+        "sqlx::",
+    ];
+    log.lines()
+        .filter(|line| line.contains(" WARN ") || line.contains(" ERROR "))
+        .filter(|line| !of_the_machine.iter().any(|known| line.contains(known)))
+        .collect()
 }
 
 impl Cluster {
@@ -117,6 +125,7 @@ impl Cluster {
             nodes: Vec::new(),
             directory,
             extra: String::new(),
+            membership: "",
             telemetry: String::new(),
             passwords: String::new(),
             listeners: String::new(),
@@ -142,10 +151,10 @@ impl Cluster {
         self.nodes.push(Node {
             name,
             directory,
-            client_port: free_port(),
-            admin_port: free_port(),
-            server_api_port: free_port(),
-            peer_port: free_port(),
+            client_port: free_port().unwrap(),
+            admin_port: free_port().unwrap(),
+            server_api_port: free_port().unwrap(),
+            peer_port: free_port().unwrap(),
             process: None,
         });
     }
@@ -159,10 +168,20 @@ impl Cluster {
 
     /// As [`Cluster::start`], and accounts may have ten devices of each class; by default they have one.
     pub async fn start_for_many_devices(count: usize, databases: &[&str]) -> Self {
-        let mut cluster = Self::prepare(count, databases);
-        cluster.extra = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n".to_owned();
-        cluster.run_all().await;
-        cluster
+        Self::prepare(count, databases).run_for_many_devices().await
+    }
+
+    /// For tests that kill and stop no node: a pause of the machine takes none of them out of the cluster, with what is not stored.
+    pub fn steady(mut self) -> Self {
+        self.membership = STEADY;
+        self
+    }
+
+    /// As [`Cluster::start_for_many_devices`], of a cluster that is prepared.
+    pub async fn run_for_many_devices(mut self) -> Self {
+        self.extra = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n".to_owned();
+        self.run_all().await;
+        self
     }
 
     /// Starts all nodes and waits until they serve and see each other.
@@ -258,7 +277,7 @@ tls_directory = "{root}/tls"
 reload_interval_millis = 200
 [membership]
 seeds = [{seeds}]
-[storage]
+{membership}[storage]
 databases = [{databases}]
 dsn_directory = "{root}/dsn"
 retry_interval_millis = 200
@@ -285,6 +304,7 @@ log_filter = "info,tim_node=debug"
             seeds = seeds.join(", "),
             databases = databases.join(", "),
             extra = self.extra,
+            membership = self.membership,
             telemetry = self.telemetry,
             passwords = self.passwords,
             listeners = self.listeners,

@@ -46,7 +46,7 @@ impl Operators {
         std::fs::write(&file, &self.dsn).unwrap();
         format!(
             "[accounts]\nids = \"names\"\nusers = \"database\"\n[accounts.database]\ndsn_file = \"{}\"\n\
-             rest_millis = 100\n{statements}\n",
+             timeout_millis = 30000\nrest_millis = 100\n{statements}\n",
             file.display()
         )
     }

@@ -19,8 +19,11 @@ pub struct People {
 }
 
 impl People {
+    /// On a cluster of its own of which no node is killed or stopped.
     pub async fn online(nodes: usize, names: &[&'static str]) -> Self {
-        Self::online_at(Cluster::start(nodes, &["d0", "d1"]).await, names).await
+        let mut cluster = Cluster::prepare(nodes, &["d0", "d1"]).steady();
+        cluster.run_all().await;
+        Self::online_at(cluster, names).await
     }
 
     pub async fn online_at(cluster: Cluster, names: &[&'static str]) -> Self {

@@ -369,6 +369,11 @@ impl Raw {
         }
     }
 
+    /// Drops what has come of a command while something else was waited for.
+    pub fn forget(&mut self, command: Command) {
+        self.waiting.retain(|frame| frame.number != command.number());
+    }
+
     /// Whether nothing of a command comes within a time. Only for things that must not come.
     pub async fn silent(&mut self, command: Command, wait: Duration) -> bool {
         tokio::time::timeout(wait, self.frame(command)).await.is_err()

@@ -201,6 +201,11 @@ impl Write for Shared {
     }
 }
 
+fn credentials(name: &str, password: &str) -> Value {
+    let domain = Value::from("tlnet.top");
+    only(vec![(1, name.into()), (2, password.into()), (3, domain)])
+}
+
 impl ThriftClient {
     pub fn connect(port: u16) -> Self {
         let stream = stream(port);
@@ -237,9 +242,13 @@ impl ThriftClient {
     }
 
     pub fn auth(&mut self, name: &str, password: &str) -> Value {
-        let domain = Value::from("tlnet.top");
-        let bean = vec![(1, name.into()), (2, password.into()), (3, domain)];
-        self.call("Auth", only(bean)).unwrap()
+        self.call("Auth", credentials(name, password)).unwrap()
+    }
+
+    /// Whether a new connection is served: where there are too many it is closed.
+    pub fn is_served(port: u16) -> bool {
+        let auth = credentials("console", "let me in");
+        Self::connect(port).try_call("Auth", &auth).is_ok()
     }
 
     /// Calls a method with a struct of arguments.

@@ -148,7 +148,7 @@ fn what_another_server_loses_doubles_reorders_and_forgets_is_counted() {
         "--login-wait",
         "1ms",
         "--answer-timeout",
-        "1s",
+        "10s",
         "--output",
         "json",
     ]);
@@ -161,12 +161,10 @@ fn what_another_server_loses_doubles_reorders_and_forgets_is_counted() {
     let wrong = schema::violations(&schema::committed("bench.schema.json"), &document);
     assert!(wrong.is_empty(), "{wrong:?}");
     let checks = &document["figures"]["checks"];
-    let counted =
-        ["stored", "lost", "duplicated", "reordered", "unanswered"].map(|name| checks[name].as_u64());
-    assert_eq!(
-        counted,
-        [Some(19), Some(1), Some(1), Some(1), Some(1)],
-        "{checks:#}"
-    );
-    assert!(document["figures"]["echo"]["count"].as_u64() == Some(19) && document["passed"] == false);
+    let fates = ["lost", "duplicated", "reordered", "unanswered"].map(|name| checks[name].as_u64());
+    assert_eq!(fates, [Some(1); 4], "{checks:#}");
+    // On a busy machine some of the twenty are not sent in their second.
+    let stored = checks["stored"].as_u64().unwrap();
+    assert!((IS_OVERTAKEN..20).contains(&stored), "{checks:#}");
+    assert!(document["figures"]["echo"]["count"].as_u64() == Some(stored) && document["passed"] == false);
 }

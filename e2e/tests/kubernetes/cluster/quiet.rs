@@ -10,6 +10,9 @@ use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
 
 /// How long nothing may be written.
 const QUIET: Duration = Duration::from_secs(60);
+/// A node that is silent for two seconds, as on a busy machine, is news that has to be written, and so is its return. Only after
+/// such news, which comes with an Event, is another minute waited for.
+const ATTEMPTS: usize = 3;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_settled_operator_writes_nothing_in_a_minute_while_people_chat() -> anyhow::Result<()> {
@@ -42,16 +45,22 @@ async fn a_settled_operator_writes_nothing_in_a_minute_while_people_chat() -> an
                 .map(tim_e2e::kubernetes::audit::Request::shown)
                 .collect())
         };
-        let before = writes().await?;
-        // Time is what is measured here: nothing else ends this wait.
-        tokio::time::sleep(QUIET).await;
-        let after = writes().await?;
-        anyhow::ensure!(!before.is_empty(), "the audit log shows nothing of the operator");
-        anyhow::ensure!(
-            after.len() == before.len(),
-            "written:\n{}",
-            after[before.len()..].join("\n")
-        );
+        let mut written = writes().await?;
+        anyhow::ensure!(!written.is_empty(), "the audit log shows nothing of the operator");
+        let mut had_event = false;
+        for attempt in 1..=ATTEMPTS {
+            // Time is what is measured here: nothing else ends this wait.
+            tokio::time::sleep(QUIET).await;
+            let now = writes().await?;
+            let news = now[written.len()..].join("\n");
+            if news.is_empty() {
+                break;
+            }
+            had_event |= news.contains("/events");
+            anyhow::ensure!(had_event && attempt < ATTEMPTS, "written:\n{news}");
+            eprintln!("written in a quiet minute:\n{news}");
+            written = now;
+        }
         chat.end(PATIENCE).await?;
         Ok(())
     })

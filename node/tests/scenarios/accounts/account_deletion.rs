@@ -26,7 +26,7 @@ use tim_wire::structs::{business, message_kind, node_kind, operation};
 use tim_wire::{Command, Encoding, Tid, TimMessage, TimNodes, TimReq, TimUserBean, WireStruct};
 
 const MORE: &str =
-    "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n[accounts.deletion]\nsettle_seconds = 3";
+    "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n[accounts.deletion]\nsettle_seconds = 8";
 
 /// A cluster whose databases are of one engine, and their server.
 async fn start(nodes: usize, kind: Option<Kind>) -> (Administered, Option<Server>) {

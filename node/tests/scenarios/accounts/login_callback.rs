@@ -24,7 +24,9 @@ async fn who_is_asked_decides_and_the_password_as_well() {
     let receiver = Receiver::start().await;
     let mut cluster = Cluster::prepare(1, &["d0"]);
     let port = receiver.port;
-    cluster.extra = format!("[accounts.callback]\nurl = \"http://127.0.0.1:{port}/auth?key=hidden\"\n");
+    cluster.extra = format!(
+        "[accounts.callback]\nurl = \"http://127.0.0.1:{port}/auth?key=hidden\"\ntimeout_millis = 30000\n"
+    );
     cluster.run_all().await;
     cluster.register(0, "alice").await;
     let right = "secret";

@@ -175,10 +175,9 @@ async fn new_owners_are_told_of_live_sessions() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_live_sessions_logged_in_with_is_not_forgotten() {
-    let mut cluster = Cluster::prepare(3, &["d0"]);
-    cluster.extra = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n".to_owned();
-    cluster.passwords = "remembered_seconds = 3\n".to_owned();
-    cluster.run_all().await;
+    let mut cluster = Cluster::prepare(3, &["d0"]).steady();
+    cluster.passwords = "remembered_seconds = 15\n".to_owned();
+    let cluster = cluster.run_for_many_devices().await;
     let (mut registered, mut kept_elsewhere) = (0, None);
     while kept_elsewhere.is_none() {
         let name = format!("anna{registered}");
@@ -201,7 +200,7 @@ async fn what_live_sessions_logged_in_with_is_not_forgotten() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_old_or_wrong_password_gets_in_nowhere() {
-    let it = Administered::start(3, "").await;
+    let it = Administered::start_steady(3, "").await;
     let cluster = &it.cluster;
     let anna = cluster.register(0, "anna").await;
     kept_by_owners(cluster, &[0, 1, 2], 2).await;

@@ -234,8 +234,8 @@ async fn who_sends_no_ping_is_out_whatever_else_it_sends() {
     let cluster = cluster(1, "ping_timeout_seconds = 10").await;
     cluster.register(0, "alice").await;
     cluster.register(0, "bob").await;
-    let (mut pinging, mut talking) = (cluster.login(0, "alice").await, cluster.login(0, "bob").await);
     let begun = Instant::now();
+    let (mut pinging, mut talking) = (cluster.login(0, "alice").await, cluster.login(0, "bob").await);
     loop {
         talking.ask_offline().await;
         pinging.ping().await;
@@ -362,7 +362,7 @@ async fn a_blocked_account_is_out_everywhere_until_its_time(nodes: usize) {
         assert_eq!(listed, [(bob.clone(), until_ms)]);
     }
     control
-        .block_account(block(&carol, unix_ms() + 1_500))
+        .block_account(block(&carol, unix_ms() + 10_000))
         .await
         .unwrap();
     is_out(&mut other).await;
@@ -397,7 +397,8 @@ async fn a_node_that_could_not_be_told_of_a_block_finds_out() {
     let reply = loop {
         cluster.signal(2, "STOP");
         match control.block_account(block.clone()).await {
-            Ok(reply) => break reply.into_inner(),
+            Ok(reply) if !reply.get_ref().untold_nodes.is_empty() => break reply.into_inner(),
+            Ok(_) => {}
             // Stopped while it wrote, it keeps the lock of a file that all nodes share.
             Err(status) => assert_eq!(status.code(), tonic::Code::Cancelled, "{status}"),
         }
@@ -444,7 +445,7 @@ fn list(reply: Result<tonic::Response<ListBlockedAccountsReply>, tonic::Status>)
 }
 
 async fn a_token_works_once_in_the_whole_cluster(nodes: usize) {
-    let cluster = cluster(nodes, "login_interval_seconds = 0\ntoken_lifetime_seconds = 2").await;
+    let cluster = cluster(nodes, "login_interval_seconds = 0\ntoken_lifetime_seconds = 10").await;
     let bob = cluster.register(0, "bob").await;
     let port = cluster.nodes[0].client_port;
     let ask = async || {
@@ -485,7 +486,7 @@ async fn a_token_works_once_in_the_whole_cluster(nodes: usize) {
     };
     assert_eq!(refusal(&log_in(&cluster, 0, &with_a_name).await.1).0, 4115);
     let (late, _) = ask().await;
-    tokio::time::sleep(Duration::from_millis(2_100)).await;
+    tokio::time::sleep(Duration::from_millis(10_100)).await;
     let (_, ack) = log_in(&cluster, 1, &by(Token::Number(late))).await;
-    assert_eq!(refusal(&ack).0, 4115, "it lives for two seconds here");
+    assert_eq!(refusal(&ack).0, 4115, "it lives for ten seconds here");
 }

@@ -170,7 +170,7 @@ async fn it_is_off_unless_it_is_switched_on_and_strangers_only_ping() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_comes_and_goes_is_told_whatever_node_it_is_on() {
-    let it = Administered::start(3, "tim_2_1_websocket = true").await;
+    let it = Administered::start_steady(3, "tim_2_1_websocket = true").await;
     let mut accounts = BTreeMap::new();
     for name in ["alice", "bob", "carol"] {
         accounts.insert(name, it.register(name).await);

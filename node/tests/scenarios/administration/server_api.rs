@@ -4,10 +4,11 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support;
+use crate::support::PATIENCE;
 use crate::support::administered::Administered;
 use crate::support::raw::Raw;
 use crate::support::thrift_client::{ThriftClient, Value, only, texts};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tim_wire::{Command, ConnectionId, TimAck, TimAuth, TimStream, Token, WireStruct};
 
 const DOMAIN: &str = "tlnet.top";
@@ -96,7 +97,7 @@ async fn guesses_of_passwords_are_counted_by_address() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_that_say_nothing_are_closed_and_too_many_are_not_taken() {
     use tokio::io::AsyncReadExt as _;
-    let served = Served::start_with(1, "", "idle_timeout_millis = 1000\nconnections_max = 1").await;
+    let served = Served::start_with(1, "", "idle_timeout_millis = 5000\nconnections_max = 1").await;
     let port = served.ports[0];
     let mut silent = tokio::net::TcpStream::connect(("127.0.0.1", port)).await.unwrap();
     let mut second = tokio::net::TcpStream::connect(("127.0.0.1", port)).await.unwrap();
@@ -105,7 +106,11 @@ async fn connections_that_say_nothing_are_closed_and_too_many_are_not_taken() {
     let closed = tokio::time::timeout(Duration::from_secs(20), silent.read_to_end(&mut bytes));
     closed.await.unwrap().unwrap();
     assert!(bytes.is_empty());
-    served.client(0).done("Ping", Value::Struct(Vec::new()));
+    // The place is free a moment after the connection has ended.
+    let deadline = Instant::now() + PATIENCE;
+    while !ThriftClient::is_served(port) {
+        assert!(Instant::now() < deadline, "the place is not given back");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

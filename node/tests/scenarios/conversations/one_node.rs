@@ -118,7 +118,7 @@ async fn registration_token_and_login_of_both_generations() {
 #[tokio::test]
 async fn wrong_logins_are_refused_and_strangers_are_cut_off() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
-    cluster.extra = "[sessions]\nlogin_timeout_millis = 1500\n".to_owned();
+    cluster.extra = "[sessions]\nlogin_timeout_millis = 5000\n".to_owned();
     cluster.run_all().await;
     let port = cluster.nodes[0].client_port;
     cluster.register(0, "alice").await;
@@ -201,6 +201,8 @@ async fn what_is_not_confirmed_is_sent_again_under_a_new_number() {
     assert_ne!(first_sync, second_sync);
     receiver.confirm(second_sync.unwrap()).await;
     receiver.ping().await;
+    // On a busy machine another one was on its way before the confirmation.
+    receiver.forget(Command::Message);
     assert!(
         receiver
             .silent(Command::Message, Duration::from_millis(900))

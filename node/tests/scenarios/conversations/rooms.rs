@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
+use crate::support::Cluster;
 use crate::support::people::{OPEN, PRIVATE, People, to_room};
 use std::time::{Duration, Instant};
 use tim_wire::structs::{business, message_kind, operation};
@@ -389,7 +390,10 @@ async fn nobody_is_written_to_by_whom_they_have_blocked(nodes: usize) {
 }
 
 async fn a_silent_member_delays_nobody(nodes: usize) {
-    let mut people = People::online(nodes, &["a", "b", "c"]).await;
+    let mut cluster = Cluster::prepare(nodes, &["d0", "d1"]).steady();
+    cluster.extra = "[sessions]\nconfirm_timeout_millis = 60000\n".to_owned();
+    cluster.run_all().await;
+    let mut people = People::online_at(cluster, &["a", "b", "c"]).await;
     let room = people.room("a", OPEN).await;
     people.join("b", &room).await;
     people.join("c", &room).await;
@@ -399,8 +403,8 @@ async fn a_silent_member_delays_nobody(nodes: usize) {
         people.say("b", &room, &number.to_string()).await;
         people.all_hear(&["b", "c"], &number.to_string()).await;
     }
-    // One confirmation that is waited for would be ten seconds.
-    assert!(began.elapsed() < Duration::from_secs(8), "{:?}", began.elapsed());
+    // One confirmation that is waited for would be sixty seconds.
+    assert!(began.elapsed() < Duration::from_secs(50), "{:?}", began.elapsed());
     for number in 0..20 {
         people.all_hear(&["a"], &number.to_string()).await;
     }

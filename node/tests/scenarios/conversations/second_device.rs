@@ -146,6 +146,8 @@ async fn a_laptop_misses_nothing(nodes: usize) {
     let carol = cluster.register(0, "carol").await;
     let mut friend = cluster.login(0, "carol").await;
     friend.add_friend(&bob).await;
+    // An answer comes after the outcome of what was sent before.
+    friend.offline().await;
     texts.push("hi".to_owned());
     say_in_new_room(&mut alice, &bob, "to the room").await;
     texts.push("to the room".to_owned());

@@ -31,7 +31,8 @@ struct Two {
 impl Two {
     /// Alice on the first node, Bob on the last, friends.
     async fn friends(nodes: usize) -> Self {
-        let cluster = Cluster::start_for_many_devices(nodes, &["d0", "d1"]).await;
+        let cluster = Cluster::prepare(nodes, &["d0", "d1"]).steady();
+        let cluster = cluster.run_for_many_devices().await;
         let (alice, bob) = cluster.friends("alice", "bob").await;
         let one = cluster.login(0, "alice").await;
         let other = Self::bob(&cluster).await;

@@ -5,7 +5,7 @@
 
 use crate::support::raw::{self, Raw};
 use crate::support::socket::{self, Socket};
-use crate::support::{Cluster, http};
+use crate::support::{Cluster, http, loud_lines};
 use bytes::Bytes;
 use std::time::{Duration, Instant};
 use tim_wire::frame::{client_frame, empty_client_frame};
@@ -54,10 +54,7 @@ impl Peaceful {
 
     fn nothing_is_logged(&self) {
         let log = self.cluster.log(0);
-        let loud: Vec<&str> = log
-            .lines()
-            .filter(|line| line.contains("WARN") || line.contains("ERROR"))
-            .collect();
+        let loud = loud_lines(&log);
         assert!(loud.is_empty(), "{loud:#?}");
     }
 }
@@ -91,7 +88,7 @@ async fn nothing_but_login_and_ping_is_taken_before_a_login() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn broken_frames_are_cut_off_and_half_ones_hold_up_nobody() {
-    let mut peaceful = Peaceful::begin("[sessions]\nlogin_timeout_millis = 1500\n").await;
+    let mut peaceful = Peaceful::begin("[sessions]\nlogin_timeout_millis = 5000\n").await;
     let port = peaceful.port();
     let broken: [(&str, &[u8], Option<u16>); 6] = [
         ("not masked", &[0x82, 1, 13], Some(1002)),
