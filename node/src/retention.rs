@@ -71,7 +71,7 @@ pub(crate) async fn run(node: Arc<Node>) {
     let mut walked = BTreeSet::new();
     loop {
         // Databases may be added while the node runs.
-        for database in node.databases.store().databases() {
+        for database in node.databases.migrated() {
             if walked.insert(database.clone()) {
                 tokio::spawn(Box::pin(walk(Arc::clone(&node), database, retention)));
             }

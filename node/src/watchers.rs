@@ -213,7 +213,7 @@ pub(crate) async fn sweep(node: Arc<Node>) {
             SWEEP_INTERVAL_MS,
         )))
         .await;
-        for name in node.databases.store().databases() {
+        for name in node.databases.migrated() {
             node.databases.sweep_expired(&name).await;
         }
     }

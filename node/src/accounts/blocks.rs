@@ -101,11 +101,11 @@ pub(crate) async fn unblock(node: &Node, account: &AccountId) -> Result<Vec<Node
     block(node, account, 0).await
 }
 
-/// All blocks that are in force, of all databases; those of a range that is just moving may be missing.
+/// All blocks that are in force, of all databases of the map; those of a range that is just moving may be missing.
 pub(crate) async fn list(node: &Node) -> Result<Vec<Block>, Report> {
     let mut all = Vec::new();
-    for name in node.databases.store().databases() {
-        let blocks = node.databases.list_blocks(&name, 0, LISTED_MAX).await;
+    for name in node.databases.map().databases() {
+        let blocks = node.databases.list_blocks(name, 0, LISTED_MAX).await;
         all.extend(blocks?);
     }
     all.sort_by(|one, other| one.account.cmp(&other.account));
@@ -177,7 +177,7 @@ pub(crate) async fn follow(node: Arc<Node>) {
         let wait = crate::random::jittered_ms(LOOK_INTERVAL_MS);
         tokio::time::sleep(Duration::from_millis(wait)).await;
         let said_after_ms = crate::clock::wall_ms() - LOOK_BACK_MS;
-        for name in node.databases.store().databases() {
+        for name in node.databases.migrated() {
             if node.databases.trouble_at(&name).is_some() {
                 continue;
             }

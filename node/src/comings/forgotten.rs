@@ -27,7 +27,7 @@ pub(super) async fn look(node: Arc<Node>) {
         if !node.webhooks.tells_presence() || is_any_drained(&node) {
             continue;
         }
-        for database in node.databases.store().databases() {
+        for database in node.databases.migrated() {
             if is_our_turn(&node, &database) && node.databases.trouble_at(&database).is_none() {
                 Box::pin(walk(&node, &database)).await;
             }

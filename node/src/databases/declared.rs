@@ -53,6 +53,13 @@ impl Databases {
         self.declared.opened.subscribe()
     }
 
+    /// Those that work in the background may look into. One that was just named has no tables yet, or is somebody else's.
+    pub(crate) fn migrated(&self) -> Vec<DatabaseName> {
+        let mut names = self.store.databases();
+        names.retain(|name| self.declared.opened.borrow().contains(name));
+        names
+    }
+
     /// A database is open, and migrated.
     pub(super) fn is_open_now(&self, name: &DatabaseName) {
         self.troubles.answered(name, true);

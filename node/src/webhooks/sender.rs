@@ -36,7 +36,7 @@ pub(crate) async fn run(node: Arc<Node>) {
     let mut served = BTreeSet::new();
     loop {
         // Databases may be added while the node runs.
-        for database in node.databases.store().databases() {
+        for database in node.databases.migrated() {
             for to in &recipients {
                 if served.insert((database.clone(), *to)) {
                     let outbox = Outbox {

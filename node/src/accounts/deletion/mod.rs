@@ -86,11 +86,11 @@ pub(crate) fn end_here(node: &Node, account: &AccountId) -> usize {
     blocks::end_here(node, account, out_until_ms(node))
 }
 
-/// The accounts that are being deleted, of all databases that answer; those of a range that is just moving may be missing.
+/// The accounts that are being deleted, of all databases of the map; those of a range that is just moving may be missing.
 pub(crate) async fn list(node: &Node) -> Result<Vec<Deletion>, Report> {
     let mut all = Vec::new();
-    for name in node.databases.store().databases() {
-        all.extend(node.databases.deletions(&name).await?);
+    for name in node.databases.map().databases() {
+        all.extend(node.databases.deletions(name).await?);
     }
     all.sort_by(|one, other| one.account.cmp(&other.account));
     all.dedup_by(|one, other| one.account == other.account);
@@ -106,7 +106,7 @@ fn is_our_turn(node: &Node, account: &AccountId) -> bool {
 
 /// Deletes what is to be deleted, until the process ends.
 pub(crate) async fn run(node: Arc<Node>) {
-    // Before it serves no deletion is its turn, and new databases have no tables yet.
+    // Before it serves no deletion is its turn.
     let mut members = node.members.clone();
     let _ = members
         .wait_for(|members| members.view().contains(&node.name))
@@ -125,7 +125,7 @@ pub(crate) async fn run(node: Arc<Node>) {
 /// One look over all databases; in how many milliseconds the next account may be erased, if one waits for that alone.
 async fn look(node: &Arc<Node>, detached: &mut HashSet<AccountId>) -> Option<u64> {
     let mut found = Vec::new();
-    for name in node.databases.store().databases() {
+    for name in node.databases.migrated() {
         if node.databases.trouble_at(&name).is_some() {
             continue;
         }

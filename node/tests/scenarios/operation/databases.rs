@@ -5,6 +5,7 @@
     reason = "helpers of tests, which fail by it"
 )]
 
+use crate::support::administered::Administered;
 use crate::support::raw;
 use crate::support::{Cluster, operator, replace_file};
 use std::time::Duration;
@@ -93,6 +94,24 @@ async fn a_database_that_is_added_is_taken_up_and_a_split_waits_for_it() {
     sender.say(&bob, "still here").await;
     assert_eq!(sender.message().await.data_string.as_deref(), Some("still here"));
     assert_eq!(cluster.pid(0), pid, "the process has gone on");
+}
+
+#[tokio::test]
+async fn a_database_that_holds_nothing_yet_is_not_missed_in_lists() {
+    let it = Administered::start(1, "").await;
+    let dsn = it.cluster.directory.path().join("dsn").join("d2");
+    replace_file(&dsn, "postgres://tim:secret@127.0.0.1:1/tim");
+    rename_databases(&it.cluster, "\"d1\"]", "\"d1\", \"d2\"]");
+    let code = tim_catalogue::storage::UNREACHABLE.code;
+    it.cluster
+        .until(0, "/status", "d2 is named and away", |_, body| {
+            database_is(body, "d2", |database| database["cause"]["code"] == code)
+        })
+        .await;
+    for path in ["/blocks", "/deletions"] {
+        let (status, told) = it.call(0, &it.read, ("GET", path), serde_json::Value::Null).await;
+        assert_eq!(status, 200, "{path}: {told}");
+    }
 }
 
 #[tokio::test]

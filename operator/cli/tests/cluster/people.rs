@@ -68,6 +68,11 @@ fn somebody_who_registered_on_the_page_is_written_to_and_comes_in_with_her_passw
     carol.type_line("\u{1b}[2Jyes\u{7}");
     let heard = alice.await_output("yes");
     assert!(!heard.contains('\u{1b}') && !heard.contains('\u{7}'), "{heard:?}");
+    // One of them has accepted what the other asked for.
+    for chat in [&alice, &carol] {
+        assert!(!chat.output().contains("elsewhere"), "{}", chat.output());
+        await_that("told of the friendship", || chat.errors().contains("are friends"));
+    }
     assert_eq!(carol.finish().code(), Some(0));
     // The password first, then what there is to say.
     let mut again = place.start(&[&as_carol[..], &["--password-file", "-"]].concat());

@@ -15,11 +15,7 @@ impl Session<'_> {
     pub(super) async fn event(&mut self, event: Event) {
         match event {
             Event::Message { message, .. } => self.message(&message, false).await,
-            Event::Echo(message) => {
-                let text = message.data_string.unwrap_or_default();
-                self.terminal
-                    .result(format!("you, elsewhere: {}", of_others(&text)));
-            }
+            Event::Echo(message) => self.echo(&message).await,
             Event::OfflineBatch { messages, .. } => {
                 for message in &messages {
                     self.message(message, true).await;
@@ -47,6 +43,19 @@ impl Session<'_> {
             Event::Presence(presence) => self.presence(&presence),
             Event::Nodes(nodes) => self.friends(&nodes),
             _ => {}
+        }
+    }
+
+    /// What this account has done, and is not the answer to a line that was typed here.
+    async fn echo(&mut self, message: &TimMessage) {
+        if let Some(erased) = erased(message) {
+            self.note(&format!("you {erased}"));
+        } else if message.od_type != operation::BUSINESS {
+            let text = message.data_string.as_deref().unwrap_or("(no text)");
+            self.terminal
+                .result(format!("you, elsewhere: {}", of_others(text)));
+        } else if let (Some(business::FRIEND), Some(friend)) = (message.bn_type, message.to_node()) {
+            self.notice(business::FRIEND, friend).await;
         }
     }
 
