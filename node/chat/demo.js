@@ -94,8 +94,10 @@ export class Demo extends EventTarget {
       await this.#logIn(pair);
     }
     for (const person of this.people) {
-      // What was said before the page was loaded anew is shown again.
-      person.chat.conversation(this.other(person).session.me).opened = true;
+      const address = this.other(person).session.me;
+      person.chat.conversation(address).opened = true;
+      // What was said before the page was loaded anew. A login asks for that only if it is not over by now.
+      if (pair === kept) person.chat.older(address);
     }
     if (pair !== kept) await this.#befriend();
     // Only then messages pass.

@@ -14,7 +14,7 @@ pub struct Pod {
     #[serde(default = "default_grace_seconds")]
     #[schemars(range(min = 1, max = 86400))]
     pub termination_grace_period_seconds: i64,
-    /// Resources of the node's container.
+    /// Resources of the node's container. It requests `cpu: 100m` and `memory: 128Mi` unless that resource is named here.
     #[serde(default, skip_serializing_if = "Resources::is_empty")]
     pub resources: Resources,
     /// A partial pod template (`metadata`, `spec`), merged over the operator's as a strategic merge: containers, volumes

@@ -382,13 +382,16 @@ impl Database {
         self.count_statement();
         let span = self.statement_span(summary("BEGIN", ""));
         let pool = self.pools().of(access);
-        let begin = pool.begin_with_options(options).instrument(span);
+        // A task of its own, as sqlx 0.9.0 does not take back a BEGIN whose answer nobody awaits any more: the connection would
+        // return to the pool inside of a transaction. One that has begun and is dropped is rolled back.
+        let begin = tokio::spawn(async move { pool.begin_with_options(options).await }.instrument(span));
         match timeout(STATEMENT_LIMIT + ANSWER_MARGIN, begin).await {
-            Err(_) => Err(StoreError::Timeout {
+            Ok(Ok(Ok(begun))) => Ok(self.transaction(Inner::Driver(begun))),
+            Ok(Ok(Err(error))) => Err(self.error(error)),
+            // No answer in time, or none ever: the process ends.
+            Err(_) | Ok(Err(_)) => Err(StoreError::Timeout {
                 database: self.name().clone(),
             }),
-            Ok(Ok(begun)) => Ok(self.transaction(Inner::Driver(begun))),
-            Ok(Err(error)) => Err(self.error(error)),
         }
     }
 

@@ -86,6 +86,42 @@ async fn a_newcomer_sees_two_people_and_every_step_of_a_message_also_through_the
 
 #[tokio::test]
 #[ignore = "needs Chromium: e2e/test-all.sh browser"]
+async fn both_see_what_was_said_though_one_is_up_to_date_before_the_other_has_logged_in() {
+    // The first connection says nothing until the second has heard the end of its backlog (18).
+    const FIRST_IS_LATE: &str = "{
+        let made = 0, release;
+        const released = new Promise((resolve) => (release = resolve));
+        window.WebSocket = class extends WebSocket {
+            isLate = made++ === 0;
+            constructor(url) {
+                super(url);
+                this.addEventListener('message', ({ data }) => (new Uint8Array(data)[0] & 0x7f) === 18 && release());
+            }
+            send(frame) {
+                if (this.isLate) released.then(() => super.send(frame));
+                else super.send(frame);
+            }
+        };
+    }";
+    let cluster = Cluster::start(1, &["d0"]).await;
+    let browser = Browser::start().await;
+    let page = browser.page(&chat_page(&cluster)).await;
+    both_are_online(&page, "chat-0").await;
+    say(&page, BOB, "before").await;
+    page.shows(&format!("{BOB} .mine .meta"), "delivered").await;
+
+    page.command(
+        "Page.addScriptToEvaluateOnNewDocument",
+        json!({"source": FIRST_IS_LATE}),
+    )
+    .await;
+    page.open(&chat_page(&cluster)).await;
+    page.shows(&format!("{ALICE} .theirs .text"), "before").await;
+    page.shows(&format!("{BOB} .mine .text"), "before").await;
+}
+
+#[tokio::test]
+#[ignore = "needs Chromium: e2e/test-all.sh browser"]
 async fn on_a_server_of_others_looking_makes_no_accounts() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;

@@ -9,6 +9,7 @@ mod meta;
 mod overlay;
 mod pod;
 mod policy;
+mod requests;
 mod services;
 mod stateful_set;
 #[cfg(test)]

@@ -225,6 +225,28 @@ fn a_changed_image_replaces_drained_nodes_one_by_one() {
 }
 
 #[test]
+fn a_node_with_people_on_it_that_misses_its_probes_waits_for_the_one_that_is_being_replaced() {
+    let drains_when_unready = |model: &Model| {
+        let mut observed = model.observed();
+        let node = &mut observed.nodes[1];
+        node.ready = false;
+        node.report.as_mut().expect("it answers").sessions = 100;
+        let actions = tim_plan::cluster::plan(&observed).actions;
+        actions
+            .iter()
+            .any(|action| matches!(action, Action::Drain { node, .. } if *node == name(1)))
+    };
+    let mut model = Model::chat();
+    model.settle();
+    model.edit(|spec| spec.image = Some(BAD_IMAGE.into()));
+    assert!(drains_when_unready(&model), "it goes first while nobody is away");
+    for _ in 0..100 {
+        model.tick(usize::MAX);
+        assert!(!drains_when_unready(&model), "two are away: {:?}", model.log);
+    }
+}
+
+#[test]
 fn a_bad_image_stops_at_the_first_node_and_is_healed_by_a_corrected_one() {
     let mut model = Model::chat();
     model.settle();

@@ -378,7 +378,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   resources:
-                    description: Resources of the node's container.
+                    description: 'Resources of the node''s container. It requests `cpu: 100m` and `memory: 128Mi` unless that resource is named here.'
                     properties:
                       limits:
                         additionalProperties:

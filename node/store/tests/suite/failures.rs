@@ -1,8 +1,10 @@
 //! Databases that are not there, refuse the user, are full or do not answer: each has its code, and nothing secret is
 //! said.
 
+use std::future::poll_fn;
 use std::net::TcpListener;
 use std::process::Command;
+use std::task::Poll;
 
 use tim_core::conversation::ConversationOutcome;
 use tim_store::{Changed, Retry, StoreError};
@@ -54,6 +56,35 @@ async fn a_database_that_does_not_exist_is_refused_access() {
         let (_, database) = node_with(CLUSTER, KEY, "d0", &format!("{}_missing", fresh.dsn));
         let error = database.prepare().await.unwrap_err();
         assert_eq!(error.cause().code, "TIM-S104", "{error:?}");
+    }
+}
+
+/// The server ends a connection that idles in a transaction, and whoever takes it from the pool just then fails.
+#[tokio::test]
+async fn who_gives_up_at_any_step_leaves_no_transaction_open() {
+    const OPEN: &str = "SELECT pid::bigint FROM pg_stat_activity \
+        WHERE datname = current_database() AND state = 'idle in transaction'";
+    let fresh = Fresh::new(Engine::Postgres).await;
+    let database = fresh.node().await;
+    for steps in (1..=4).cycle().take(12) {
+        let (mut ping, mut left) = (Box::pin(database.ping()), steps);
+        poll_fn(move |context| {
+            left -= 1;
+            let is_over = ping.as_mut().poll(context).is_ready() || left == 0;
+            if is_over { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+        let process = fresh.sql(OPEN).await;
+        if process.is_empty() {
+            continue;
+        }
+        while fresh.sql(OPEN).await == process {}
+        let alive = format!("SELECT count(*) FROM pg_stat_activity WHERE pid = {process}");
+        assert_eq!(
+            fresh.sql(&alive).await,
+            "1",
+            "ended by the server, given up at step {steps}"
+        );
     }
 }
 

@@ -12,7 +12,7 @@ use crate::{
     action::{Action, DeleteReason},
     condition::whole_seconds,
     intent::Intent,
-    observed::{Node, NodePhase, Observed},
+    observed::{Node, NodePhase, Observed, ReportedState},
 };
 
 /// The one node that is being taken away.
@@ -156,16 +156,23 @@ fn asked_by_us(node: &Node) -> bool {
     drain.is_some_and(|drain| drain.id == node.uid)
 }
 
-/// A node that serves may go only if all others do; one that does not serve may always go.
+/// A node that serves may go only if all others do. One that is not ready may go without that, or a cluster in trouble could not
+/// be mended; but while people are on it, it waits for those that were replaced before it: it may only have missed its probes.
 fn may_go(observed: &Observed, intent: &Intent, node: &Node) -> bool {
-    let others_serve = facts::missing_ordinals(observed, intent).is_empty()
+    let Some(report) = node.report.as_ref().filter(|_| node.phase == NodePhase::Running) else {
+        return false;
+    };
+    let serves = facts::is_healthy(node);
+    if !serves && (report.state != ReportedState::Serving || report.sessions == 0) {
+        return true;
+    }
+    facts::missing_ordinals(observed, intent).is_empty()
         && observed
             .nodes
             .iter()
             .filter(|other| other.uid != node.uid && facts::is_wanted(intent, other))
-            .all(facts::is_healthy);
-    let answers = node.report.is_some();
-    node.phase == NodePhase::Running && answers && (others_serve || !facts::is_healthy(node))
+            .filter(|other| serves || other.revision == intent.revision)
+            .all(facts::is_healthy)
 }
 
 fn started(observed: &Observed, node: &Node) -> Timestamp {

@@ -11,10 +11,12 @@ use tim_crds::{
 use super::{
     Source, config, listener_certificates,
     meta::{all_labels, selector_labels},
-    overlay, paths,
+    overlay, paths, requests,
 };
 use crate::{action::SecretKind, names, trust};
 
+/// Name of the node's container.
+const CONTAINER: &str = "node";
 /// Group of the volume and of mounted files.
 const FS_GROUP: u32 = 65532;
 /// Mode of files with secrets: owner and group may read.
@@ -47,6 +49,7 @@ pub(super) fn template(source: &Source<'_>) -> Result<Value, Report> {
         );
         return Err(report.with_remedy("write the overlay as a part of a pod template: metadata, spec"));
     }
+    requests::add_defaults(&mut merged["spec"], CONTAINER);
     // By these the nodes are found and told apart, whatever the overlay says.
     for (label, value) in pod_labels(source) {
         merged["metadata"]["labels"][label] = value.into();
@@ -97,7 +100,7 @@ fn spread(source: &Source<'_>) -> Value {
 fn container(source: &Source<'_>) -> Value {
     let spec = &source.cluster.spec;
     let mut container = json!({
-        "name": "node",
+        "name": CONTAINER,
         "image": source.intent.image,
         "imagePullPolicy": "IfNotPresent",
         "args": command_line(source, &["run"]),

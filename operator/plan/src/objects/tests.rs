@@ -315,3 +315,35 @@ fn a_pod_that_is_not_the_superuser_may_listen_where_browsers_look() {
     );
     assert_eq!(sysctls(5080), Value::Null);
 }
+
+#[test]
+fn a_node_reserves_what_its_user_does_not_name() {
+    let resources = |pod: Value| {
+        of(json!({"pod": pod})).workload(1)["spec"]["template"]["spec"]["containers"][0]["resources"].clone()
+    };
+    assert_eq!(
+        resources(json!({})),
+        json!({"requests": {"cpu": "100m", "memory": "128Mi"}})
+    );
+    assert_eq!(
+        resources(json!({"resources": {"requests": {"cpu": "2"}}})),
+        json!({"requests": {"cpu": "2", "memory": "128Mi"}})
+    );
+    let small = json!({"limits": {"memory": "96Mi"}});
+    let in_overlay = json!({"overlay": {"spec": {"containers": [{"name": "node", "resources": small}]}}});
+    for pod in [json!({"resources": small}), in_overlay] {
+        assert_eq!(
+            resources(pod),
+            json!({"requests": {"cpu": "100m"}, "limits": {"memory": "96Mi"}})
+        );
+    }
+    assert_eq!(
+        resources(json!({"overlay": {"spec": {"resources": small}}})),
+        json!({"requests": {"cpu": "100m"}})
+    );
+    // Kubernetes takes a quantity as a number, too.
+    assert_eq!(
+        resources(json!({"resources": {"requests": {"cpu": 2}}}))["requests"]["memory"],
+        "128Mi"
+    );
+}
