@@ -88,8 +88,7 @@ install_tier() {
 
 style_tier() {
     step "format" cargo fmt --all --check
-    step "clippy" cargo clippy --quiet --workspace --all-targets -- -D warnings
-    step "clippy, Kubernetes scenarios" cargo clippy --quiet -p tim-e2e --features kubernetes --all-targets -- -D warnings
+    step "clippy" cargo clippy --quiet --workspace --all-targets --features tim-e2e/kubernetes -- -D warnings
     step "documentation" env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
 }
 
@@ -150,8 +149,9 @@ examples_tier() {
         echo "THE EXAMPLE CLIENTS WERE NOT TESTED: the one in JavaScript has no WebSockets" >&2
         return 1
     fi
+    # With --workspace it is the build of the unit tier; a single package has other features, and would be compiled anew.
     TIM_TEST_PYTHON=/usr/bin/python3 step "example clients, a node killed" \
-        cargo test --quiet -p tim-node --test client_examples -- --ignored --test-threads=1
+        cargo test --quiet --workspace --test client_examples -- --ignored --test-threads=1
 }
 
 install_chromium() {
@@ -174,7 +174,7 @@ browser_tier() {
         return 1
     fi
     TIM_TEST_CHROMIUM=$CHROMIUM TIM_TEST_AXE=$TOOLS/browser/node_modules/axe-core/axe.min.js step "chat page in a browser" \
-        cargo test --quiet -p tim-node --test browser -- --ignored
+        cargo test --quiet --workspace --test browser -- --ignored
 }
 
 simulate() { e2e/build-programs && "$CARGO_TARGET_DIR/local/tim-simulator" --seeds "$SIMULATION_SEEDS" --from 1; }
@@ -208,6 +208,7 @@ done
 
 printf '\nseconds by step\n'
 printf '%s\n' "${timings[@]}"
+[ "$failed" = 0 ] || printf '\nwhy tests have failed\n%s\n' "$(e2e/failures "$logs"/*)"
 [ ${#skipped[@]} = 0 ] || printf 'LEFT OUT by TIM_TEST_SKIP: %s\n' "${skipped[*]}"
 printf '\n%d passed, %d failed, %d skipped\n' "$passed" "$failed" "${#skipped[@]}"
 [ "$failed" = 0 ]

@@ -77,7 +77,7 @@ pub(super) async fn live(client: Client, mut events: Events, mut habits: Habits)
         let writes = phase == Phase::Chat && flights.len() < IN_FLIGHT_MAX;
         tokio::select! {
             _ = clock.tick(), if writes => match habits.write(&client).await {
-                Ok(flight) => flights.push(flight),
+                Ok(flight) => flights.extend(flight),
                 Err(error) => {
                     habits.log.lock().ended.get_or_insert(error.to_string());
                     break;
@@ -97,9 +97,14 @@ pub(super) async fn live(client: Client, mut events: Events, mut habits: Habits)
 }
 
 impl Habits {
-    async fn write(&self, client: &Client) -> Result<Flight, SendError> {
+    /// Sends the next message, unless the chat has ended meanwhile.
+    async fn write(&self, client: &Client) -> Result<Option<Flight>, SendError> {
         let index = {
             let mut log = self.log.lock();
+            // Under the lock: who ends the chat and finds nothing on its way must not be followed by one more message.
+            if *self.phases.borrow() != Phase::Chat {
+                return Ok(None);
+            }
             let number = log.sent.len() as u64;
             log.sent.push(SentMessage {
                 number,
@@ -114,7 +119,7 @@ impl Habits {
         };
         let sent_at = Instant::now();
         let receipt = client.submit(message).await?;
-        Ok(Box::pin(async move { (index, sent_at, receipt.await) }))
+        Ok(Some(Box::pin(async move { (index, sent_at, receipt.await) })))
     }
 
     fn note_outcome(&self, index: usize, sent_at: Instant, outcome: Result<Sent, SendError>) {
