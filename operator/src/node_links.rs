@@ -7,11 +7,11 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tim_cluster::links::operator_channel;
-use tim_cluster::tls::{Material, PeerIdentity, Trust};
 use tim_core::id::NodeName;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
 use tim_proto::control::v1::{StatusReply, StatusRequest};
+use tim_trust::links::operator_channel;
+use tim_trust::tls::{Material, PeerIdentity, Trust};
 use tonic::transport::Channel;
 
 /// How long a node may take to say how it is.

@@ -10,6 +10,6 @@ pub mod control;
 pub mod links;
 pub mod membership;
 mod metrics;
-pub mod tls;
 
 pub use tim_gossip::{keyring, seal};
+pub use tim_trust::tls;

@@ -8,11 +8,11 @@ use crate::objects::{ObjectError, ObjectStore};
 use k8s_openapi::api::core::v1::Secret;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use tim_cluster::tls::ServerCertificate;
 use tim_crds::TimCluster;
 use tim_crds::cluster::ListenerName;
 use tim_plan::observed::ListenerCertificate;
 use tim_plan::trust::{LISTENER_CERTIFICATE_FILE, LISTENER_KEY_FILE, listener_parts};
+use tim_trust::tls::ServerCertificate;
 
 /// What the Secrets that listeners refer to hold; nothing for those that there are not.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -6,11 +6,11 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
-use tim_cluster::links::operator_channel;
-use tim_cluster::tls::{Material, MaterialError, PeerIdentity, Trust};
 use tim_core::id::NodeName;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
 use tim_proto::control::v1::{self as control, StatusReply};
+use tim_trust::links::operator_channel;
+use tim_trust::tls::{Material, MaterialError, PeerIdentity, Trust};
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 

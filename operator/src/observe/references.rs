@@ -6,11 +6,11 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
 use std::collections::BTreeMap;
-use tim_cluster::tls::ServerCertificate;
 use tim_crds::cluster::ListenerName;
 use tim_crds::{TimCluster, TimRepartition};
 use tim_plan::observed::{Dsn, ListenerCertificate, RepartitionSummary};
 use tim_plan::trust::listener_parts;
+use tim_trust::tls::ServerCertificate;
 
 /// What each database's `dsnSecretRef` leads to. Of a DSN only the scheme is kept.
 pub(crate) async fn databases(

@@ -1,7 +1,7 @@
 //! One link per peer, made when it is first needed.
 
+use super::LinkError;
 use super::client::{Link, connect};
-use super::error::LinkError;
 use super::handshake::Handshaker;
 use crate::membership::Members;
 use crate::tls::Trust;

@@ -8,19 +8,19 @@ use rcgen::{
     SanType, date_time_ymd,
 };
 
-pub(crate) struct Authority {
+pub struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
 /// PEM texts of one party.
-pub(crate) struct Issued {
-    pub(crate) roots: String,
-    pub(crate) chain: String,
-    pub(crate) key: String,
+pub struct Issued {
+    pub roots: String,
+    pub chain: String,
+    pub key: String,
 }
 
 impl Authority {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         let mut params = CertificateParams::new(Vec::new()).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params
@@ -30,11 +30,11 @@ impl Authority {
         Self { issuer }
     }
 
-    pub(crate) fn issue(&self, uri: &str) -> Issued {
+    pub fn issue(&self, uri: &str) -> Issued {
         self.issue_with(uri, |_| {})
     }
 
-    pub(crate) fn issue_expired(&self, uri: &str) -> Issued {
+    pub fn issue_expired(&self, uri: &str) -> Issued {
         self.issue_with(uri, |params| {
             params.not_before = date_time_ymd(2020, 1, 1);
             params.not_after = date_time_ymd(2020, 2, 1);
@@ -60,13 +60,13 @@ impl Authority {
         }
     }
 
-    pub(crate) fn trust(&self, uri: &str) -> Trust {
+    pub fn trust(&self, uri: &str) -> Trust {
         Trust::new(self.issue(uri).material(uri)).unwrap()
     }
 }
 
 impl Issued {
-    pub(crate) fn material(&self, uri: &str) -> Material {
+    pub fn material(&self, uri: &str) -> Material {
         let expected: PeerIdentity = uri.parse().unwrap();
         Material::from_pem(
             self.roots.as_bytes(),

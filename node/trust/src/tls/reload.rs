@@ -6,13 +6,13 @@
 use super::identity::PeerIdentity;
 use super::material::{Material, MaterialError};
 use super::trust::Trust;
-use crate::keyring::{KeyRing, KeyRingError};
 use arc_swap::ArcSwap;
 use aws_lc_rs::digest;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::node;
+use tim_gossip::keyring::{KeyRing, KeyRingError};
 use tokio_util::sync::CancellationToken;
 
 /// Where trust comes from.

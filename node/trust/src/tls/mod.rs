@@ -21,7 +21,13 @@ pub use reload::{Looked, TrustFiles, TrustFilesError, TrustReloader, watch_files
 pub use server_certificate::{Named, ServerCertificate, ServerCertificateError};
 pub use trust::{Trust, TrustStatus};
 
-#[cfg(test)]
-pub(crate) mod authority;
+#[cfg(any(test, feature = "testing"))]
+#[allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::new_without_default,
+    reason = "test fixture"
+)]
+pub mod authority;
 #[cfg(test)]
 mod tests;

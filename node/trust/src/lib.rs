@@ -1,0 +1,5 @@
+//! Mutual TLS and outgoing gRPC channels. Separate from `tim-cluster`, so that the operator and the CLI need no Raft.
+
+pub mod links;
+mod metrics;
+pub mod tls;
