@@ -12,13 +12,7 @@
     reason = "tests stop at the first surprise"
 )]
 
-#[path = "../../../e2e/src/database.rs"]
-#[allow(
-    dead_code,
-    unreachable_pub,
-    reason = "shared with the end-to-end tests, which use all of it"
-)]
-mod database;
+use tim_test_support::database;
 
 #[path = "suite/support.rs"]
 #[allow(

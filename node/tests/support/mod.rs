@@ -14,8 +14,6 @@ pub mod administered;
 pub mod authority;
 pub mod browser;
 pub mod collector;
-#[path = "../../../e2e/src/database.rs"]
-pub mod database;
 pub mod databases;
 pub mod http;
 pub mod load;
@@ -32,12 +30,12 @@ pub mod talking_room;
 pub mod thrift_client;
 
 use authority::Authority;
-use database::free_port;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tim_catalogue::{node as node_causes, storage as storage_causes};
+pub use tim_test_support::{database, free_port};
 
 /// How long anything may take that a test waits for: far more than needed, so that a busy machine fails no test.
 pub const PATIENCE: Duration = Duration::from_secs(60);

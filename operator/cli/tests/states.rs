@@ -15,7 +15,7 @@ use common::{Place, Running, kill, supervisor};
 use serde_json::Value;
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
-use tim_e2e::database::{Kind, Server};
+use tim_test_support::database::{Kind, Server};
 
 /// How soon after a change the verdict is right.
 const VERDICT_MAX: Duration = Duration::from_secs(5);

@@ -12,15 +12,7 @@ use crate::keys::StorageKeys;
 use crate::schema::{CHANGE, Kind as ColumnKind, MOVING, Table};
 use crate::store::{Database, Store, StoreConfig};
 use crate::transaction::summary;
-use servers::{Kind, Server};
-
-#[path = "../../../../e2e/src/database.rs"]
-#[allow(
-    dead_code,
-    unreachable_pub,
-    reason = "shared with the end-to-end tests, which use all of it"
-)]
-mod servers;
+use tim_test_support::database::{Kind, Server};
 
 /// Tables that only this module's statements know: the steps alone say what they are.
 const OWN: [&str; 6] = [

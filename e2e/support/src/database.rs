@@ -8,8 +8,6 @@
 
 use std::fs;
 use std::io::Write as _;
-use std::net::{TcpListener, UdpSocket};
-use std::ops::Range;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
@@ -72,7 +70,7 @@ impl Server {
         let mut server = Self {
             kind,
             directory,
-            port: free_port()?,
+            port: crate::free_port()?,
             keeper: None,
             databases: AtomicU32::new(0),
         };
@@ -279,27 +277,6 @@ fn new_directory() -> Result<PathBuf> {
     let directory = std::env::temp_dir().join(name);
     fs::create_dir(&directory).with_context(|| format!("create {}", directory.display()))?;
     Ok(directory)
-}
-
-/// A port that nobody listens on, for TCP and UDP, and that was given to nobody in this process before.
-///
-/// It is none of those that the system gives to connections, and to listeners that name none: nobody takes it before it is used.
-pub fn free_port() -> Result<u16> {
-    const PORTS: Range<u32> = 10_000..32_000;
-    /// Ports between the first ones of two processes of which one has started right after the other.
-    const DISTANCE: u32 = 997;
-    static GIVEN: AtomicU32 = AtomicU32::new(0);
-    let count = PORTS.end - PORTS.start;
-    for _ in PORTS {
-        let next = GIVEN.fetch_add(1, Ordering::Relaxed);
-        let place = std::process::id().wrapping_mul(DISTANCE).wrapping_add(next) % count;
-        let port = u16::try_from(PORTS.start + place)?;
-        let address = ("127.0.0.1", port);
-        if TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok() {
-            return Ok(port);
-        }
-    }
-    bail!("no port of 127.0.0.1 is free")
 }
 
 fn is_root() -> bool {

@@ -1,0 +1,11 @@
+//! Fixtures shared by the tests of several crates.
+
+pub mod database;
+mod port;
+
+pub use port::free_port;
+
+/// Whether the whole test matrix was requested (`e2e/test-all.sh --full`).
+pub fn is_full_run() -> bool {
+    std::env::var_os("TIM_TEST_FULL").is_some()
+}
