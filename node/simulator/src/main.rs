@@ -37,6 +37,9 @@ struct Arguments {
 }
 
 fn parse_mutation(name: &str) -> Result<Mutation, String> {
+    if !cfg!(debug_assertions) {
+        return Err("planted bugs need debug assertions; run `cargo sim`".to_owned());
+    }
     Mutation::from_name(name).ok_or_else(|| {
         let names: Vec<&str> = Mutation::ALL.into_iter().map(Mutation::name).collect();
         format!("known are {}", names.join(", "))

@@ -145,6 +145,9 @@ impl Options {
     /// The bugs that are planted in the machines themselves.
     #[must_use]
     pub fn core_mutations(&self) -> Mutations {
+        #[cfg(not(debug_assertions))]
+        return Mutations::default();
+        #[cfg(debug_assertions)]
         Mutations {
             retry_in_home: self.mutation == Some(Mutation::RetryInHome),
             ask_other_replica: self.mutation == Some(Mutation::OtherReplica),
