@@ -1,0 +1,46 @@
+//! One target per decoder.
+
+mod account_id;
+mod admin_socket;
+mod big_data;
+mod client_frame;
+mod control_group;
+mod envelope;
+mod gossip_datagram;
+mod http_call;
+mod json_structs;
+mod login_token;
+mod message_body;
+mod peer_messages;
+mod relayed;
+mod room_bodies;
+mod server_api;
+mod server_frame;
+mod shared;
+mod thrift_structs;
+mod websocket_frames;
+
+/// Decodes one input, and panics if an invariant is violated.
+pub type Check = fn(&[u8]);
+
+/// Every target by name.
+pub const TARGETS: &[(&str, Check)] = &[
+    ("account_id", account_id::check),
+    ("admin_socket", admin_socket::check),
+    ("big_data", big_data::check),
+    ("client_frame", client_frame::check),
+    ("control_group", control_group::check),
+    ("envelope", envelope::check),
+    ("gossip_datagram", gossip_datagram::check),
+    ("http_call", http_call::check),
+    ("json_structs", json_structs::check),
+    ("login_token", login_token::check),
+    ("message_body", message_body::check),
+    ("peer_messages", peer_messages::check),
+    ("relayed", relayed::check),
+    ("room_bodies", room_bodies::check),
+    ("server_api", server_api::check),
+    ("server_frame", server_frame::check),
+    ("thrift_structs", thrift_structs::check),
+    ("websocket_frames", websocket_frames::check),
+];
