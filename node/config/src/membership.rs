@@ -8,17 +8,20 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Membership {
-    /// Where other nodes may be: `host:port`; a host name is resolved again and again, all its addresses are tried.
+    /// Seed addresses as `host:port`. Host names are resolved on every attempt, and all their addresses are tried.
     pub seeds: Vec<String>,
-    /// How often one other node is probed, in milliseconds.
+    /// Interval between gossip probes, in milliseconds. Each probe goes to one peer.
     pub probe_interval_millis: u64,
-    /// How long an answer to a probe may take before others are asked to probe too, in milliseconds.
+    /// Timeout of a direct probe before other peers probe indirectly, in milliseconds.
     pub probe_timeout_millis: u64,
-    /// How long a suspected node may defend itself, in milliseconds.
+    /// How long a node may stay silent after a missed probe before it is marked as failed, in milliseconds.
     pub suspicion_millis: u64,
-    /// A clock tick later than this means that the node was stopped: it gives up homes and shards and joins anew.
+    /// Shorter limit that applies when the node's peer port refuses connections, as after a crash, in milliseconds.
+    pub crash_suspicion_millis: u64,
+    /// A node that was stalled for this long gives up its conversations and presence shards and rejoins, in milliseconds.
+    /// Keep it slightly above `suspicion_millis`.
     pub late_tick_millis: u64,
-    /// How often seeds are tried while the node knows nobody, in milliseconds.
+    /// Interval between attempts to contact the seeds while the node knows no peer, in milliseconds.
     pub announce_interval_millis: u64,
 }
 
@@ -28,8 +31,9 @@ impl Default for Membership {
             seeds: Vec::new(),
             probe_interval_millis: 250,
             probe_timeout_millis: 100,
-            suspicion_millis: 1_500,
-            late_tick_millis: 2_000,
+            suspicion_millis: 4_000,
+            crash_suspicion_millis: 1_500,
+            late_tick_millis: 4_500,
             announce_interval_millis: 500,
         }
     }
@@ -56,6 +60,11 @@ impl Membership {
         LoadError::in_range(
             "membership.suspicion_millis",
             self.suspicion_millis,
+            100..=120_000,
+        )?;
+        LoadError::in_range(
+            "membership.crash_suspicion_millis",
+            self.crash_suspicion_millis,
             100..=120_000,
         )?;
         LoadError::in_range(

@@ -12,14 +12,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tim_core::id::{Generation, NodeName};
 use tim_core::time::Moment;
-use tokio::net::UdpSocket;
+use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 /// How often the node looks at its own clock.
 const TICK_INTERVAL: Duration = Duration::from_millis(250);
 /// Seeds are tried this often even when others are known: two halves of a cluster that began apart find each other.
 const SEEDS_INTERVAL: Duration = Duration::from_secs(15);
+/// Timeout of the TCP connection to a suspected member.
+const PORT_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Commands and events that may wait.
 const QUEUE_MAX: usize = 64;
 /// Datagrams taken from the socket before timers get their turn.
@@ -146,6 +149,7 @@ pub fn start(gossip: Gossip) -> (Membership, mpsc::Receiver<MembershipEvent>) {
         last_rejection_log: None,
         n_attempts: 0,
         late: Duration::ZERO,
+        port_checks: JoinSet::new(),
     };
     tokio::spawn(agent.run(command_receiver));
     (Membership { members, commands }, event_receiver)
@@ -163,6 +167,8 @@ struct Agent {
     last_rejection_log: Option<Instant>,
     n_attempts: u32,
     late: Duration,
+    /// At most one starts per probe interval, and each has a timeout.
+    port_checks: JoinSet<Option<Event>>,
 }
 
 impl Agent {
@@ -190,6 +196,11 @@ impl Agent {
                     if self.command(command).await { break }
                 }
                 Some(addresses) = found.recv() => self.handle(Event::Announce(addresses)).await,
+                Some(checked) = self.port_checks.join_next() => {
+                    if let Ok(Some(event)) = checked {
+                        self.handle(event).await;
+                    }
+                }
                 _ = seeds.tick() => {
                     let due = last_announced.is_none_or(|last| last.elapsed() >= SEEDS_INTERVAL);
                     if due || self.core.is_alone() {
@@ -302,6 +313,9 @@ impl Agent {
                 }
                 Err(error) => tracing::warn!(%error, "gossip not sealed"),
             },
+            Effect::CheckPort(member) => {
+                self.port_checks.spawn(check_port(member));
+            }
             Effect::MembersChanged => {
                 let members = Arc::new(self.core.members().clone());
                 if !self.core.is_alone() {
@@ -330,6 +344,13 @@ impl Agent {
         );
         let _ = self.events.send(event).await;
     }
+}
+
+/// Gossip (UDP) and peer connections (TCP) share one port number.
+async fn check_port(member: MemberIdentity) -> Option<Event> {
+    let connecting = tokio::time::timeout(PORT_CHECK_TIMEOUT, TcpStream::connect(member.address()));
+    let error = connecting.await.ok()?.err()?;
+    (error.kind() == std::io::ErrorKind::ConnectionRefused).then_some(Event::PortClosed(member))
 }
 
 fn unix_ms() -> u64 {

@@ -22,6 +22,8 @@ pub enum Event {
     Timer,
     /// Nodes may be at these addresses: ask them for the members.
     Announce(Vec<SocketAddr>),
+    /// This member's peer port refused the connection of [`Effect::CheckPort`].
+    PortClosed(MemberIdentity),
     /// Say something else of oneself.
     State(MemberState),
     /// This node was stopped for longer than others wait.
@@ -53,6 +55,8 @@ pub enum Effect {
         /// What.
         payload: Vec<u8>,
     },
+    /// Try a TCP connection to this suspected member: a stalled process still accepts it, a crashed one does not.
+    CheckPort(MemberIdentity),
     /// [`Core::members`] has changed.
     MembersChanged,
     /// This life has ended; nothing is heard of others until [`Event::Rejoin`].
@@ -66,6 +70,7 @@ pub struct Core {
     foca: Foca<MemberIdentity, CheckedCodec, StdRng, NoCustomBroadcast>,
     timers: BTreeMap<(Moment, u64), Timer<MemberIdentity>>,
     n_timers: u64,
+    crash_suspicion_ms: u64,
     outside: Option<Outside>,
     members: Members,
     /// Something that `members` shows has changed since they were collected.
@@ -85,6 +90,7 @@ impl Core {
             ),
             timers: BTreeMap::new(),
             n_timers: 0,
+            crash_suspicion_ms: u64::try_from(settings.crash_suspicion.as_millis()).unwrap_or(u64::MAX),
             outside: None,
             members,
             is_stale: false,
@@ -117,6 +123,7 @@ impl Core {
             Event::Payload(payload) => self.payload(now, &payload, effects),
             Event::Timer => self.timer(now, effects),
             Event::Announce(addresses) => self.announce(now, addresses, effects),
+            Event::PortClosed(member) => self.shorten_suspicion(now, &member),
             Event::State(state) => self.change_state(now, state, effects),
             Event::Stopped => self.stop(effects),
             Event::Rejoin(generation) => self.rejoin(now, generation, effects),
@@ -151,6 +158,15 @@ impl Core {
                 tracing::debug!(%error, "gossip timer out of order");
             }
         }
+    }
+
+    /// The member can still refute the suspicion: a refused connection is not authenticated, and may come from a firewall.
+    fn shorten_suspicion(&mut self, now: Moment, member: &MemberIdentity) {
+        let latest = now.plus_ms(self.crash_suspicion_ms);
+        let shortened: Vec<_> = self.timers.extract_if((latest, 0).., |_, timer| {
+        matches!(timer, Timer::ChangeSuspectToDown { member_id, .. } if member_id == member)
+    }).map(|((_, number), timer)| ((latest, number), timer)).collect();
+        self.timers.extend(shortened);
     }
 
     /// Whether a suspected member has defended itself meanwhile. foca would leave it alive, and tell it all the same that it
@@ -330,6 +346,9 @@ impl Runtime<MemberIdentity> for Collector<'_> {
     }
 
     fn submit_after(&mut self, event: Timer<MemberIdentity>, after: Duration) {
+        if let Timer::ChangeSuspectToDown { member_id, .. } = &event {
+            self.effects.push(Effect::CheckPort(member_id.clone()));
+        }
         *self.n_timers += 1;
         let delay_ms = u64::try_from(after.as_millis()).unwrap_or(u64::MAX);
         self.timers

@@ -59,6 +59,11 @@ impl MemberIdentity {
         Generation(self.generation)
     }
 
+    /// Its address for gossip and peer connections.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
     /// Whoever is at that address.
     pub(crate) fn whoever(address: SocketAddr) -> Self {
         Self {

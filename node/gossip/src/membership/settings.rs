@@ -38,6 +38,8 @@ pub struct Settings {
     pub probe_timeout: Duration,
     /// How long a suspected node may defend itself.
     pub suspicion: Duration,
+    /// The same limit for a node whose peer port refuses connections.
+    pub crash_suspicion: Duration,
     /// A clock tick later than this means that the node was stopped.
     pub late_tick: Duration,
     /// How often seeds are tried while nobody is known.
@@ -51,6 +53,7 @@ impl Settings {
             probe_interval: Duration::from_millis(config.probe_interval_millis),
             probe_timeout: Duration::from_millis(config.probe_timeout_millis),
             suspicion: Duration::from_millis(config.suspicion_millis),
+            crash_suspicion: Duration::from_millis(config.crash_suspicion_millis),
             late_tick: Duration::from_millis(config.late_tick_millis),
             announce_interval: Duration::from_millis(config.announce_interval_millis),
         }

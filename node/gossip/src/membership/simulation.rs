@@ -16,7 +16,15 @@ const DELAY_MS: std::ops::Range<u64> = 1..10;
 pub(super) struct Node {
     pub(super) core: Core,
     pub(super) dead: bool,
+    /// Until then it runs no timer, and datagrams wait in its socket.
+    pub(super) stalled_until: Moment,
     pub(super) outs: Vec<Outside>,
+}
+
+impl Node {
+    fn deadline(&self) -> Option<Moment> {
+        Some(self.core.deadline()?.max(self.stalled_until))
+    }
 }
 
 pub(super) struct Cluster {
@@ -65,6 +73,7 @@ impl Cluster {
             cluster.nodes.push(Node {
                 core,
                 dead: false,
+                stalled_until: Moment(0),
                 outs: Vec::new(),
             });
         }
@@ -99,6 +108,12 @@ impl Cluster {
             match effect {
                 Effect::Send { to, payload } => self.send(index, to, payload),
                 Effect::Out(outside) => self.nodes[index].outs.push(outside),
+                Effect::CheckPort(member) => {
+                    let crashed = |node: &Node| node.dead && *node.core.identity() == member;
+                    if self.nodes.iter().any(crashed) {
+                        self.event(index, Event::PortClosed(member));
+                    }
+                }
                 Effect::MembersChanged => {}
                 Effect::Malformed => panic!("a payload of our own was refused"),
             }
@@ -113,7 +128,10 @@ impl Cluster {
         if is_cut || self.random.random_bool(self.loss) {
             return;
         }
-        let arrives = self.now.plus_ms(self.random.random_range(DELAY_MS));
+        let arrives = self
+            .now
+            .plus_ms(self.random.random_range(DELAY_MS))
+            .max(self.nodes[to].stalled_until);
         self.n_sent += 1;
         self.wire.insert((arrives, self.n_sent), (to, payload));
     }
@@ -130,7 +148,7 @@ impl Cluster {
                 .nodes
                 .iter()
                 .filter(|node| !node.dead)
-                .filter_map(|node| node.core.deadline())
+                .filter_map(Node::deadline)
                 .min();
             let next = [arrival, timer, Some(self.announce_at)]
                 .into_iter()
@@ -153,7 +171,7 @@ impl Cluster {
             }
             for index in 0..self.nodes.len() {
                 let node = &self.nodes[index];
-                if !node.dead && node.core.deadline().is_some_and(|deadline| deadline <= self.now) {
+                if !node.dead && node.deadline().is_some_and(|deadline| deadline <= self.now) {
                     self.event(index, Event::Timer);
                 }
             }

@@ -21,6 +21,39 @@ fn a_dead_node_is_seen_by_all_within_three_seconds() {
     }
 }
 
+/// Clusters of several sizes, at different phases of their probe cycle, whose first node stalls now.
+fn stalled_for(milliseconds: u64) -> impl Iterator<Item = Cluster> {
+    (0..15)
+        .zip([3, 5, 16].into_iter().cycle())
+        .map(move |(seed, n_nodes)| {
+            let mut cluster = Cluster::formed(n_nodes, seed);
+            cluster.run(1_000 + seed * 37);
+            cluster.nodes[0].stalled_until = cluster.now.plus_ms(milliseconds);
+            cluster
+        })
+}
+
+#[test]
+fn a_three_second_stall_ejects_no_node() {
+    for (seed, mut cluster) in stalled_for(3_000).enumerate() {
+        let n_nodes = cluster.nodes.len();
+        let ejected = cluster.run_until(10_000, |cluster| {
+            (0..n_nodes).any(|index| cluster.n_serving(index) < n_nodes)
+        });
+        assert!(!ejected, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_silent_node_is_ejected_within_six_seconds() {
+    for (seed, mut cluster) in stalled_for(60_000).enumerate() {
+        let ejected = cluster.run_until(6_000, |cluster| {
+            (1..cluster.nodes.len()).all(|index| !cluster.sees(index, 0))
+        });
+        assert!(ejected, "seed {seed}");
+    }
+}
+
 #[test]
 fn no_false_alarm_in_ten_minutes_at_thirty_percent_loss() {
     for (n_nodes, seeds) in [(3, 0..2), (5, 4..5), (16, 6..7)] {

@@ -179,6 +179,37 @@ async fn a_full_disk_refuses_writes_while_reads_go_on() {
     assert!(!receiver.offline().await.is_empty());
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_two_second_stall_under_load_ejects_no_node_by_default() {
+    let cluster = Cluster::start(3, &["d0", "d1"]).await;
+    let mut pairs = Vec::new();
+    for number in 0..3 {
+        pairs.push(Pair::begin(&cluster, number, Duration::from_millis(3)).await);
+    }
+    let changes = || [0, 1, 2].map(|node| cluster.log(node).matches("members changed").count());
+    let before = changes();
+    assert!(!before.contains(&0), "membership changes are logged");
+    cluster.signal(1, "STOP");
+    // The length of the stall is the input.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    cluster.signal(1, "CONT");
+    for pair in pairs {
+        pair.more(200).await;
+        pair.check().await;
+    }
+    assert_eq!(changes(), before);
+}
+
+#[tokio::test]
+async fn a_crashed_node_is_ejected_before_the_suspicion_timeout() {
+    let mut cluster = Cluster::prepare(2, &["d0"]);
+    // Twice as long as this test waits.
+    cluster.membership = "suspicion_millis = 120000\n";
+    cluster.run_all().await;
+    cluster.kill(1);
+    cluster.see_each_other(1).await;
+}
+
 #[tokio::test]
 async fn a_stopped_node_comes_back_and_goes_on() {
     let cluster = Cluster::start(2, &["d0"]).await;
