@@ -2,99 +2,100 @@
 
 use crate::{Cause, Severity};
 
-/// There is no local cluster here.
+/// No local cluster was found.
 pub static NOT_A_CLUSTER_DIRECTORY: Cause = Cause {
     code: "TIM-L101",
     name: "no_local_cluster",
     reason: "NoLocalCluster",
-    what: "There is no local cluster here.",
-    why: "The directory holds no .tim folder.",
-    meaning: "Nothing was contacted.",
-    remedy: "run tim up here, or name the directory with --dir",
+    what: "No local cluster was found.",
+    why: "The directory does not contain a .tim directory.",
+    meaning: "No server was contacted.",
+    remedy: "run tim up here, or select another directory with --dir",
     severity: Severity::Stays,
 };
 
-/// The wanted port is used by another process.
+/// The requested port is in use.
 pub static PORT_TAKEN: Cause = Cause {
     code: "TIM-L102",
     name: "port_taken",
     reason: "PortTaken",
-    what: "The wanted port is used by another process.",
-    why: "Somebody listens on it.",
+    what: "The requested port is in use.",
+    why: "Another process is listening on it.",
     meaning: "Nothing was started.",
-    remedy: "name another one with --port, or leave --port out to take a free one",
+    remedy: "choose another port with --port, or omit --port to use a free one",
     severity: Severity::Stays,
 };
 
-/// The local cluster is being run by another tim up.
+/// The local cluster is already running.
 pub static ALREADY_RUNNING: Cause = Cause {
     code: "TIM-L103",
     name: "already_running",
     reason: "AlreadyRunning",
-    what: "The local cluster is being run by another tim up.",
-    why: "Its lock is held.",
+    what: "The local cluster is already running.",
+    why: "Another tim up process holds its lock.",
     meaning: "Nothing was changed.",
-    remedy: "use that one, or end it first",
+    remedy: "use the running cluster, or stop it with tim down",
     severity: Severity::Stays,
 };
 
-/// There is no cluster of that name.
+/// The cluster was not found.
 pub static UNKNOWN_CLUSTER: Cause = Cause {
     code: "TIM-L104",
     name: "unknown_cluster",
     reason: "UnknownCluster",
-    what: "There is no cluster of that name.",
-    why: "The name is misspelt, or it is somewhere else.",
-    meaning: "Nothing was contacted.",
-    remedy: "use one of the names that the message lists",
+    what: "The cluster was not found.",
+    why: "The name is misspelt, or the cluster is in another directory, namespace or context.",
+    meaning: "No server was contacted.",
+    remedy: "use one of the listed names",
     severity: Severity::Stays,
 };
 
-/// There is no cause of that code.
+/// The error code is unknown.
 pub static UNKNOWN_CODE: Cause = Cause {
     code: "TIM-L105",
     name: "unknown_code",
     reason: "UnknownCode",
-    what: "There is no cause of that code.",
-    why: "The code is misspelt, or of another version.",
-    meaning: "Nothing happened.",
-    remedy: "run tim explain without a code for the list",
+    what: "The error code is unknown.",
+    why: "The code is misspelt or belongs to another version.",
+    meaning: "Nothing was changed.",
+    remedy: "run tim explain without arguments to list all codes",
     severity: Severity::Stays,
 };
 
-/// The command line cannot be carried out as written.
+/// The command line is invalid.
 pub static USAGE: Cause = Cause {
     code: "TIM-L106",
     name: "usage",
     reason: "Usage",
-    what: "The command line cannot be carried out as written.",
-    why: "An option or argument is unknown, missing, or holds a value outside its valid set.",
-    meaning: "Nothing was contacted.",
-    remedy: "run tim help, or the verb with --help",
+    what: "The command line is invalid.",
+    why: "An option or argument is unknown, is missing or has an invalid value.",
+    meaning: "No server was contacted.",
+    remedy: "run tim help, or add --help to the subcommand",
     severity: Severity::Stays,
 };
 
-/// Something failed that nobody foresaw.
+/// An unexpected error occurred.
 pub static UNEXPECTED: Cause = Cause {
     code: "TIM-L107",
     name: "unexpected",
     reason: "Unexpected",
-    what: "Something failed that nobody foresaw.",
-    why: "The message holds what the system or a library said.",
-    meaning: "What was acknowledged before is kept.",
-    remedy: "look into the logs (tim logs), and report it with the message",
+    what: "An unexpected error occurred.",
+    why: "The message includes the underlying system or library error.",
+    meaning: "Acknowledged messages are preserved.",
+    remedy: "check tim logs, and include this message in a bug report",
     severity: Severity::Stays,
 };
 
-/// The program tim-node is not there.
+/// The tim-node binary was not found.
 pub static NODE_PROGRAM_MISSING: Cause = Cause {
     code: "TIM-L108",
     name: "node_program_missing",
     reason: "NodeProgramMissing",
-    what: "The program tim-node is not there.",
-    why: "It is looked for beside tim.",
+    what: "The tim-node binary was not found.",
+    why: "It must be in the same directory as tim.",
     meaning: "Nothing was started.",
-    remedy: "install tim-node beside tim, or start through cargo tim up, which builds it",
+    remedy: "in a checkout, run cargo tim up, or install both binaries with cargo install --locked \
+     --path operator/bundle",
     severity: Severity::Stays,
 };
 
@@ -104,129 +105,129 @@ pub static BUILD_FAILED: Cause = Cause {
     name: "build_failed",
     reason: "BuildFailed",
     what: "cargo could not build tim-node.",
-    why: "The compiler's messages above say why.",
+    why: "The compiler output shows the cause.",
     meaning: "Nothing was started.",
-    remedy: "mend what the compiler names",
+    remedy: "fix the compiler errors",
     severity: Severity::Stays,
 };
 
-/// The documents do not hold exactly one TimCluster.
+/// The manifests must contain exactly one TimCluster.
 pub static NOT_ONE_CLUSTER: Cause = Cause {
     code: "TIM-L110",
     name: "not_one_cluster",
     reason: "NotOneCluster",
-    what: "The documents do not hold exactly one TimCluster.",
+    what: "The manifests must contain exactly one TimCluster.",
     why: "tim up runs one cluster at a time.",
     meaning: "Nothing was changed.",
-    remedy: "give each TimCluster a file of its own, and start each with tim up FILE",
+    remedy: "put each TimCluster in its own file and start it with tim up FILE",
     severity: Severity::Stays,
 };
 
-/// The wait was longer than --timeout allows.
+/// The command timed out.
 pub static WAIT_RAN_OUT: Cause = Cause {
     code: "TIM-L111",
     name: "wait_ran_out",
     reason: "WaitRanOut",
-    what: "The wait was longer than --timeout allows.",
-    why: "What was waited for has not come about yet.",
-    meaning: "The work goes on; only the wait ended.",
-    remedy: "look with tim status, or wait again",
+    what: "The command timed out.",
+    why: "The expected state was not reached within --timeout.",
+    meaning: "The operation continues in the background.",
+    remedy: "check progress with tim status, or retry with a longer --timeout",
     severity: Severity::Retried,
 };
 
-/// The command destroys or moves data and was not confirmed.
+/// The command deletes or moves data and was not confirmed.
 pub static NEEDS_CONFIRMATION: Cause = Cause {
     code: "TIM-L112",
     name: "needs_confirmation",
     reason: "NeedsConfirmation",
-    what: "The command destroys or moves data and was not confirmed.",
-    why: "Nobody can be asked here, or the name was not typed.",
+    what: "The command deletes or moves data and was not confirmed.",
+    why: "There is no interactive terminal, or the input did not match the cluster name.",
     meaning: "Nothing was changed.",
     remedy: "add --yes",
     severity: Severity::Stays,
 };
 
-/// A node ends again and again.
+/// A node exits repeatedly.
 pub static NODE_DOES_NOT_START: Cause = Cause {
     code: "TIM-L113",
     name: "node_does_not_start",
     reason: "NodeDoesNotStart",
-    what: "A node ends again and again.",
-    why: "Its last log lines say why.",
-    meaning: "It is started again with growing pauses; the other nodes go on.",
-    remedy: "read the log that the message names",
+    what: "A node exits repeatedly.",
+    why: "The end of its log shows the cause.",
+    meaning: "The node is restarted with increasing backoff. Other nodes keep running.",
+    remedy: "read the log file named in the message",
     severity: Severity::Retried,
 };
 
-/// No tim server answers at an address.
+/// The server is unreachable.
 pub static SERVER_UNREACHABLE: Cause = Cause {
     code: "TIM-L114",
     name: "server_unreachable",
     reason: "ServerUnreachable",
-    what: "No tim server answers at an address.",
-    why: "It is down, or the address is another one.",
+    what: "The server is unreachable.",
+    why: "The server is down or the address is wrong.",
     meaning: "Nothing was sent.",
-    remedy: "look at the addresses with tim status",
+    remedy: "check the addresses with tim status",
     severity: Severity::Retried,
 };
 
-/// The server refused an account of tim chat or tim bench.
+/// The server rejected an account used by tim chat or tim bench.
 pub static ACCOUNT_REFUSED: Cause = Cause {
     code: "TIM-L115",
     name: "account_refused",
     reason: "AccountRefused",
-    what: "The server refused an account of tim chat or tim bench.",
-    why: "The name is taken with another password, or is not a valid name.",
+    what: "The server rejected an account used by tim chat or tim bench.",
+    why: "The name is invalid or is registered with a different password.",
     meaning: "Nothing was sent.",
-    remedy: "choose another name with --as, or give the password of the one that is there",
+    remedy: "choose another name with --as, or supply the existing account's password",
     severity: Severity::Stays,
 };
 
-/// The load tool found a message lost, doubled, out of order or without an answer.
+/// tim bench found lost, duplicated, reordered or unanswered messages.
 pub static CHECK_FAILED: Cause = Cause {
     code: "TIM-L116",
     name: "check_failed",
     reason: "CheckFailed",
-    what: "The load tool found a message lost, doubled, out of order or without an answer.",
-    why: "The counts say how many of which.",
-    meaning: "The server broke a promise, or was not reachable long enough for the tool to see the end.",
-    remedy: "run it again; if it repeats, report it with the JSON output",
+    what: "tim bench found lost, duplicated, reordered or unanswered messages.",
+    why: "The report gives a count for each kind of failure.",
+    meaning: "The server violated a delivery guarantee or became unreachable before the check finished.",
+    remedy: "rerun the benchmark; if it fails again, include the JSON output in a bug report",
     severity: Severity::Stays,
 };
 
-/// Nobody supervises the local cluster.
+/// The local cluster has no supervisor.
 pub static SUPERVISOR_GONE: Cause = Cause {
     code: "TIM-L117",
     name: "supervisor_gone",
     reason: "SupervisorGone",
-    what: "Nobody supervises the local cluster.",
-    why: "The process of tim up was killed; the nodes go on without it.",
-    meaning: "Nodes that run go on and are not started again if they end; nothing was changed.",
-    remedy: "run tim up, it adopts nodes that still run",
+    what: "The local cluster has no supervisor.",
+    why: "The tim up process was killed. Nodes keep running without it.",
+    meaning: "Nodes that exit are not restarted. Nothing was changed.",
+    remedy: "run tim up, which adopts any running nodes",
     severity: Severity::Stays,
 };
 
-/// The process of tim up in the background ended.
+/// The background tim up process exited.
 pub static SUPERVISOR_FAILED: Cause = Cause {
     code: "TIM-L118",
     name: "supervisor_failed",
     reason: "SupervisorFailed",
-    what: "The process of tim up in the background ended.",
-    why: "Its log says why.",
-    meaning: "Nodes it had started go on.",
-    remedy: "read the log that the message names",
+    what: "The background tim up process exited.",
+    why: "Its log shows the cause.",
+    meaning: "Nodes that it started keep running.",
+    remedy: "read the log file named in the message",
     severity: Severity::Stays,
 };
 
-/// The nodes did not begin to serve in time.
+/// The nodes did not become ready in time.
 pub static NOT_STARTED: Cause = Cause {
     code: "TIM-L119",
     name: "not_started",
     reason: "NotStarted",
-    what: "The nodes did not begin to serve in time.",
-    why: "The message says what they wait for.",
-    meaning: "They are still being tried.",
-    remedy: "read the logs, or look with tim status",
+    what: "The nodes did not become ready in time.",
+    why: "The message shows what is blocking startup.",
+    meaning: "The supervisor keeps trying to start them.",
+    remedy: "check tim logs or tim status",
     severity: Severity::Retried,
 };
 
@@ -236,33 +237,33 @@ pub static NAMES_COLLIDE: Cause = Cause {
     name: "names_collide",
     reason: "NamesCollide",
     what: "Two objects have the same name.",
-    why: "They are told apart by namespace on Kubernetes; .tim has only one.",
+    why: "Kubernetes distinguishes them by namespace, but local clusters have no namespaces.",
     meaning: "Nothing was changed.",
     remedy: "give them different names, or run them in different directories",
     severity: Severity::Stays,
 };
 
-/// Some lines of accounts were not imported.
+/// Some accounts were not imported.
 pub static LINES_REFUSED: Cause = Cause {
     code: "TIM-L122",
     name: "lines_refused",
     reason: "LinesRefused",
-    what: "Some lines of accounts were not imported.",
-    why: "Each is named with its number and what is wrong with it.",
+    what: "Some accounts were not imported.",
+    why: "The output lists each rejected line with its number and the reason.",
     meaning: "The other lines were imported.",
-    remedy: "correct the lines and import the file again: accounts that are there stay as they are",
+    remedy: "fix the rejected lines and rerun the import; existing accounts are not modified",
     severity: Severity::Stays,
 };
 
-/// An import of accounts has stopped before its end.
+/// The account import stopped early.
 pub static IMPORT_STOPPED: Cause = Cause {
     code: "TIM-L123",
     name: "import_stopped",
     reason: "ImportStopped",
-    what: "An import of accounts has stopped before its end.",
-    why: "The server did not take a call, or the lines could not be read.",
-    meaning: "The lines before the one that is named were imported.",
-    remedy: "import the whole input again when the reason is gone: accounts that are there stay as they are",
+    what: "The account import stopped early.",
+    why: "A request to the server failed, or the input could not be read.",
+    meaning: "Lines before the reported one were imported.",
+    remedy: "fix the cause and rerun the whole import; existing accounts are not modified",
     severity: Severity::Stays,
 };
 
