@@ -7,8 +7,10 @@ use std::fmt::Write as _;
 pub(super) fn render() -> String {
     let mut page = page_head(
         "Command line",
-        "For everybody who types `tim` (through cargo: `cargo tim`; as a plugin: `kubectl tim`). Results go to stdout, progress and \
-         messages to stderr. Exit codes: `tim help exit-codes`.",
+        "Subcommands and options of `tim`. Run it as `cargo tim` in a checkout, or as `kubectl \
+         tim` when installed as a plugin. `cargo install --locked --path operator/bundle` \
+         installs `tim` and `tim-node`. Results go to stdout; progress and errors go to stderr. \
+         `tim help exit-codes` lists the exit codes.",
     );
     let mut root = tim_cli::arguments::command();
     root.build();
@@ -18,7 +20,7 @@ pub(super) fn render() -> String {
     {
         write_command(&mut page, "tim", command);
     }
-    let _ = writeln!(page, "## Options of every command\n");
+    let _ = writeln!(page, "## Global options\n");
     write_arguments(
         &mut page,
         root.get_arguments().filter(|argument| argument.is_global_set()),
@@ -77,6 +79,6 @@ fn write_arguments<'argument>(page: &mut String, arguments: impl Iterator<Item =
         let _ = writeln!(rows, "| `{form}` | {}{default} |", super::cell(&help));
     }
     if !rows.is_empty() {
-        let _ = writeln!(page, "| argument | what it does |\n|---|---|\n{rows}");
+        let _ = writeln!(page, "| Argument | Description |\n|---|---|\n{rows}");
     }
 }

@@ -19,17 +19,17 @@ use std::time::Duration;
 
 const FIRST_SCREEN: &str = "\
 Examples
-  tim up                         start the cluster of examples/chat.yaml on this machine
-  tim chat --as alice bob        talk to someone (a second terminal: --as bob alice)
-  tim status                     nodes, partitions, and whether all is well
-  tim scale chat --replicas 5    more nodes; or edit the file, it is being watched
-  tim split chat --at 262144     move a part of the data while people chat
+  tim up                         start a local cluster from examples/chat.yaml
+  tim chat --as alice bob        chat with bob (in a second terminal: --as bob alice)
+  tim status                     show cluster health, nodes and partitions
+  tim scale chat --replicas 5    add nodes (or edit the manifest, which tim up watches)
+  tim split chat --at 262144     split a partition online
 
-The same verbs work on Kubernetes: kubectl tim status chat -n chat, or
+status, scale and split also work on Kubernetes: kubectl tim status chat -n chat, or
 tim --context prod status chat.
-Exit codes: tim help exit-codes. A code such as TIM-N104: tim explain TIM-N104.";
+Exit codes: tim help exit-codes. Error codes: tim explain TIM-N104.";
 
-/// Instant messaging that splits its databases while people chat.
+/// Run and manage TimCluster, an instant-messaging server with online resharding.
 #[derive(Debug, Parser)]
 #[command(
     name = "tim",
@@ -50,24 +50,24 @@ pub struct Arguments {
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
     pub verb: Option<Verb>,
     /// Show this help
-    #[arg(long, short, global = true, action = clap::ArgAction::HelpShort, help_heading = "Everywhere")]
+    #[arg(long, short, global = true, action = clap::ArgAction::HelpShort, help_heading = "Global options")]
     help: Option<bool>,
 }
 
-/// Options of every verb.
+/// Global options.
 #[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "Everywhere")]
+#[command(next_help_heading = "Global options")]
 pub struct Global {
-    /// Directory that holds .tim [default: the current one]
+    /// Directory that contains .tim (default: the current directory)
     #[arg(long, global = true, value_name = "DIRECTORY")]
     pub dir: Option<PathBuf>,
-    /// Context of the kubeconfig: act on Kubernetes
+    /// Use Kubernetes with this kubeconfig context
     #[arg(long, global = true, value_name = "NAME", conflicts_with = "dir")]
     pub context: Option<String>,
-    /// Namespace: act on Kubernetes
+    /// Use Kubernetes with this namespace
     #[arg(long, short = 'n', global = true, value_name = "NAME", conflicts_with = "dir")]
     pub namespace: Option<String>,
-    /// Form of the result
+    /// Output format
     #[arg(
         long,
         short,
@@ -80,7 +80,7 @@ pub struct Global {
     /// When to use colour
     #[arg(long, global = true, value_enum, default_value_t, value_name = "WHEN")]
     pub color: ColourChoice,
-    /// Longest wait, such as 30s or 5m
+    /// Maximum time to wait, such as 30s or 5m
     #[arg(long, global = true, value_parser = parse_duration, value_name = "DURATION")]
     pub timeout: Option<Duration>,
 }
@@ -131,6 +131,17 @@ mod tests {
                 "{} says nothing about itself",
                 verb.get_name()
             );
+        }
+    }
+
+    #[test]
+    fn strangers_is_an_alias_of_unauthenticated() {
+        for flag in ["--unauthenticated", "--strangers"] {
+            let parsed = Arguments::try_parse_from(["tim", "bench", flag, "7"]).unwrap();
+            let Some(Verb::Bench(bench)) = parsed.verb else {
+                panic!("expected the bench subcommand");
+            };
+            assert_eq!(bench.strangers, 7, "{flag}");
         }
     }
 

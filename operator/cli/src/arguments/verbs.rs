@@ -7,104 +7,104 @@ use std::path::PathBuf;
 /// What the columns of `tim status` hold.
 const STATUS_COLUMNS: &str = "\
 Columns
-  MSG/S, ACK P99   messages stored for the node's clients over the last ten seconds, and what 99 of 100 took
-  LAG              changes of the partition map that the node has not applied yet, 0 when it is in step:
-                   entries of the control group's log that any node knows
-  SIZE             bytes of the whole database, as of a minute ago at most
-  COMMIT P99       what 99 of 100 group commits took over the last ten seconds, at the slowest node";
+  MSG/S        messages stored per second for the node's clients, over the last 10 s
+  ACK P99      p99 acknowledgement latency of those messages
+  LAG          Raft log entries (partition map changes) known to any node but not yet applied by this one
+  SIZE         size of the whole database, measured within the last minute
+  COMMIT P99   p99 group commit latency on the slowest node, over the last 10 s";
 
 /// What a line of `tim accounts import` is.
 const IMPORT_LINES: &str = "\
-Lines, one JSON object each
+Input format: one JSON object per line
   {\"name\": \"bob\", \"domain\": \"example.org\", \"passwordHash\": \"$2a$10$...\", \"profile\": {\"nickname\": \"Bobby\"}}
   {\"account\": \"QdH6CCms5EU\", \"passwordHash\": \"$argon2id$...\"}
-Accounts that are there stay as they are, so an import may be repeated from the beginning.";
+Existing accounts are not modified, so it is safe to rerun an import.";
 
-/// What to do.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Start a cluster on this machine
+    /// Start a local cluster
     #[command(before_help = "\
 Examples
-  tim up                               the file of last time, else examples/chat.yaml
-  tim up my.yaml --port 6000           this file; the first node's clients on port 6000
-  tim up --detach                      return when it is ready; tim down stops it
-  tim up --fresh                       begin with empty databases
-  tim up my.yaml --dry-run             check the file and say what would change")]
+  tim up                               use the previous manifest, or examples/chat.yaml
+  tim up my.yaml --port 6000           use my.yaml, with client port 6000 on the first node
+  tim up --detach                      run in the background; stop with tim down
+  tim up --fresh                       start with empty databases
+  tim up my.yaml --dry-run             validate the manifest and show what would change")]
     Up(UpArguments),
-    /// Stop a cluster of this machine; its data are kept
+    /// Stop a local cluster and keep its data
     #[command(before_help = "\
 Examples
-  tim down                             stop the cluster of this directory
-  tim down chat --dir ~/work           the cluster chat of another one")]
+  tim down                             stop the cluster in the current directory
+  tim down chat --dir ~/work           stop the cluster named chat in ~/work")]
     Down(DownArguments),
-    /// Show nodes, partitions, and whether all is well
+    /// Show cluster health, nodes and partitions
     #[command(before_help = "\
 Examples
-  tim status                           one screen
-  tim status -w                        again and again, until Ctrl-C
+  tim status                           print the status once
+  tim status -w                        refresh until interrupted
   tim status --wait-for healthy --timeout 5m
-  tim status --output json             for scripts
-  kubectl tim status chat -n chat      the same on Kubernetes", after_help = STATUS_COLUMNS)]
+  tim status --output json             print JSON for scripts
+  kubectl tim status chat -n chat      query a cluster on Kubernetes", after_help = STATUS_COLUMNS)]
     Status(StatusArguments),
     /// Change the number of nodes
     #[command(before_help = "\
 Examples
-  tim scale chat --replicas 5          two more; clients notice nothing
-  tim scale chat --replicas 2          nodes are emptied before they stop")]
+  tim scale chat --replicas 5          scale up without interrupting clients
+  tim scale chat --replicas 2          scale down; nodes are drained before they stop")]
     Scale(ScaleArguments),
-    /// Move a part of the data to another database while people chat
+    /// Split a partition online, moving its upper slots to another database
     #[command(before_help = "\
 Examples
-  tim split chat --at 262144           on a laptop: to a new SQLite database
-  tim split chat --at 262144 --to d2   to a database that spec.databases names
-  tim split chat --at 262144 --wait --yes        for scripts")]
+  tim split chat --at 262144           move to a new SQLite database (local clusters only)
+  tim split chat --at 262144 --to d2   move to a database listed in spec.databases
+  tim split chat --at 262144 --wait --yes        skip the prompt and wait for completion")]
     Split(SplitArguments),
-    /// Talk to someone
+    /// Chat from the terminal
     #[command(before_help = "\
 Examples
-  tim chat --as alice bob              registers alice if she is new, befriends bob, chats
-  tim chat --as bob alice              the other side, in a second terminal, or in a browser
+  tim chat --as alice bob              register alice if needed, add bob as a friend and chat
+  tim chat --as bob alice              reply from a second terminal (or use a browser)
   tim chat --as alice bob --url ws://127.0.0.1:5080/tim
   tim chat --as alice bob --url wss://chat.example:5080/tim --ca ca.crt
-Lines you type are sent; Ctrl-D ends it. For an account that was made elsewhere, such as
-on the chat page, the password is asked for; scripts give it in TIM_PASSWORD.")]
+Each line is sent as a message; Ctrl-D exits. If the account was created elsewhere, such as
+on the chat page, tim prompts for its password. Scripts can set TIM_PASSWORD instead.")]
     Chat(ChatArguments),
-    /// Show where clients connect, and how to run the examples against it
+    /// Print client URLs, or the commands to run an example client
     #[command(before_help = "\
 Examples
-  tim url                              the addresses of every node
-  tim url --for go                     what to paste to run the example in Go
-  tim url --output json                for scripts")]
+  tim url                              list every node's URLs
+  tim url --for go                     print the commands to run the Go example
+  tim url --output json                print JSON for scripts")]
     Url(UrlArguments),
-    /// Measure a server, and check that nothing is lost, doubled or reordered
+    /// Measure throughput and latency, and check for lost, duplicated or reordered messages
     #[command(before_help = "\
 Examples
-  tim bench                            8 pairs, as fast as it goes, 10 s, the local cluster
+  tim bench                            run 8 pairs at full speed for 10 s on the local cluster
   tim bench direct --pairs 32 --rate 4000 --duration 1m
-  tim bench idle --sessions 5000       memory per connected client
-  tim bench reconnect --sessions 5000  kills a node of the local cluster: how soon its clients are back
+  tim bench idle --sessions 5000       measure memory per connected client
+  tim bench reconnect --sessions 5000  kill a local node and measure client failover time
   tim bench relay --url ws://127.0.0.1:5080/tim --output json")]
     Bench(BenchArguments),
-    /// Import accounts with the hashes of their passwords
+    /// Import accounts with their password hashes
     #[command(before_help = "\
 Examples
-  tim accounts import accounts.ndjson                             into the local cluster
+  tim accounts import accounts.ndjson              import into the local cluster
   export-users | tim accounts import - --url https://chat.example:5082 --token-file admin.token
-  tim accounts import accounts.ndjson --dry-run                   only check the lines", after_help = IMPORT_LINES)]
+  tim accounts import accounts.ndjson --dry-run    validate the input only", after_help = IMPORT_LINES)]
     Accounts(AccountsArguments),
-    /// Show the logs of nodes of this machine
+    /// Show the logs of local nodes
     #[command(before_help = "\
 Examples
-  tim logs                             the end of every node's log
-  tim logs chat-1 -f                   one node's, and what follows")]
+  tim logs                             print the last lines of every node's log
+  tim logs chat-1 -f                   follow one node's log")]
     Logs(LogsArguments),
-    /// Explain a code such as TIM-N104 or 4104
+    /// Explain an error code such as TIM-N104 or 4104
     #[command(before_help = "\
 Examples
-  tim explain TIM-S103                 what, why, what it means, what to do
-  tim explain 4104                     a code that a client was sent
-  tim explain                          all of them")]
+  tim explain TIM-S103                 show the cause, effect and remedy
+  tim explain 4104                     explain an error code returned to a client
+  tim explain                          list all codes")]
     Explain(ExplainArguments),
     /// Print the version
     #[command(before_help = "\
@@ -112,19 +112,19 @@ Examples
   tim version
   tim version --output json")]
     Version,
-    /// Print completions for a shell
+    /// Print a shell completion script
     #[command(before_help = "\
 Examples
   source <(tim completion bash)
   tim completion fish > ~/.config/fish/completions/tim.fish")]
     Completion(CompletionArguments),
-    /// Print manual pages
+    /// Generate man pages
     #[command(before_help = "\
 Examples
-  tim man                              the first page
-  tim man --to ~/.local/share/man/man1 one page per verb, for man tim-up")]
+  tim man                               print the tim(1) page
+  tim man --to ~/.local/share/man/man1  write one page per subcommand, such as tim-up(1)")]
     Man(ManArguments),
-    /// Help on a verb or topic
+    /// Show help for a subcommand or topic
     #[command(before_help = "\
 Examples
   tim help up
@@ -135,28 +135,28 @@ Examples
 /// `tim up`.
 #[derive(Debug, Clone, Args)]
 pub struct UpArguments {
-    /// Files with a TimCluster and what belongs to it
+    /// Manifests containing one TimCluster and its related objects
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// Return when the cluster is ready
+    /// Run in the background and return once the cluster is ready
     #[arg(long)]
     pub detach: bool,
-    /// Throw the cluster's data away first
+    /// Delete the cluster's data, keys and logs before starting
     #[arg(long)]
     pub fresh: bool,
-    /// Client port of the first node; without it 5080, or another one if that is taken
+    /// Client port of the first node (default: 5080, or a free port if 5080 is in use)
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub port: Option<u16>,
-    /// Number of nodes, instead of the file's
+    /// Number of nodes; overrides the manifest
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..=1000))]
     pub replicas: Option<i32>,
-    /// Do not ask before data are thrown away
+    /// Delete data without prompting for confirmation
     #[arg(long)]
     pub yes: bool,
-    /// Only check the files and say what would be done
+    /// Validate the manifests and show the changes without applying them
     #[arg(long)]
     pub dry_run: bool,
-    /// Run without a terminal, as the background half of --detach
+    /// Run as the background process of --detach
     #[arg(long, hide = true)]
     pub background: bool,
 }
@@ -164,10 +164,10 @@ pub struct UpArguments {
 /// `tim down`.
 #[derive(Debug, Clone, Args)]
 pub struct DownArguments {
-    /// Name of the cluster; needed where there are several
+    /// Cluster name; required if there is more than one
     #[arg(value_name = "CLUSTER")]
     pub cluster: Option<String>,
-    /// Only say what would be done
+    /// Show the changes without applying them
     #[arg(long)]
     pub dry_run: bool,
 }
@@ -182,16 +182,16 @@ pub enum WaitFor {
 /// `tim status`.
 #[derive(Debug, Clone, Args)]
 pub struct StatusArguments {
-    /// Name of the cluster; needed where there are several
+    /// Cluster name; required if there is more than one
     #[arg(value_name = "CLUSTER")]
     pub cluster: Option<String>,
-    /// Show it again and again
+    /// Refresh until interrupted
     #[arg(long, short)]
     pub watch: bool,
-    /// Show conditions, certificates and databases too
+    /// Also show conditions, certificates and databases
     #[arg(long, short)]
     pub verbose: bool,
-    /// Wait until the cluster is so
+    /// Wait until the cluster reaches STATE
     #[arg(long, value_enum, value_name = "STATE")]
     pub wait_for: Option<WaitFor>,
 }
@@ -199,16 +199,16 @@ pub struct StatusArguments {
 /// `tim scale`.
 #[derive(Debug, Clone, Args)]
 pub struct ScaleArguments {
-    /// Name of the cluster
+    /// Cluster name
     #[arg(value_name = "CLUSTER")]
     pub cluster: String,
     /// Number of nodes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..=1000))]
     pub replicas: i32,
-    /// Return when all of them serve
+    /// Wait until all nodes are serving
     #[arg(long)]
     pub wait: bool,
-    /// Only say what would be done
+    /// Show the changes without applying them
     #[arg(long)]
     pub dry_run: bool,
 }
@@ -216,22 +216,22 @@ pub struct ScaleArguments {
 /// `tim split`.
 #[derive(Debug, Clone, Args)]
 pub struct SplitArguments {
-    /// Name of the cluster
+    /// Cluster name
     #[arg(value_name = "CLUSTER")]
     pub cluster: String,
-    /// First slot that moves; all above it up to the end of its range go along
+    /// First slot to move; all higher slots in its partition move with it
     #[arg(long, value_name = "SLOT", value_parser = clap::value_parser!(u32).range(1..=1_048_575))]
     pub at: u32,
-    /// Database that takes it; on a laptop a new SQLite database if left out
+    /// Target database (default for a local cluster: a new SQLite database)
     #[arg(long, value_name = "DATABASE")]
     pub to: Option<String>,
-    /// Return when it is done
+    /// Wait until the split finishes
     #[arg(long)]
     pub wait: bool,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long)]
     pub yes: bool,
-    /// Only say what would be done
+    /// Show the changes without applying them
     #[arg(long)]
     pub dry_run: bool,
 }
@@ -239,23 +239,22 @@ pub struct SplitArguments {
 /// `tim chat`.
 #[derive(Debug, Clone, Args)]
 pub struct ChatArguments {
-    /// Whom to talk to
+    /// Account to chat with
     #[arg(value_name = "PEER")]
     pub peer: String,
-    /// Your name
+    /// Your account name
     #[arg(long = "as", value_name = "NAME")]
     pub account: String,
-    /// Address of a server; without it the nodes of the local cluster
+    /// Server URL (default: the local cluster's nodes)
     #[arg(long, value_name = "URL")]
     pub url: Vec<String>,
-    /// File with the certificates of authorities to trust at wss addresses; without it those of this system, and for the
-    /// local cluster its own
+    /// CA certificates to trust for wss URLs (default: the system CAs, or the local cluster's own)
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
-    /// File that begins with a line with your password; - is standard input
+    /// Read the password from the first line of FILE; use - for standard input
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
-    /// Name of the local cluster; needed where there are several
+    /// Local cluster name; required if there is more than one
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
 }
@@ -263,18 +262,18 @@ pub struct ChatArguments {
 /// `tim url`.
 #[derive(Debug, Clone, Args)]
 pub struct UrlArguments {
-    /// What to paste into a terminal to run the example client in a language
+    /// Print the commands to run the example client for LANGUAGE
     #[arg(long = "for", value_enum, value_name = "LANGUAGE")]
     pub language: Option<ClientLanguage>,
-    /// Name of the local cluster; needed where there are several
+    /// Local cluster name; required if there is more than one
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
 }
 
-/// Languages that there is an example client in.
+/// Languages with an example client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum ClientLanguage {
-    /// Node
+    /// Node.js
     #[value(alias = "js")]
     Javascript,
     /// Python
@@ -289,34 +288,32 @@ pub enum ClientLanguage {
 /// What `tim accounts` does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum AccountsAction {
-    /// Makes accounts of lines of JSON
+    /// Create accounts from newline-delimited JSON
     Import,
 }
 
 /// `tim accounts`.
 #[derive(Debug, Clone, Args)]
 pub struct AccountsArguments {
-    /// What to do
+    /// Action to perform
     #[arg(value_enum, value_name = "ACTION")]
     pub action: AccountsAction,
-    /// File with a line per account; - is standard input
+    /// Input file with one account per line; use - for standard input
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// Address of the administrators' listener of a node; without it a node of the local cluster
+    /// Admin API URL (default: a node of the local cluster)
     #[arg(long, value_name = "URL")]
     pub url: Option<String>,
-    /// File that holds the token of an administrator with the role admin; without it the one that was made with the local
-    /// cluster
+    /// File containing a token with the admin role (default: the local cluster's generated token)
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
-    /// File with the certificate authority that https:// is to trust; without it those of the system, and for the local cluster
-    /// its own
+    /// CA certificates to trust for https URLs (default: the system CAs, or the local cluster's own)
     #[arg(long, value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
-    /// Name of the local cluster; needed where there are several
+    /// Local cluster name; required if there is more than one
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
-    /// Only check the lines; nothing is contacted
+    /// Validate the input without contacting a server
     #[arg(long)]
     pub dry_run: bool,
 }
@@ -324,16 +321,16 @@ pub struct AccountsArguments {
 /// `tim logs`.
 #[derive(Debug, Clone, Args)]
 pub struct LogsArguments {
-    /// A node; without it all of them
+    /// Node name (default: all nodes)
     #[arg(value_name = "NODE")]
     pub node: Option<String>,
-    /// Go on with what is written from now on
+    /// Print new lines as they are written
     #[arg(long, short)]
     pub follow: bool,
-    /// How many of the last lines of each log
+    /// Number of lines to show from the end of each log
     #[arg(long, default_value_t = 20, value_name = "N")]
     pub lines: usize,
-    /// Name of the cluster; needed where there are several
+    /// Cluster name; required if there is more than one
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
 }
@@ -341,7 +338,7 @@ pub struct LogsArguments {
 /// `tim explain`.
 #[derive(Debug, Clone, Args)]
 pub struct ExplainArguments {
-    /// The code; without it all of them
+    /// Error code; omit to list all codes
     #[arg(value_name = "CODE")]
     pub code: Option<String>,
 }
@@ -349,7 +346,7 @@ pub struct ExplainArguments {
 /// `tim completion`.
 #[derive(Debug, Clone, Args)]
 pub struct CompletionArguments {
-    /// The shell
+    /// Shell to generate completions for
     #[arg(value_enum, value_name = "SHELL")]
     pub shell: clap_complete::Shell,
 }
@@ -357,15 +354,15 @@ pub struct CompletionArguments {
 /// `tim man`.
 #[derive(Debug, Clone, Args)]
 pub struct ManArguments {
-    /// Folder to write all pages to
-    #[arg(long, value_name = "FOLDER")]
+    /// Write all pages to this directory
+    #[arg(long, value_name = "DIRECTORY")]
     pub to: Option<PathBuf>,
 }
 
 /// `tim help`.
 #[derive(Debug, Clone, Args)]
 pub struct HelpArguments {
-    /// A verb, or exit-codes
+    /// A subcommand, or exit-codes
     #[arg(value_name = "TOPIC")]
     pub topic: Option<String>,
 }
