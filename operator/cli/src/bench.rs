@@ -124,12 +124,7 @@ fn finish(terminal: &Terminal, global: &Global, setting: Setting, figures: Figur
 
 fn describe(arguments: &BenchArguments) -> String {
     let pace = arguments.rate.map_or_else(
-        || {
-            format!(
-                "as fast as answers come, {} under way per sender",
-                arguments.window
-            )
-        },
+        || format!("unthrottled, {} in flight per sender", arguments.window),
         |rate| format!("{rate} per second"),
     );
     let seconds = arguments.duration.as_secs_f64();
@@ -140,18 +135,19 @@ fn describe(arguments: &BenchArguments) -> String {
             let (rooms, members, absent) = (arguments.rooms, arguments.members, arguments.absent);
             let silent = arguments.silent;
             format!(
-                "rooms: {rooms} with {members} members online, {silent} of them silent, {absent} not; {pace}, {seconds} s"
+                "rooms: {rooms} with {members} members online ({silent} silent), {absent} offline; \
+                 {pace}, {seconds} s"
             )
         }
         BenchLoad::Idle => format!("idle: {} sessions, {seconds} s", arguments.sessions),
         BenchLoad::Reconnect => format!(
-            "reconnect: {} sessions of one node, which ends",
+            "reconnect: failover of {} sessions from one node",
             arguments.sessions
         ),
         BenchLoad::Logins => format!("logins: {} accounts, {pace}, {seconds} s", arguments.sessions),
         BenchLoad::Storm => {
             let pairs = arguments.pairs;
-            format!("storm: {pairs} pairs, {pace}, {seconds} s without and {seconds} s with newcomers")
+            format!("storm: {pairs} pairs, {pace}, {seconds} s baseline, then {seconds} s with sign-ups")
         }
     }
 }

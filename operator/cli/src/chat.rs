@@ -55,13 +55,11 @@ impl Place {
 /// No server answers, or it refuses the account.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments) -> Outcome {
     if arguments.account == arguments.peer {
-        return Err(Failure::usage(
-            "talking to oneself needs no server; --as and PEER are the same name",
-        ));
+        return Err(Failure::usage("--as and PEER must be different accounts"));
     }
     let place = place(global, arguments).await?;
     terminal.message(format!(
-        "{} · you are {} · /help says what else there is",
+        "{} · you are {} · /help lists commands",
         place.shown, arguments.account
     ));
     session::run(terminal, place, &arguments.account, &arguments.peer).await
@@ -93,7 +91,7 @@ fn ended(reason: &tim_client::CloseReason) -> Outcome {
         tim_client::CloseReason::ByApplication => Ok(Exit::Done),
         other => Err(Failure::new(
             &command_line::SERVER_UNREACHABLE,
-            format!("the connection ended: {other}"),
+            format!("connection closed: {other}"),
         )),
     }
 }

@@ -49,12 +49,12 @@ impl Exit {
     /// What it means, for `tim help exit-codes`.
     pub fn meaning(self) -> &'static str {
         match self {
-            Self::Done => "done, or healthy",
+            Self::Done => "success, or the cluster is healthy",
             Self::Failed => "failed",
-            Self::Usage => "the command line cannot be carried out as written; nothing was contacted",
-            Self::Unhealthy => "answered, but the cluster is not healthy, or a check failed",
-            Self::TimedOut => "the time of --timeout ran out while waiting",
-            Self::Refused => "refused by a safety rule",
+            Self::Usage => "invalid command line; no server was contacted",
+            Self::Unhealthy => "the cluster is not healthy, or a check failed",
+            Self::TimedOut => "timed out (see --timeout)",
+            Self::Refused => "refused by a safety check",
             Self::Interrupted => "interrupted by Ctrl-C",
         }
     }

@@ -87,11 +87,11 @@ fn misspelt(error: &clap::Error) -> Option<(String, String)> {
     };
     match error.kind() {
         ErrorKind::InvalidSubcommand => Some((
-            format!("there is no verb \"{}\"", word(ContextKind::InvalidSubcommand)?),
+            format!("unknown subcommand \"{}\"", word(ContextKind::InvalidSubcommand)?),
             word(ContextKind::SuggestedSubcommand)?,
         )),
         ErrorKind::UnknownArgument => Some((
-            format!("there is no option {}", word(ContextKind::InvalidArg)?),
+            format!("unknown option {}", word(ContextKind::InvalidArg)?),
             word(ContextKind::SuggestedArg)?,
         )),
         _ => None,

@@ -7,14 +7,14 @@ use serde::Serialize;
 /// `--output`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum OutputFormat {
-    /// For people.
+    /// Human-readable table.
     #[default]
     Table,
-    /// For people with wide terminals.
+    /// Table with additional columns.
     Wide,
-    /// For programs; described by a JSON Schema in docs/reference/schemas.
+    /// JSON; see the schemas in docs/reference/schemas.
     Json,
-    /// The same as YAML.
+    /// YAML with the same structure as the JSON output.
     Yaml,
     /// Names only, one per line.
     Name,

@@ -94,7 +94,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| DURATION_FORMS.to_owned())
 }
 
-const DURATION_FORMS: &str = "a duration is a whole number with ms, s, m or h, such as 250ms, 30s, 5m";
+const DURATION_FORMS: &str = "expected an integer followed by ms, s, m or h, such as 250ms, 30s or 5m";
 
 #[cfg(test)]
 mod tests {

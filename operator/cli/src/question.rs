@@ -17,14 +17,14 @@ pub fn confirm(terminal: &Terminal, cluster: &str, yes: bool) -> Outcome<()> {
     let refused =
         |observed: &str| Err(Failure::new(&command_line::NEEDS_CONFIRMATION, observed).exit(Exit::Refused));
     if !terminal.can_ask() {
-        return refused("nobody can be asked here");
+        return refused("cannot prompt for confirmation without a terminal");
     }
-    terminal.message(format!("Type {cluster} to go on:"));
+    terminal.message(format!("Type {cluster} to confirm:"));
     let mut typed = String::new();
     let read = std::io::stdin().lock().read_line(&mut typed);
     if read.is_ok() && typed.trim() == cluster {
         Ok(())
     } else {
-        refused("the name was not typed")
+        refused("the input did not match the cluster name")
     }
 }

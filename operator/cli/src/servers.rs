@@ -49,7 +49,7 @@ impl LocalServer {
             .collect();
         let mut addresses = addresses(&urls)?;
         if addresses.is_empty() {
-            let observed = format!("no node of local cluster {cluster} runs");
+            let observed = format!("local cluster {cluster} has no running nodes");
             return Err(Failure::new(&command_line::SERVER_UNREACHABLE, observed).remedy("tim up"));
         }
         addresses.shuffle(&mut rand::rng());
@@ -141,7 +141,8 @@ fn trusting(addresses: Vec<Address>, authorities: Option<&Path>) -> Outcome<Serv
     let Some(file) = authorities else {
         let tls = Some(trusting_this_system().map_err(|why| {
             Failure::usage(format!(
-                "{address} needs TLS and this system trusts nobody ({why}): --ca FILE names the certificates of the authorities to trust"
+                "{address} requires TLS, but no system CA certificates are available ({why}); supply them \
+                 with --ca FILE"
             ))
         })?);
         return Ok(Server { tls, ..server });

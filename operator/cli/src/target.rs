@@ -100,12 +100,12 @@ fn pick_cluster(known: &[String], name: Option<&str>) -> Outcome<String> {
         |observed: String| Err(Failure::new(&command_line::UNKNOWN_CLUSTER, observed).exit(Exit::Usage));
     match (name, known) {
         (Some(name), _) if known.iter().any(|other| other == name) => Ok(name.to_owned()),
-        (Some(name), _) => unknown(format!("there is no cluster \"{name}\". Known: {list}")),
+        (Some(name), _) => unknown(format!("cluster \"{name}\" not found. Known: {list}")),
         (None, [only]) => Ok(only.clone()),
-        (None, []) => unknown("there is no cluster yet".into()),
+        (None, []) => unknown("no clusters found".into()),
         (None, _) => Err(
-            Failure::usage(format!("there are several clusters; name one of them: {list}"))
-                .remedy("put its name behind tim down or tim status; the other verbs take --cluster NAME"),
+            Failure::usage(format!("multiple clusters found; specify one of: {list}"))
+                .remedy("pass the name as an argument to tim down or tim status, or as --cluster NAME to other subcommands"),
         ),
     }
 }
@@ -123,7 +123,7 @@ pub fn plan_split(
     let Some(map) = observed.newest_map() else {
         return Err(Failure::new(
             &repartition::SLOT_INVALID,
-            "no node has told the partition map yet",
+            "no node has reported the partition map yet",
         ));
     };
     let mut starts: Vec<_> = map.ranges.iter().collect();
@@ -136,12 +136,11 @@ pub fn plan_split(
     let Some(range) = starts.iter().rfind(|range| range.from <= at) else {
         return Err(Failure::new(
             &repartition::SLOT_INVALID,
-            format!("no range holds slot {at}"),
+            format!("no partition contains slot {at}"),
         ));
     };
     if range.from == at {
-        let observed =
-            format!("slot {at} is the lower bound of a range already; the part that moves begins inside one");
+        let observed = format!("slot {at} is already a partition boundary; choose a slot inside a partition");
         return Err(Failure::new(&repartition::SLOT_INVALID, observed).exit(Exit::Usage));
     }
     let declared: Vec<&str> = observed
@@ -157,7 +156,7 @@ pub fn plan_split(
     let (target, new_database) = match (to, new_database) {
         (Some(name), _) if name == range.database => {
             let observed = format!(
-                "slot {at} is in {name} already; choose another database: {}",
+                "slot {at} is already in {name}; choose another database: {}",
                 free.join(", ")
             );
             return Err(Failure::new(&repartition::TARGET_INVALID, observed).exit(Exit::Usage));
@@ -172,9 +171,10 @@ pub fn plan_split(
         }
         (None, Some(name)) => (name, true),
         (None, None) => {
-            let observed = format!("--to is missing. Databases of the cluster: {}", free.join(", "));
-            return Err(Failure::usage(observed)
-                .remedy("name one of them with --to, or declare another in spec.databases"));
+            let observed = format!("--to is required. Available databases: {}", free.join(", "));
+            return Err(
+                Failure::usage(observed).remedy("select one with --to, or add another to spec.databases")
+            );
         }
     };
     Ok(SplitRequest {

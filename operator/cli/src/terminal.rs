@@ -16,10 +16,10 @@ pub use paint::{Colour, Painted, width};
 
 use std::io::{self, IsTerminal, Write};
 
-/// When to colour.
+/// When to use colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum ColourChoice {
-    /// On a terminal that can.
+    /// Only on terminals that support colour.
     #[default]
     Auto,
     /// Always.

@@ -278,13 +278,13 @@ fn unknown_names_end_with_exit_2_and_the_known_ones() {
     let directory = place.run(&["status", "--dir", "elsewhere"]);
     assert_eq!(directory.status.code(), Some(2));
     assert!(
-        text(&directory).contains("TIM-L101 elsewhere holds no .tim"),
+        text(&directory).contains("TIM-L101 elsewhere does not contain .tim"),
         "{}",
         text(&directory)
     );
     std::fs::create_dir(place.folder.path().join("below")).unwrap();
     let below = place.run(&["status", "--dir", "below"]);
-    assert!(text(&below).contains("There is one in"), "{}", text(&below));
+    assert!(text(&below).contains("Found one in"), "{}", text(&below));
     let kubeconfig = place.folder.path().join("kubeconfig");
     let contexts =
         "apiVersion: v1\nkind: Config\ncontexts:\n- {name: prod-eu, context: {cluster: c, user: u}}\n";
@@ -303,7 +303,7 @@ fn a_misspelt_verb_or_option_gets_the_nearest() {
     let place = Place::empty();
     let verb = text(&place.run(&["stauts"]));
     assert!(
-        verb.starts_with("TIM-L106 there is no verb \"stauts\"; did you mean status? try: "),
+        verb.starts_with("TIM-L106 unknown subcommand \"stauts\"; did you mean status? try: "),
         "{verb}"
     );
     let option = text(&place.run(&["status", "--outptu", "json"]));
@@ -329,8 +329,8 @@ fn changing_commands_say_what_they_act_on_first_and_a_dry_run_changes_nothing() 
     place.edit("replicas: 3", "replicas: 4");
     let calls: [(&[&str], &str); 3] = [
         (&["up", "chat.yaml", "--dry-run", "--fresh"], "replicas 3 → 4"),
-        (&["down", "chat", "--dry-run"], "nothing runs"),
-        (&["down", "--dry-run"], "nothing runs"),
+        (&["down", "chat", "--dry-run"], "not running"),
+        (&["down", "--dry-run"], "not running"),
     ];
     for (call, wanted) in calls {
         let dry = place.run(call);

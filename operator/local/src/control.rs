@@ -220,7 +220,7 @@ impl Controls {
             Ok(answer) => answer,
             Err(_) => {
                 self.forget(address);
-                Err(failed(format!("no answer in {} s", limit.as_secs())))
+                Err(failed(format!("no response in {} s", limit.as_secs())))
             }
         }
     }

@@ -136,7 +136,7 @@ impl Source {
         if clusters.is_empty() {
             return Err(refused(
                 &command_line::NOT_ONE_CLUSTER,
-                format!("{files}: no TimCluster is in it"),
+                format!("{files}: no TimCluster found"),
             ));
         }
         let names: Vec<String> = clusters
@@ -152,13 +152,13 @@ impl Source {
         let first = clusters[0].0.name_any();
         if clusters.iter().all(|(cluster, _)| cluster.name_any() == first) {
             let observed = format!(
-                "{files}: {} have one name, and .tim has no namespaces",
+                "{files}: {} have the same name, and local clusters have no namespaces",
                 names.join(" and ")
             );
             return Err(refused(&command_line::NAMES_COLLIDE, observed));
         }
         let observed = format!(
-            "{files}: {} TimClusters are in it ({})",
+            "{files}: found {} TimClusters ({})",
             clusters.len(),
             names.join(", ")
         );
@@ -187,7 +187,7 @@ struct Partial {
 impl Partial {
     fn add_secret(&mut self, secret: Secret) -> Result<(), SourceError> {
         if self.secrets.iter().any(|other| other.name == secret.name) {
-            let observed = format!("Secret {} is there twice", secret.name);
+            let observed = format!("Secret {} is defined twice", secret.name);
             return Err(refused(&command_line::NAMES_COLLIDE, observed));
         }
         self.secrets.push(secret);

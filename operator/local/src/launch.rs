@@ -117,7 +117,7 @@ impl Launcher {
         )?;
         let peer = pick(before.map(|ports| ports.peer), None, &mut avoid, &mut Vec::new())?;
         if !notes.is_empty() && first {
-            notes.push("--port insists".into());
+            notes.push("set --port to require a specific port".into());
         }
         Ok((Ports { client, admin, peer }, notes))
     }
@@ -263,7 +263,7 @@ fn pick(
         return Err(LaunchError::Refused(report));
     };
     if let Some(port) = instead_of {
-        notes.push(format!("{}: took {chosen}", used_by(port)));
+        notes.push(format!("{}: using {chosen}", used_by(port)));
     }
     Ok(chosen)
 }
@@ -278,7 +278,7 @@ fn used_by(port: u16) -> String {
 /// What `--port` with a taken port is answered.
 pub fn port_taken(port: u16) -> Report {
     Report::new(&command_line::PORT_TAKEN, format!("port {}", used_by(port))).with_remedy(format!(
-        "tim up --port {}, or leave --port out to take a free one",
+        "tim up --port {}, or omit --port to use a free port",
         port.saturating_add(1)
     ))
 }

@@ -325,11 +325,7 @@ impl Runner {
             node.restarts.ended(Instant::now());
             if node.is_failing() {
                 let log = self.directory.node_log(&node.name);
-                let observed = format!(
-                    "{} ends again and again ({ending}); see {}",
-                    node.name,
-                    log.display()
-                );
+                let observed = format!("{} exits repeatedly ({ending}); see {}", node.name, log.display());
                 let report = Report::new(&command_line::NODE_DOES_NOT_START, observed);
                 set_trouble(&self.directory, node, Some(report));
             } else {
@@ -414,7 +410,7 @@ fn set_trouble(directory: &ClusterDirectory, node: &mut Managed, trouble: Option
     node.trouble = trouble;
     // A record that cannot be written now is written at the next start; lives that are over are known to be anyway.
     if let Err(error) = node.record.save(&directory.node(&node.name)) {
-        tracing::warn!(node = node.name, %error, "the record of a node could not be written");
+        tracing::warn!(node = node.name, %error, "failed to write the node record");
     }
 }
 

@@ -98,7 +98,7 @@ pub enum SupervisorError {
     #[error("{0}")]
     Refused(Report),
     /// The object of the cluster is gone.
-    #[error("the object of the cluster is gone")]
+    #[error("the TimCluster object no longer exists")]
     Gone,
 }
 
@@ -327,7 +327,7 @@ impl Supervisor {
                 continue;
             };
             if let Err(error) = self.runner.delete_volume(node) {
-                tracing::warn!(node, %error, "the volume of a node that is not wanted any more stays");
+                tracing::warn!(node, %error, "failed to delete the volume of a removed node");
             }
         }
     }
@@ -353,7 +353,7 @@ impl Supervisor {
         let mut busy = !plan.actions.is_empty();
         for action in &plan.actions {
             if let Err(error) = self.carry_out(action).await {
-                tracing::warn!(?action, %error, "an action failed; the next plan begins with it");
+                tracing::warn!(?action, %error, "action failed; retrying in the next reconciliation");
                 break;
             }
         }

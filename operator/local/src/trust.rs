@@ -32,7 +32,7 @@ pub enum TrustFileError {
     #[error(transparent)]
     Trust(#[from] TrustError),
     /// The authority is not there yet. Making it comes first in every plan.
-    #[error("the certificate authority is not there yet")]
+    #[error("the certificate authority does not exist yet")]
     NoAuthority,
 }
 

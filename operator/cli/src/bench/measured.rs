@@ -53,21 +53,21 @@ impl Times {
     }
 }
 
-/// Percentiles of a distribution of times.
+/// Latency percentiles.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Percentiles {
-    /// Half took no longer.
+    /// Median latency, in milliseconds.
     pub p50_milliseconds: f64,
-    /// 90 of 100 took no longer.
+    /// p90 latency, in milliseconds.
     pub p90_milliseconds: f64,
-    /// 99 of 100 took no longer.
+    /// p99 latency, in milliseconds.
     pub p99_milliseconds: f64,
-    /// 999 of 1,000 took no longer.
+    /// p99.9 latency, in milliseconds.
     pub p999_milliseconds: f64,
-    /// The longest.
+    /// Maximum latency, in milliseconds.
     pub max_milliseconds: f64,
-    /// How many were measured.
+    /// Number of samples.
     pub count: u64,
 }
 
@@ -149,11 +149,11 @@ impl Numbers {
             parts.push(format!("{} logged in", count(self.sessions)));
         }
         if self.strangers != before.strangers {
-            parts.push(format!("{} strangers have come", count(self.strangers)));
+            parts.push(format!("{} unauthenticated connections", count(self.strangers)));
         }
         if (self.settled, self.to_settle) != (before.settled, before.to_settle) {
             let (settled, all) = (count(self.settled), count(self.to_settle));
-            parts.push(format!("taking what waited: {settled} of {all} members"));
+            parts.push(format!("fetching offline messages: {settled} of {all} members"));
         }
         if self.sent != before.sent || self.answered != before.answered || self.delivered != before.delivered
         {
@@ -209,6 +209,6 @@ mod tests {
         live.to_settle.store(5_000, Ordering::Relaxed);
         live.settled.store(1_200, Ordering::Relaxed);
         let line = live.numbers().line(&before, Duration::from_secs(1)).unwrap();
-        assert_eq!(line.trim(), "taking what waited: 1,200 of 5,000 members");
+        assert_eq!(line.trim(), "fetching offline messages: 1,200 of 5,000 members");
     }
 }

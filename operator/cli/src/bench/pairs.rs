@@ -85,7 +85,7 @@ async fn introduce(pair: &Pair, befriending: bool) -> Outcome<()> {
             Err(error) if Instant::now() >= deadline => {
                 return Err(Failure::new(
                     &command_line::ACCOUNT_REFUSED,
-                    format!("the first message between two accounts, friends by now, has no echo: {error}"),
+                    format!("the first message between two new friends was not acknowledged: {error}"),
                 ));
             }
             Err(_) => tokio::time::sleep(FRIENDS_INTERVAL).await,

@@ -42,8 +42,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let nodes = bench.addresses.len();
     if nodes < 2 {
         return Err(Failure::usage(
-            "reconnect needs a server of at least two nodes, so that sessions have somewhere to go: --url several times, \
-             or tim scale",
+            "reconnect needs at least two nodes for failover: repeat --url, or add nodes with tim scale",
         ));
     }
     let clients = sessions::log_in(bench, Some(ReconnectPolicy::default())).await?;
@@ -86,14 +85,16 @@ async fn end_a_node(bench: &Bench<'_>, tally: &Tally, expected: usize) -> Outcom
             .message(format!("  killing {name} with its {sessions} sessions"));
         let begun = Instant::now();
         if !node.process.signal(Signal::SIGKILL) {
-            return Err(Failure::usage(format!("{name} does not run any more; try again")));
+            return Err(Failure::usage(format!(
+                "{name} is no longer running; rerun the benchmark"
+            )));
         }
         return Ok(begun);
     }
     let minutes = STOP_MAX.as_secs() / 60;
     let address = first.map(ToString::to_string).unwrap_or_default();
     bench.terminal.message(format!(
-        "  all are logged in at {address}: stop that server now (waiting {minutes} minutes)"
+        "  all sessions are logged in at {address}: stop that server now (waiting {minutes} minutes)"
     ));
     let deadline = Instant::now() + STOP_MAX;
     loop {
@@ -101,7 +102,9 @@ async fn end_a_node(bench: &Bench<'_>, tally: &Tally, expected: usize) -> Outcom
             return Ok(begun);
         }
         if Instant::now() >= deadline {
-            return Err(Failure::usage("no connection broke: no server was stopped"));
+            return Err(Failure::usage(
+                "no connection was lost, so the server was not stopped in time",
+            ));
         }
         tokio::time::sleep(INTERVAL).await;
     }

@@ -16,120 +16,121 @@ use tim_client::Address;
 /// Version of the form.
 const SCHEMA_VERSION: u32 = 1;
 
-/// A measured load.
+/// Benchmark report.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BenchDocument {
-    /// Version of this form.
+    /// Schema version of this document.
     pub schema_version: u32,
-    /// Version of the tool.
+    /// Version of `tim`.
     pub tool_version: String,
-    /// What was asked for.
+    /// Benchmark parameters.
     pub setting: Setting,
-    /// What came of it.
+    /// Benchmark results.
     pub figures: Figures,
-    /// Whether nothing was lost, doubled or reordered.
+    /// True if no message was lost, duplicated, reordered or unanswered.
     pub passed: bool,
 }
 
-/// What was asked for.
+/// Benchmark parameters.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Setting {
-    /// Kind of load.
+    /// Workload name.
     pub load: String,
-    /// Addresses of the server.
+    /// Server URLs.
     pub addresses: Vec<String>,
-    /// Pairs of accounts (direct, relay, storm).
+    /// Number of sender-receiver pairs (direct, relay, storm).
     pub pairs: u32,
-    /// Rooms, in each of which one member writes (rooms).
+    /// Number of rooms, each with one sender (rooms).
     pub rooms: u32,
-    /// Members of each room who are online (rooms).
+    /// Online members per room (rooms).
     pub members: u32,
-    /// Members of each room who are not (rooms).
+    /// Offline members per room (rooms).
     pub absent: u32,
-    /// Members of each room, of those who are online, who read nothing (rooms).
+    /// Online members per room that never read (rooms).
     pub silent: u32,
     /// Sessions or accounts (idle, reconnect, logins).
     pub sessions: u32,
-    /// Connections that never log in, held open meanwhile.
+    /// Requested number of unauthenticated connections (`--unauthenticated`).
     pub strangers: u32,
-    /// Operations per second that were offered; absent: as fast as answers came.
+    /// Offered load in operations per second; null if unthrottled.
     pub rate: Option<u32>,
-    /// Operations of one sender under way at once, without a rate.
+    /// Maximum in-flight operations per sender when no rate is set.
     pub window: u32,
-    /// Bytes of text in each message.
+    /// Message text size, in bytes.
     pub payload_bytes: u32,
-    /// How long it was to take, in seconds.
+    /// Requested duration, in seconds.
     pub duration_seconds: f64,
 }
 
-/// What came of it.
+/// Benchmark results.
 #[derive(Debug, Clone, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Figures {
-    /// How long it took, in seconds.
+    /// Measured duration, in seconds.
     pub seconds: f64,
-    /// Messages stored (direct, rooms, storm), delivered (relay), sessions kept (idle) or back (reconnect), logins done.
+    /// Messages stored (direct, rooms, storm) or delivered (relay), sessions held (idle) or restored (reconnect), or
+    /// logins completed (logins).
     pub operations: u64,
-    /// From sending to the echo (direct, rooms; storm: without newcomers), or from connecting to logged in (logins).
+    /// Send-to-acknowledgement latency (direct, rooms, storm baseline), or connect-to-login latency (logins).
     pub echo: Option<Percentiles>,
-    /// From sending to the arrival at the other side.
+    /// Send-to-delivery latency.
     pub delivery: Option<Percentiles>,
-    /// From sending to the arrival at the last member who is online (rooms).
+    /// Latency of delivery to the last online member (rooms).
     pub last_delivery: Option<Percentiles>,
-    /// What the checker found.
+    /// Results of the delivery checks.
     pub checks: Checks,
-    /// What the server's processes took.
+    /// Resource usage of the server processes.
     pub server: Option<ServerFigures>,
-    /// By how much the server's memory grew per session, in bytes.
+    /// Server memory growth per session, in bytes.
     pub bytes_per_session: Option<i64>,
-    /// What came before the measurement (logins).
+    /// Warm-up logins before the measurement (logins).
     pub first_logins: Option<FirstLogins>,
-    /// How the sessions of a node that ended fared (reconnect).
+    /// Failover results (reconnect).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reconnects: Option<Reconnects>,
-    /// What newcomers got, and what others noticed of them (storm).
+    /// Sign-up results and their effect on message latency (storm).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub storm: Option<Storm>,
-    /// Strangers that were connected at the end.
+    /// Unauthenticated connections open at the end of the run.
     pub strangers: u64,
 }
 
-/// How the sessions of a node that ended fared.
+/// Failover results for the sessions of a stopped node.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Reconnects {
     /// Sessions that lost their connection.
     pub sessions: u64,
-    /// Those that logged in again.
+    /// Sessions that logged in again.
     pub back: u64,
-    /// Attempts of theirs that failed first, at the node that had ended and at others.
+    /// Failed login attempts on all nodes, including the stopped one.
     pub failed_logins: u64,
-    /// From the end of the node until the last one was back, in seconds.
+    /// Time from the node's exit until the last session was restored, in seconds.
     pub last_seconds: f64,
-    /// From the end of the node until each was back.
+    /// Time from the node's exit until each session was restored.
     pub times: Option<Percentiles>,
-    /// Memory of the server's processes.
+    /// Memory usage of the server processes.
     pub memory: Vec<ProcessMemory>,
 }
 
-/// What newcomers got, and what others noticed of them.
+/// Sign-up results and their effect on message latency.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Storm {
     /// Accounts that were registered and logged in.
     pub newcomers: u64,
-    /// Newcomers who were refused or had no answer.
+    /// Sign-ups that were rejected or timed out.
     pub refused: u64,
-    /// The last refusal.
+    /// Reason for the most recent rejection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_refusal: Option<String>,
-    /// How long the storm took, in seconds.
+    /// Duration of the storm phase, in seconds.
     pub seconds: f64,
-    /// From connecting to register to logged in.
+    /// Time to connect, register and log in.
     pub times: Option<Percentiles>,
-    /// From sending a message to its echo, meanwhile.
+    /// Send-to-acknowledgement latency during the storm phase.
     pub echo: Option<Percentiles>,
 }
 
@@ -137,39 +138,39 @@ pub struct Storm {
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FirstLogins {
-    /// How many.
+    /// Number of logins.
     pub logins: u64,
-    /// How long all of them took, in seconds.
+    /// Total duration, in seconds.
     pub seconds: f64,
-    /// From connecting to logged in.
+    /// Connect-to-login latency.
     pub times: Option<Percentiles>,
 }
 
-/// What the checker found.
+/// Results of the delivery checks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Checks {
-    /// Acknowledged by the server.
+    /// Messages acknowledged by the server.
     pub stored: u64,
-    /// Arrived.
+    /// Messages delivered.
     pub delivered: u64,
-    /// Acknowledged and never arrived; for idle: sessions that ended; for reconnect: those that did not come back.
+    /// Messages acknowledged but never delivered, sessions dropped (idle), or sessions not restored (reconnect).
     pub lost: u64,
-    /// Arrived twice.
+    /// Duplicate deliveries.
     pub duplicated: u64,
-    /// Arrived behind one that was sent later.
+    /// Messages delivered out of order.
     pub reordered: u64,
-    /// Arrived again after a reconnect, under the same number: allowed.
+    /// Messages redelivered with the same ID after a reconnect. Not a failure.
     pub redelivered: u64,
-    /// Arrived although their acknowledgement was lost with a connection: allowed.
+    /// Delivered messages whose acknowledgement was lost in a disconnect. Not a failure.
     pub unacknowledged: u64,
-    /// Refused: never acknowledged, so nothing was promised.
+    /// Messages rejected by the server. No delivery guarantee applies to them.
     pub refused: u64,
-    /// Neither acknowledged nor refused in the time for it: a failure, for nobody knows what became of them.
+    /// Messages neither acknowledged nor rejected before the timeout. Their outcome is unknown, so the run fails.
     pub unanswered: u64,
-    /// Connections that were made anew.
+    /// Number of reconnects.
     pub reconnects: u64,
-    /// The last refusal.
+    /// Reason for the most recent rejection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_refusal: Option<String>,
 }
@@ -195,9 +196,9 @@ impl Checks {
     pub(super) fn violations(&self) -> Vec<String> {
         [
             (self.lost, "lost"),
-            (self.duplicated, "doubled"),
+            (self.duplicated, "duplicated"),
             (self.reordered, "out of order"),
-            (self.unanswered, "without an answer"),
+            (self.unanswered, "unanswered"),
         ]
         .into_iter()
         .filter(|(number, _)| *number > 0)

@@ -99,12 +99,15 @@ async fn make(bench: &Bench<'_>, number: usize) -> Outcome<String> {
     let mut founder = bench.log_in(first).await?;
     let made = founder.client.create_room("bench", false).await;
     made.map_err(|error| Failure::new(&command_line::SERVER_UNREACHABLE, error.to_string()))?;
-    let room = answer(&mut founder, business::NEW_ROOM, "the making of a room")
+    let room = answer(&mut founder, business::NEW_ROOM, "creating a room")
         .await?
         .n;
-    let room = room
-        .filter(|room| !room.is_empty())
-        .ok_or_else(|| Failure::new(&command_line::ACCOUNT_REFUSED, "a room was made without an id"))?;
+    let room = room.filter(|room| !room.is_empty()).ok_or_else(|| {
+        Failure::new(
+            &command_line::ACCOUNT_REFUSED,
+            "the server created a room but returned no ID",
+        )
+    })?;
     let helpers = if ids.len() > FILLED_BY_ONE {
         FILLERS_MAX.min(online) - 1
     } else {
@@ -144,7 +147,7 @@ async fn fill_by(bench: &Bench<'_>, by: &mut LoggedIn, room: &str, ids: &[String
         if under_way == 0 {
             return Ok(());
         }
-        answer(by, business::PULL_ROOM, "the taking in of a member").await?;
+        answer(by, business::PULL_ROOM, "adding a room member").await?;
         Live::raise(&bench.live.answered);
         under_way -= 1;
     }
@@ -161,11 +164,11 @@ async fn answer(founder: &mut LoggedIn, request: i32, what: &str) -> Outcome<Tim
                 _ => {}
             }
         }
-        Err("the client ended".to_owned())
+        Err("the client stopped".to_owned())
     };
     let answered = tokio::time::timeout(ANSWER_MAX, waiting).await;
     let seconds = ANSWER_MAX.as_secs();
-    let answered = answered.unwrap_or_else(|_| Err(format!("no answer within {seconds} s")));
+    let answered = answered.unwrap_or_else(|_| Err(format!("no response within {seconds} s")));
     let refused = |why: String| Failure::new(&command_line::ACCOUNT_REFUSED, format!("{what}: {why}"));
     let ack = answered.map_err(refused)?;
     if ack.ok && ack.t == Some(i64::from(request)) {
@@ -178,7 +181,9 @@ async fn answer(founder: &mut LoggedIn, request: i32, what: &str) -> Outcome<Tim
         return Ok(ack);
     }
     Err(refused(
-        error.info.unwrap_or_else(|| format!("unexpected answer {ack:?}")),
+        error
+            .info
+            .unwrap_or_else(|| format!("unexpected response {ack:?}")),
     ))
 }
 

@@ -18,31 +18,31 @@ pub(super) struct Look {
     processor_times: Vec<(u32, Duration)>,
 }
 
-/// What the processes took.
+/// Resource usage of the server processes.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServerFigures {
-    /// Memory of each process at the end, in bytes.
+    /// Resident memory of each process at the end of the run, in bytes.
     pub resident_bytes: Vec<u64>,
-    /// By how much the memory of all has grown, in bytes.
+    /// Total growth in resident memory, in bytes.
     pub resident_bytes_grown: i64,
-    /// Processor time of all, in seconds.
+    /// Total CPU time, in seconds.
     pub processor_seconds: f64,
-    /// Operations per second of processor time; absent where the load has none.
+    /// Operations per CPU-second; not set for the idle and reconnect workloads.
     pub operations_per_processor_second: Option<f64>,
 }
 
-/// Memory of one process of the server.
+/// Memory usage of one server process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ProcessMemory {
-    /// The process.
+    /// Process ID.
     pub pid: u32,
-    /// Before, in bytes.
+    /// Resident memory before the run, in bytes.
     pub before_bytes: u64,
-    /// The most that was seen meanwhile, in bytes.
+    /// Peak sampled resident memory, in bytes.
     pub peak_bytes: u64,
-    /// Afterwards, in bytes; absent if it has ended.
+    /// Resident memory after the run, in bytes; not set if the process exited.
     pub after_bytes: Option<u64>,
 }
 

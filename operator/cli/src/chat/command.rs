@@ -7,17 +7,17 @@ const HISTORY_MAX: u32 = 100;
 
 /// What `/help` says, a line each.
 pub(super) const HELP: [&str; 11] = [
-    "/back [NUMBER]      take back a message of yours, the last one without a number",
-    "/burn NUMBER        burn a message: it is erased on both sides",
-    "/history [COUNT]    the last messages of this conversation (10)",
-    "/friends            who your friends are",
-    "/status TEXT        tell friends who are online, for example: /status at lunch",
-    "/room new TOPIC     make a room that anybody may join, and talk there",
-    "/room join ID       join a room, and talk there; /room alone: back to the one you began with",
-    "/room add ACCOUNT   take somebody into the room you talk in",
-    "/room leave | list  leave the room you talk in; which rooms you are in",
-    "/quit               leave",
-    "//TEXT              a message that begins with a slash",
+    "/back [NUMBER]      revoke one of your messages (default: the last one)",
+    "/burn NUMBER        erase a message on both sides",
+    "/history [COUNT]    show recent messages in this conversation (default: 10)",
+    "/friends            list your friends",
+    "/status TEXT        send your status to online friends, for example: /status at lunch",
+    "/room new TOPIC     create a public room and switch to it",
+    "/room join ID       join a room and switch to it; /room alone returns to the direct chat",
+    "/room add ACCOUNT   add an account to the current room",
+    "/room leave | list  leave the current room, or list your rooms",
+    "/quit               exit",
+    "//TEXT              send a message that starts with a slash",
 ];
 
 /// A typed line.
@@ -83,12 +83,12 @@ pub(super) fn read(line: &str) -> Line {
         }),
         ("friends", "") => Line::Friends,
         ("room", rest) => room(rest),
-        ("status", "") => Line::Wrong("/status needs a text, as in: /status at lunch".to_owned()),
+        ("status", "") => Line::Wrong("/status requires text, for example: /status at lunch".to_owned()),
         ("status", text) => Line::Status(text.to_owned()),
         ("help", _) => Line::Help,
         ("quit", "") => Line::Quit,
         _ => Line::Wrong(format!(
-            "/{verb} is not known; /help says what is, // begins a text"
+            "unknown command /{verb}; see /help, or use // to send a leading slash"
         )),
     }
 }
@@ -112,7 +112,7 @@ fn room(rest: &str) -> Line {
 fn with_number(text: &str, example: &str, line: impl Fn(i64) -> Line) -> Line {
     match text.trim_start_matches('#').parse::<i64>() {
         Ok(number) if number > 0 => line(number),
-        _ => Line::Wrong(format!("a number is needed, as in: {example}")),
+        _ => Line::Wrong(format!("expected a number, for example: {example}")),
     }
 }
 

@@ -12,8 +12,8 @@ use tim_catalogue::command_line;
 /// The variable that scripts may give a password in.
 const VARIABLE: &str = "TIM_PASSWORD";
 /// How to give one where nobody can be asked.
-const REMEDY: &str = "choose another name with --as, or give the password in TIM_PASSWORD or by --password-file FILE, where - is \
-                      standard input";
+const REMEDY: &str = "choose another name with --as, or supply the password in TIM_PASSWORD or with \
+ --password-file FILE (- for standard input)";
 
 /// The password that was given beforehand: the first line of a file, or of standard input for `-`; else the variable's.
 ///
@@ -36,7 +36,7 @@ pub(super) fn given(file: Option<&Path>) -> Outcome<Option<String>> {
     read.map_err(|error| refused(&error.to_string()))?;
     let password = line.trim_end_matches(['\r', '\n']);
     if password.is_empty() {
-        return Err(refused("its first line is empty; it has to be the password"));
+        return Err(refused("the first line is empty; it must contain the password"));
     }
     Ok(Some(password.to_owned()))
 }
@@ -48,10 +48,10 @@ pub(super) fn given(file: Option<&Path>) -> Outcome<Option<String>> {
 pub(super) async fn ask(terminal: &Terminal, name: &str) -> Outcome<String> {
     let hidden = Hidden::begin().filter(|_| terminal.can_ask());
     if hidden.is_none() {
-        let observed = format!("this program cannot register \"{name}\" there, and has no password for it");
+        let observed = format!("cannot register \"{name}\" on this server, and no password is available");
         return Err(Failure::new(&command_line::ACCOUNT_REFUSED, observed).remedy(REMEDY));
     }
-    terminal.message(format!("Password of {name}:"));
+    terminal.message(format!("Password for {name}:"));
     // A thread of its own reads, so that Ctrl-C ends the command; what is typed is shown again then, too.
     let read = tokio::task::spawn_blocking(|| {
         let mut line = String::new();

@@ -190,12 +190,13 @@ impl Session<'_> {
         let (peer, own) = (&self.peer, self.accounts.of(self.client.node()));
         if self.people.names_tell_nothing() {
             self.note(&format!(
-                "\"{peer}\" is nobody's address, and names tell none on this server; yours is {}",
+                "\"{peer}\" is not a known address, and this server has no lookup by name; your address is {}",
                 self.client.node()
             ));
         } else {
             self.note(&format!(
-                "{peer} is not there yet: tim chat --as {peer} {own} in another terminal, or register as {peer} at {}",
+                "{peer} is not registered yet: run tim chat --as {peer} {own} in another terminal, or \
+                 register as {peer} at {}",
                 self.chat_page
             ));
         }
@@ -254,7 +255,9 @@ impl Session<'_> {
             {
                 if self.outbox.not_friends() {
                     let peer = &self.peer;
-                    self.note(&format!("waiting for {peer} to agree; the line is sent then"));
+                    self.note(&format!(
+                        "the message will be sent when {peer} accepts your friend request"
+                    ));
                 }
             }
             Err(error) => {

@@ -12,68 +12,68 @@ use tim_proto::control::v1::{NodeState, StatusReply};
 pub const SCHEMA_VERSION: u32 = 1;
 const SLOT_COUNT: u32 = tim_crds::SLOT_COUNT;
 
-/// A cluster at one moment.
+/// Snapshot of a cluster's status.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StatusDocument {
-    /// Version of this form.
+    /// Schema version of this document.
     pub schema_version: u32,
-    /// Name of the cluster.
+    /// Cluster name.
     pub cluster: String,
-    /// Its identity in databases and certificates.
+    /// Cluster ID, as used in databases and certificates.
     pub cluster_id: String,
-    /// What was asked, in words.
+    /// Human-readable description of the queried cluster.
     pub target: String,
-    /// Whether all is well.
+    /// Overall cluster health.
     pub verdict: Verdict,
-    /// Why the verdict is what it is.
+    /// Human-readable reason for the verdict.
     pub reason: String,
-    /// What it means for users.
+    /// Effect on users.
     pub meaning: String,
-    /// A code for `tim explain`, if there is a cause.
+    /// Error code for `tim explain`, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
-    /// When this was observed, RFC 3339.
+    /// Time of the snapshot (RFC 3339).
     pub observed_at: String,
-    /// Nodes wanted.
+    /// Desired number of nodes.
     pub replicas: u32,
-    /// Nodes that serve.
+    /// Number of serving nodes.
     pub serving: u32,
-    /// Highest epoch of the partition map; 0 before there is one.
+    /// Highest epoch in the partition map; 0 if no map exists yet.
     pub epoch: u64,
     /// The partition map.
     pub partitions: Vec<PartitionRow>,
-    /// The nodes.
+    /// Status of each node.
     pub nodes: Vec<NodeRow>,
-    /// Whether one node may be lost without losing service or the ability to change the map.
+    /// Whether the cluster can lose one node and still serve clients and change the partition map.
     pub room_to_lose_a_node: bool,
-    /// What is missing where there is no such room.
+    /// Reason the cluster cannot tolerate the loss of a node, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub no_room_because: Option<String>,
-    /// The first certificate to end, RFC 3339.
+    /// Earliest certificate expiry (RFC 3339).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificates_not_after: Option<String>,
-    /// Repartitions that have not ended.
+    /// Repartitions in progress.
     pub repartitions: Vec<RepartitionRow>,
-    /// Conditions of the object.
+    /// Conditions of the `TimCluster` resource.
     pub conditions: Vec<ConditionRow>,
 }
 
-/// Whether all is well.
+/// Overall cluster health.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Verdict {
-    /// All is as the spec wants it.
+    /// The cluster matches its spec.
     Healthy,
-    /// On the way there, nothing is wrong.
+    /// The cluster is converging on its spec without errors.
     Progressing,
-    /// Chat goes on, something is wrong.
+    /// Messaging is available, but there is a fault.
     Degraded,
-    /// Nobody can chat.
+    /// Messaging is unavailable.
     Unavailable,
-    /// Stopped on purpose.
+    /// The cluster is paused or scaled to zero.
     Paused,
-    /// Nothing answers, so nothing is known.
+    /// No status information is available.
     Unknown,
 }
 
@@ -99,82 +99,82 @@ pub struct PartitionRow {
     pub from: u32,
     /// Last slot.
     pub to: u32,
-    /// Database that holds it.
+    /// Database that stores the range.
     pub database: String,
-    /// What kind of database that is.
+    /// Database engine.
     pub kind: String,
-    /// `ok`, or `unreachable` as the nodes see it.
+    /// `ok` or `unreachable`, as reported by the nodes.
     pub state: String,
-    /// Bytes of the whole database, as of a minute ago at most; null if no node knows.
+    /// Size of the whole database in bytes, measured within the last minute; null if unknown.
     pub size_bytes: Option<u64>,
-    /// What 99 of 100 group commits of the last ten seconds took, in milliseconds, at the slowest node.
+    /// p99 group commit latency on the slowest node over the last 10 seconds, in milliseconds.
     pub commit_p99_milliseconds: Option<f64>,
-    /// Number of the range's last change.
+    /// Epoch of the range's last change.
     pub epoch: u64,
 }
 
-/// A node.
+/// Status of one node.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeRow {
-    /// Its name.
+    /// Node name.
     pub name: String,
-    /// Its process, on a laptop.
+    /// Process ID (local clusters only).
     pub pid: Option<u32>,
-    /// `serving`, `joining`, `draining`, `left`, `silent` (there, but no answer), `stopped`.
+    /// `serving`, `joining`, `draining`, `left`, `silent` (running but unresponsive) or `stopped`.
     pub state: String,
-    /// Clients connected.
+    /// Number of connected clients.
     pub sessions: Option<u64>,
-    /// Messages stored for its clients, per second over the last ten seconds.
+    /// Messages stored per second for the node's clients, over the last 10 seconds.
     pub messages_per_second: Option<f64>,
-    /// What 99 of 100 of them took at most until the answer, in milliseconds; null if there were none.
+    /// p99 acknowledgement latency over the last 10 seconds, in milliseconds; null if there were no messages.
     pub ack_p99_milliseconds: Option<f64>,
-    /// Entries of the control group's log that any node knows and this one has not applied; null in no group.
+    /// Raft log entries known to any node but not yet applied by this one; null outside the control group.
     pub lag: Option<u64>,
-    /// Where clients connect.
+    /// Client URL.
     pub client_url: Option<String>,
-    /// Where administrators look.
+    /// Admin API URL.
     pub admin_url: Option<String>,
-    /// Its failure zone.
+    /// Failure zone.
     pub zone: Option<String>,
-    /// Version of its program.
+    /// Version of the node binary.
     pub version: Option<String>,
     /// Memory, in bytes.
     pub resident_bytes: Option<u64>,
-    /// How long it has been running, in seconds.
+    /// Uptime, in seconds.
     pub uptime_seconds: Option<u64>,
-    /// Whether it leads the control group.
+    /// Whether the node is the control group (Raft) leader.
     pub control_leader: bool,
-    /// Anything worth knowing.
+    /// Additional human-readable information.
     pub note: String,
 }
 
-/// A repartition that has not ended.
+/// A repartition in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RepartitionRow {
-    /// Its name.
+    /// Repartition name.
     pub name: String,
-    /// Its phase.
+    /// Current phase.
     pub phase: String,
-    /// Percent of the copy; -1 unknown.
+    /// Copy progress in percent; -1 if unknown.
     pub percent: i32,
-    /// What it waits for.
+    /// Reason the repartition is waiting.
     pub reason: Option<String>,
 }
 
-/// A condition of the object.
+/// A condition of the `TimCluster` resource.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConditionRow {
-    /// Its type.
+    /// Condition type.
     #[serde(rename = "type")]
     pub kind: String,
     /// True, False or Unknown.
     pub status: String,
-    /// One word why.
+    /// Machine-readable reason.
     pub reason: String,
-    /// A sentence why.
+    /// Human-readable explanation.
     pub message: String,
 }
 
@@ -307,15 +307,15 @@ fn note(node: &NodeObservation) -> String {
             if let Some((code, sentence)) = &node.trouble {
                 parts.push(format!("{code} {sentence}"));
             } else if node.present {
-                parts.push("no answer in 2 s".to_owned());
+                parts.push("no response in 2 s".to_owned());
             }
             if let Some(seconds) = node.silent_seconds {
-                parts.push(format!("last heard {seconds} s ago"));
+                parts.push(format!("last seen {seconds} s ago"));
             }
         }
     }
     if !node.wanted {
-        parts.push("not wanted any more".to_owned());
+        parts.push("pending removal".to_owned());
     }
     parts.join("; ")
 }

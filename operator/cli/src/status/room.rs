@@ -16,7 +16,7 @@ pub fn to_lose_a_node(observed: &Observation) -> bool {
 pub fn reason_against(observed: &Observation) -> Option<String> {
     let serving = observed.serving().count();
     let Some(group) = observed.control_group() else {
-        return Some("no node tells of the control group".into());
+        return Some("control group status unknown".into());
     };
     let voters = group.voters.len();
     let alive = group
@@ -38,7 +38,7 @@ pub fn reason_against(observed: &Observation) -> Option<String> {
     Some(if voters < wanted {
         format!("{voters} of {wanted} voters so far")
     } else {
-        format!("{alive} of {voters} voters serve")
+        format!("{alive} of {voters} voters serving")
     })
 }
 
@@ -68,11 +68,8 @@ mod tests {
         assert_eq!(reason(&silent), "needs 3 serving");
         assert_eq!(
             reason(&with_voters(&["chat-0", "chat-1", "chat-9"])),
-            "2 of 3 voters serve"
+            "2 of 3 voters serving"
         );
-        assert_eq!(
-            reason(&Observation::default()),
-            "no node tells of the control group"
-        );
+        assert_eq!(reason(&Observation::default()), "control group status unknown");
     }
 }

@@ -99,7 +99,7 @@ fn clock_time(rfc3339: &str) -> String {
 
 fn nodes(status: &StatusDocument, detail: Detail) -> Vec<String> {
     if status.nodes.is_empty() {
-        return vec!["No node runs, and none is wanted.".into()];
+        return vec!["The cluster is scaled to zero.".into()];
     }
     let with_pid = status.nodes.iter().any(|node| node.pid.is_some());
     let with_zone = status
@@ -156,7 +156,7 @@ fn nodes(status: &StatusDocument, detail: Detail) -> Vec<String> {
 fn addresses(status: &StatusDocument) -> Vec<String> {
     let mut table = Table::new(&[
         ("NODE", Align::Left),
-        ("CLIENTS CONNECT TO", Align::Left),
+        ("CLIENT URL", Align::Left),
         ("ADMIN", Align::Left),
     ]);
     for node in &status.nodes {
@@ -179,7 +179,7 @@ fn state_colour(node: &NodeRow) -> Colour {
 
 fn partitions(status: &StatusDocument) -> Vec<String> {
     if status.partitions.is_empty() {
-        return vec!["No node has told the partition map yet.".into()];
+        return vec!["No node has reported the partition map yet.".into()];
     }
     let mut table = Table::new(&[
         ("PARTITION", Align::Left),
@@ -239,7 +239,7 @@ fn footer(status: &StatusDocument, now: Timestamp) -> Vec<String> {
         },
     );
     let mut lines = vec![format!(
-        "Room to lose a node: {room}.{certificates}   Repartition: {repartition}."
+        "Tolerates node loss: {room}.{certificates}   Repartition: {repartition}."
     )];
     if let Some(reason) = status
         .repartitions

@@ -174,9 +174,9 @@ pub fn judge(observed: &Observation) -> Judgement {
         .unwrap_or_else(|| {
             let serving = observed.serving().count();
             let reason = match serving {
-                1 => "the node serves".to_owned(),
-                2 => "both nodes serve".to_owned(),
-                _ => format!("all {serving} nodes serve"),
+                1 => "the node is serving".to_owned(),
+                2 => "both nodes are serving".to_owned(),
+                _ => format!("all {serving} nodes are serving"),
             };
             Judgement::new(Verdict::Healthy, reason, "Messages are stored and delivered.")
         })
@@ -199,7 +199,7 @@ fn stopped_on_purpose(observed: &Observation) -> Option<Judgement> {
         Judgement::new(
             Verdict::Paused,
             "replicas is 0",
-            "Nobody can connect. The data are kept.",
+            "Clients cannot connect. Data is preserved.",
         )
     })
 }
@@ -211,11 +211,11 @@ fn unavailable(observed: &Observation) -> Option<Judgement> {
     if observed.nodes.iter().any(NodeObservation::is_starting) {
         return Some(Judgement::new(
             Verdict::Progressing,
-            "the nodes are joining each other",
-            "Nobody can connect yet.",
+            "the nodes are forming a cluster",
+            "Clients cannot connect yet.",
         ));
     }
-    let nobody = "Nobody can connect. What was acknowledged is kept.";
+    let nobody = "Clients cannot connect. Acknowledged messages are preserved.";
     let trouble = observed.nodes.iter().find_map(|node| {
         node.reply
             .as_ref()
@@ -227,7 +227,7 @@ fn unavailable(observed: &Observation) -> Option<Judgement> {
             code: Some(code),
             ..Judgement::new(
                 Verdict::Unavailable,
-                format!("no node serves: {sentence}"),
+                format!("no node is serving: {sentence}"),
                 nobody,
             )
         });
@@ -235,34 +235,38 @@ fn unavailable(observed: &Observation) -> Option<Judgement> {
     if observed.nodes.iter().any(|node| node.present) {
         let silent = observed.nodes.iter().all(|node| node.reply.is_none());
         let reason = if silent {
-            "no node answers"
+            "no node is responding"
         } else {
-            "no node serves"
+            "no node is serving"
         };
         return Some(Judgement::new(Verdict::Unavailable, reason, nobody).because(&node::NODE_UNREACHABLE));
     }
     if observed.nodes.is_empty() && observed.controller != Controller::Absent {
         return Some(Judgement::new(
             Verdict::Unknown,
-            "no node is known yet",
-            "Whether anybody can connect is not known.",
+            "no nodes found yet",
+            "Availability is unknown.",
         ));
     }
     if observed.controller == Controller::Absent {
-        let reason = "nothing runs; tim up starts it";
+        let reason = "not running; start it with tim up";
         return Some(Judgement::new(Verdict::Unavailable, reason, nobody));
     }
     Some(match cause_of_conditions(observed) {
         Some((code, sentence)) => Judgement {
             code: Some(code),
-            ..Judgement::new(Verdict::Unavailable, format!("no node runs: {sentence}"), nobody)
+            ..Judgement::new(
+                Verdict::Unavailable,
+                format!("no node is running: {sentence}"),
+                nobody,
+            )
         },
         None if is_first_start(observed) => Judgement::new(
             Verdict::Progressing,
-            "the nodes are being started",
-            "Nobody can connect yet.",
+            "the nodes are starting",
+            "Clients cannot connect yet.",
         ),
-        None => Judgement::new(Verdict::Unavailable, "no node runs", nobody),
+        None => Judgement::new(Verdict::Unavailable, "no node is running", nobody),
     })
 }
 
@@ -288,22 +292,22 @@ fn silent_nodes(observed: &Observation) -> Option<Judgement> {
         observed.names(|node| node.wanted && node.present && node.reply.is_none() && !node.is_starting());
     let gone = observed.names(|node| node.wanted && !node.present);
     let (names, verb) = match (silent.is_empty(), gone.is_empty()) {
-        (false, _) => (silent, "not answer"),
-        (true, false) if observed.controller == Controller::Absent => (gone, "not run"),
+        (false, _) => (silent, "not responding"),
+        (true, false) if observed.controller == Controller::Absent => (gone, "not running"),
         _ => return None,
     };
     let (total, count) = (
         observed.nodes.iter().filter(|node| node.wanted).count(),
         names.len(),
     );
-    let does = if count == 1 { "does" } else { "do" };
-    let reason = format!("{count} of {total} nodes {does} {verb}: {}", names.join(", "));
+    let are = if count == 1 { "is" } else { "are" };
+    let reason = format!("{count} of {total} nodes {are} {verb}: {}", names.join(", "));
     let meaning = if room::to_lose_a_node(observed) {
-        "Chat goes on; no message is at risk."
+        "Messaging continues; no message is at risk."
     } else if has_quorum(observed) {
-        "Chat goes on; no message is at risk; losing one more node would stop changes of the map."
+        "Messaging continues; no message is at risk; losing one more node would block partition map changes."
     } else {
-        "Chat goes on; no message is at risk; changes of the partition map wait for more nodes."
+        "Messaging continues; no message is at risk; partition map changes are blocked until quorum returns."
     };
     Some(Judgement::new(Verdict::Degraded, reason, meaning).because(&node::NODE_UNREACHABLE))
 }
@@ -330,18 +334,18 @@ fn databases(observed: &Observation) -> Option<Judgement> {
         .find(|database| !database.reachable)
         .and_then(|database| database.cause.as_ref());
     let reason = told.map_or_else(
-        || format!("database {} does not answer", down.join(", ")),
+        || format!("database {} is not responding", down.join(", ")),
         |cause| format!("database {}: {}", down.join(", "), cause.detail),
     );
     let (verdict, meaning) = if all {
         (
             Verdict::Unavailable,
-            "Messages are answered as busy and wait at their senders; none is lost.",
+            "Messages are rejected as busy and stay queued at their senders; none is lost.",
         )
     } else {
         (
             Verdict::Degraded,
-            "Messages of its slots are answered as busy and wait at their senders; the others go on.",
+            "Messages for its slots are rejected as busy and stay queued at their senders; others are unaffected.",
         )
     };
     let code = told.map_or_else(
@@ -370,8 +374,8 @@ fn troubled_nodes(observed: &Observation) -> Option<Judgement> {
         code: Some(code),
         ..Judgement::new(
             Verdict::Degraded,
-            format!("{name} does not serve: {sentence}"),
-            "Chat goes on with the other nodes.",
+            format!("{name} is not serving: {sentence}"),
+            "Messaging continues on the other nodes.",
         )
     })
 }
@@ -383,7 +387,7 @@ fn troubles_beside(observed: &Observation) -> Option<Judgement> {
         Some((node.name.as_str(), told))
     })?;
     let cause = tim_catalogue::find(&told.code);
-    let meaning = cause.map_or("Chat goes on.", |cause| cause.meaning);
+    let meaning = cause.map_or("Messaging continues.", |cause| cause.meaning);
     Some(Judgement {
         code: Some(told.code.clone()),
         ..Judgement::new(Verdict::Degraded, format!("{name}: {}", told.detail), meaning)
@@ -403,8 +407,8 @@ fn split_view(observed: &Observation) -> Option<Judgement> {
     blind.map(|(node, missing)| {
         Judgement::new(
             Verdict::Progressing,
-            format!("{node} does not see {missing} yet"),
-            "Messages are stored; some wait until the nodes have found each other.",
+            format!("{node} has not discovered {missing} yet"),
+            "Messages are stored; some are delayed until membership converges.",
         )
     })
 }
@@ -417,15 +421,15 @@ fn control_group(observed: &Observation) -> Option<Judgement> {
     if !has_leader && observed.nodes.iter().any(NodeObservation::has_just_started) {
         return Some(Judgement::new(
             Verdict::Progressing,
-            "the control group elects its leader",
-            "Chat goes on; changes of the partition map wait.",
+            "the control group is electing a leader",
+            "Messaging continues; partition map changes are blocked.",
         ));
     }
     (!has_leader).then(|| {
         Judgement::new(
             Verdict::Degraded,
             "the control group has no leader",
-            "Chat goes on; changes of the partition map wait.",
+            "Messaging continues; partition map changes are blocked.",
         )
         .because(&node::NO_LEADER)
     })
@@ -436,14 +440,14 @@ fn controller(observed: &Observation) -> Option<Judgement> {
         Controller::Current => None,
         Controller::Behind => Some(Judgement::new(
             Verdict::Progressing,
-            "the latest change of the object has not been taken up yet",
-            "Chat goes on.",
+            "the latest spec change has not been reconciled yet",
+            "Messaging continues.",
         )),
         Controller::Absent => Some(
             Judgement::new(
                 Verdict::Degraded,
-                "tim up does not run, so nobody restarts a node that ends",
-                "Chat goes on; changes wait for the next tim up, which adopts the nodes.",
+                "tim up is not running, so failed nodes are not restarted",
+                "Messaging continues; changes are applied by the next tim up, which adopts the nodes.",
             )
             .because(&command_line::SUPERVISOR_GONE),
         ),
@@ -467,7 +471,7 @@ fn under_way(observed: &Observation) -> Option<Judgement> {
         return Some(Judgement::new(
             Verdict::Progressing,
             format!("stopping {}", surplus.join(", ")),
-            "Chat goes on.",
+            "Messaging continues.",
         ));
     }
     let serving = observed.serving().count();
@@ -475,8 +479,8 @@ fn under_way(observed: &Observation) -> Option<Judgement> {
     (serving < wanted).then(|| {
         Judgement::new(
             Verdict::Progressing,
-            format!("{serving} of {wanted} nodes serve"),
-            "Chat goes on.",
+            format!("{serving} of {wanted} nodes serving"),
+            "Messaging continues.",
         )
     })
 }
@@ -485,8 +489,8 @@ fn paused(observed: &Observation) -> Option<Judgement> {
     observed.paused.then(|| {
         Judgement::new(
             Verdict::Paused,
-            "the annotation timcluster.io/pause stops all changes",
-            "Chat goes on; changes of the spec wait.",
+            "reconciliation is paused by the timcluster.io/pause annotation",
+            "Messaging continues; spec changes are deferred.",
         )
     })
 }

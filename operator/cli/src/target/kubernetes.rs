@@ -82,7 +82,7 @@ impl KubernetesTarget {
                     .map(|list| list.iter().map(ResourceExt::name_any).collect())
                     .unwrap_or_default();
                 let observed = format!(
-                    "there is no namespace \"{}\". Known: {}",
+                    "namespace \"{}\" not found. Known: {}",
                     self.namespace,
                     known.join(", ")
                 );
@@ -119,7 +119,7 @@ impl KubernetesTarget {
         found.ok_or_else(|| {
             Failure::new(
                 &command_line::UNKNOWN_CLUSTER,
-                format!("there is no TimCluster \"{name}\""),
+                format!("TimCluster \"{name}\" not found"),
             )
             .exit(Exit::Usage)
         })
@@ -236,13 +236,13 @@ fn pick_context(global: &Global, file: &Kubeconfig) -> Outcome<String> {
     if known.contains(&context) {
         return Ok(context);
     }
-    let observed = format!("there is no context \"{context}\". Known: {}", known.join(", "));
+    let observed = format!("context \"{context}\" not found. Known: {}", known.join(", "));
     Err(Failure::new(&command_line::UNKNOWN_CLUSTER, observed).exit(Exit::Usage))
 }
 
 fn no_kubeconfig(error: &(dyn std::error::Error + 'static)) -> Failure {
-    Failure::usage(format!("the kubeconfig cannot be used: {}", chain(error)))
-        .remedy("set KUBECONFIG, or leave --context and --namespace out for a cluster of this machine")
+    Failure::usage(format!("cannot load the kubeconfig: {}", chain(error)))
+        .remedy("set KUBECONFIG, or omit --context and --namespace to use a local cluster")
 }
 
 #[async_trait]

@@ -60,9 +60,9 @@ impl LocalTarget {
                     .ancestors()
                     .skip(1)
                     .find(|above| LocalDirectory::of(above).exists())?;
-                Some(format!(" There is one in {}.", found.display()))
+                Some(format!(" Found one in {}.", found.display()))
             });
-            let observed = format!("{shown} holds no .tim.{}", above.unwrap_or_default());
+            let observed = format!("{shown} does not contain .tim.{}", above.unwrap_or_default());
             return Err(Failure::new(&command_line::NOT_A_CLUSTER_DIRECTORY, observed).exit(Exit::Usage));
         }
         let shown = shown_path(directory.root());
@@ -113,7 +113,9 @@ impl Target for LocalTarget {
             Ok(Some(_)) => Ok(()),
             Ok(None) => Err(Failure::new(
                 &command_line::SUPERVISOR_GONE,
-                format!("tim up does not run for {cluster}, and its next start applies the file again"),
+                format!(
+                    "tim up is not running for {cluster}, and would reapply the manifest at its next start"
+                ),
             )),
             Err(error) => Err(Failure::unexpected(&error)),
         }

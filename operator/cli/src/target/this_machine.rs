@@ -24,8 +24,7 @@ pub fn refuse_kubernetes(global: &Global, kubectl_plugin: bool, verb: &Verb) -> 
         (None, Some(namespace)) => format!("--namespace {namespace}"),
         (None, None) => "kubectl tim".to_owned(),
     };
-    let observed =
-        format!("{asked} means Kubernetes, and {name} by itself finds only clusters of this machine");
+    let observed = format!("{asked} selects Kubernetes, but {name} can only discover local clusters");
     Err(Failure::usage(observed).remedy(instead))
 }
 
@@ -43,7 +42,7 @@ fn kubectl(global: &Global) -> String {
 fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
     let or_placeholder = |cluster: &Option<String>| cluster.clone().unwrap_or_else(|| "CLUSTER".to_owned());
     let forwarded = |service: &str, port: u16, url: &str| {
-        format!("{kubectl} port-forward service/{service} {port}, and this command with --url {url}")
+        format!("{kubectl} port-forward service/{service} {port}, then rerun this command with --url {url}")
     };
     let to_clients = |cluster: &Option<String>| {
         let service = names::client_service(&or_placeholder(cluster));

@@ -28,37 +28,37 @@ const SCHEMA_VERSION: u32 = 1;
 /// Lines that are named; of further ones only the number is told.
 const NAMED_MAX: usize = 1_000;
 /// Remedy for every line that is wrong.
-const LINE_REMEDY: &str = "correct the line and import again; tim accounts --help shows the form";
+const LINE_REMEDY: &str = "fix the line and rerun the import; see tim accounts --help for the format";
 
-/// What programs get.
+/// Result of `tim accounts import`.
 #[derive(Debug, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccountsDocument {
-    /// Version of this form.
+    /// Schema version of this document.
     pub schema_version: u32,
-    /// Whether the lines were only checked.
+    /// Whether the input was only validated.
     pub dry_run: bool,
-    /// Lines that were read, empty ones not counted.
+    /// Number of non-empty lines read.
     pub lines: u64,
-    /// Accounts that were made.
+    /// Number of accounts created.
     pub created: u64,
-    /// Accounts that were there, or were deleted; they are as they were.
+    /// Number of accounts skipped because they already exist or were deleted.
     pub existing: u64,
-    /// How many lines were not taken.
+    /// Number of rejected lines.
     pub refused_count: u64,
-    /// The first 1,000 of them.
+    /// The first 1,000 rejected lines.
     pub refused: Vec<RefusedLine>,
 }
 
-/// A line that was not taken.
+/// A rejected input line.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RefusedLine {
-    /// Its number in the input, from 1.
+    /// Line number, starting at 1.
     pub line: u64,
-    /// What is wrong with it.
+    /// Reason for the rejection.
     pub reason: String,
-    /// What to do.
+    /// Suggested fix.
     pub remedy: String,
 }
 
@@ -96,7 +96,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &AccountsArgum
     if told.refused_count == 0 {
         return Ok(Exit::Done);
     }
-    let observed = format!("{} of {} lines are of no use", told.refused_count, told.lines);
+    let observed = format!("{} of {} lines were rejected", told.refused_count, told.lines);
     Err(Failure::new(&command_line::LINES_REFUSED, observed).exit(Exit::Unhealthy))
 }
 
@@ -104,12 +104,12 @@ fn summary(told: &AccountsDocument) -> String {
     if told.dry_run {
         let fine = told.lines - told.refused_count;
         return format!(
-            "{} lines: {fine} can be imported, {} not",
+            "{} lines: {fine} valid, {} invalid",
             told.lines, told.refused_count
         );
     }
     format!(
-        "{} lines: {} accounts made, {} were there, {} lines refused",
+        "{} lines: {} accounts created, {} already existed, {} lines rejected",
         told.lines, told.created, told.existing, told.refused_count
     )
 }
@@ -161,7 +161,7 @@ async fn hand_over(
         let first = batch.numbers.first().copied().unwrap_or_default();
         Failure::new(
             &command_line::IMPORT_STOPPED,
-            format!("from line {first} on nothing is known to be imported: {reason}"),
+            format!("the import is unconfirmed from line {first} onwards: {reason}"),
         )
     })?;
     told.created += imported.created;
@@ -175,10 +175,7 @@ async fn hand_over(
 }
 
 fn stopped(batches: &Batches, reason: &str) -> Failure {
-    let observed = format!(
-        "the input cannot be read behind line {}: {reason}",
-        batches.read()
-    );
+    let observed = format!("cannot read the input after line {}: {reason}", batches.read());
     Failure::new(&command_line::IMPORT_STOPPED, observed)
 }
 
@@ -189,7 +186,7 @@ async fn open(file: &Path) -> Outcome<Box<dyn AsyncRead + Send + Unpin>> {
     match tokio::fs::File::open(file).await {
         Ok(opened) => Ok(Box::new(opened)),
         Err(error) => Err(Failure::usage(format!("{}: {error}", file.display()))
-            .remedy("name a file that can be read, or - for standard input")),
+            .remedy("specify a readable file, or - for standard input")),
     }
 }
 
@@ -207,8 +204,7 @@ async fn endpoint(global: &Global, arguments: &AccountsArguments) -> Outcome<End
         Some(url) => Place {
             url: url.clone(),
             token_file: arguments.token_file.clone().ok_or_else(|| {
-                Failure::usage("--token-file is missing")
-                    .remedy("with --url, name the file that holds your token")
+                Failure::usage("--token-file is missing").remedy("pass --token-file FILE when using --url")
             })?,
             trust: match &arguments.ca_file {
                 Some(file) => Trust::Authorities(file.clone()),
@@ -231,7 +227,7 @@ async fn local_place(global: &Global, arguments: &AccountsArguments) -> Outcome<
     let running = seen.nodes.iter().filter(|node| node.pid.is_some());
     let mut urls = running.filter_map(|node| node.admin_url.clone());
     let url = urls.next().ok_or_else(|| {
-        let observed = format!("no node of local cluster {cluster} runs");
+        let observed = format!("local cluster {cluster} has no running nodes");
         Failure::new(&command_line::SERVER_UNREACHABLE, observed).remedy("tim up")
     })?;
     let directory = target.directory().cluster(&cluster);

@@ -27,7 +27,7 @@ async fn would_stop(terminal: &Terminal, target: &LocalTarget, cluster: &str) ->
         .map(|node| node.name.as_str())
         .collect();
     let text = if running.is_empty() {
-        "nothing runs".to_owned()
+        "not running".to_owned()
     } else {
         format!("{} would stop, data kept", running.join(", "))
     };
@@ -53,7 +53,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &DownArguments
             .await
             .map_err(|error| Failure::unexpected(&error))?;
         let text = if stopped == 0 {
-            "nothing runs".to_owned()
+            "not running".to_owned()
         } else {
             let noun = if stopped == 1 { "node" } else { "nodes" };
             format!("{stopped} {noun} stopped, data kept")
@@ -67,7 +67,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &DownArguments
     while holder.process.is_alive() {
         if tokio::time::Instant::now() >= deadline {
             let observed = format!(
-                "tim up (process {}) still runs after {} s",
+                "tim up (process {}) is still running after {} s",
                 holder.process.pid,
                 limit.as_secs()
             );

@@ -10,36 +10,36 @@ use serde::Serialize;
 use tim_catalogue::wire::WireCode;
 use tim_catalogue::{Cause, Severity, command_line};
 
-/// What programs get.
+/// Output of `tim explain`.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExplainDocument {
-    /// Version of this form.
+    /// Schema version of this document.
     pub schema_version: u32,
-    /// The codes asked for, or all.
+    /// The requested code, or all codes if none was given.
     pub codes: Vec<Explanation>,
 }
 
-/// One code.
+/// Explanation of one error code.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {
-    /// The code.
+    /// Error code.
     pub code: String,
-    /// Its name in telemetry, or in the protocol.
+    /// Name used in telemetry or in the protocol.
     pub name: String,
-    /// What has happened.
+    /// Summary of the error.
     pub what: String,
-    /// How it comes about.
+    /// Cause of the error.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
-    /// What it means.
+    /// Effect of the error.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub meaning: Option<String>,
-    /// What to do.
+    /// Suggested fix.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remedy: Option<String>,
-    /// Whether it heals by itself once its reason is gone.
+    /// Whether the error clears automatically once its cause is resolved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retried: Option<bool>,
 }
@@ -130,16 +130,16 @@ fn show(terminal: &Terminal, explanation: &Explanation) {
     terminal.result(Painted::new(title, Colour::Strong).to_string());
     let healing = explanation.retried.map(|retried| {
         if retried {
-            "It is retried and heals when its reason is gone."
+            "Transient: retried automatically until the cause is resolved."
         } else {
-            "It stays until something is changed."
+            "Needs action: this error does not clear automatically."
         }
     });
     let parts = [
         ("what", Some(explanation.what.as_str())),
         ("why", explanation.why.as_deref()),
-        ("means", explanation.meaning.as_deref()),
-        ("waiting", healing),
+        ("effect", explanation.meaning.as_deref()),
+        ("recovery", healing),
         ("try", explanation.remedy.as_deref()),
     ];
     for (label, text) in parts {

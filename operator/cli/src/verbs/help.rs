@@ -39,7 +39,7 @@ pub fn run(terminal: &Terminal, topic: Option<&str>) -> Outcome {
     });
     let hint = nearest.map_or_else(String::new, |nearest| format!("; did you mean {nearest}?"));
     Err(Failure::usage(format!(
-        "there is no help on \"{topic}\"{hint} Known: {}",
+        "unknown help topic \"{topic}\"{hint} Known: {}",
         known.join(", ")
     )))
 }

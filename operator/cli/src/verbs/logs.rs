@@ -70,7 +70,7 @@ fn logs(folder: &Path, wanted: Option<&str>) -> Outcome<Vec<(String, PathBuf)>> 
     let known: Vec<String> = logs.iter().map(|(name, _)| name.clone()).collect();
     logs.retain(|(name, _)| name == wanted);
     if logs.is_empty() {
-        let observed = format!("there is no log of \"{wanted}\". Known: {}", known.join(", "));
+        let observed = format!("no log found for \"{wanted}\". Known: {}", known.join(", "));
         return Err(Failure::new(&command_line::UNKNOWN_CLUSTER, observed).exit(Exit::Usage));
     }
     Ok(logs)

@@ -35,13 +35,13 @@ pub async fn run(
         && arguments.replicas > 1
     {
         let text = format!(
-            "databases: SQLite lives on one node's disk, so replicas must be 1 (is {})",
+            "databases: SQLite is local to one node, so replicas must be 1 (is {})",
             arguments.replicas
         );
         return Err(Failure::new(&configuration::SQLITE_ONE_REPLICA, text).exit(Exit::Refused));
     }
     let change = if i64::from(observed.replicas) == i64::from(arguments.replicas) {
-        format!("replicas {} already", observed.replicas)
+        format!("replicas is already {}", observed.replicas)
     } else {
         format!("replicas {} → {}", observed.replicas, arguments.replicas)
     };
@@ -80,7 +80,7 @@ async fn wait(terminal: &Terminal, target: &dyn Target, cluster: &str, limit: Du
         };
         if settled && as_wanted {
             terminal.result(format!(
-                "{cluster}: {} of {} nodes serve",
+                "{cluster}: {} of {} nodes serving",
                 status.serving, status.replicas
             ));
             return Ok(Exit::Done);

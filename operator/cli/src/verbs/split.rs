@@ -57,7 +57,7 @@ pub async fn run(
     }
     target.check_changeable(&cluster).await?;
     terminal.message(format!(
-        "{what}; chat goes on, and the source is cleaned once the copy has been verified."
+        "{what}; messaging continues, and the source is cleaned up after the copy is verified."
     ));
     confirm(terminal, &cluster, arguments.yes)?;
     let name = target.split(&cluster, &request).await?;
@@ -65,7 +65,7 @@ pub async fn run(
     if arguments.wait {
         return wait(terminal, target, &name, timeout.unwrap_or(WAIT_MAX)).await;
     }
-    terminal.message(format!("follow it with: tim status {cluster} -w"));
+    terminal.message(format!("watch progress with: tim status {cluster} -w"));
     Ok(Exit::Done)
 }
 

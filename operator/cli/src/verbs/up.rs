@@ -64,7 +64,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &UpArguments) 
     let loaded = load(&mut source, arguments)?;
     let cluster = loaded.cluster.metadata.name.clone().unwrap_or_default();
     if RESERVED_NAMES.contains(&cluster.as_str()) {
-        let observed = format!("a cluster cannot be called \"{cluster}\" here: .tim uses that name itself");
+        let observed = format!("the cluster name \"{cluster}\" is reserved in .tim; choose another name");
         return Err(Failure::new(&command_line::NAMES_COLLIDE, observed));
     }
     if arguments.dry_run {
@@ -114,14 +114,14 @@ fn would_do(
         .map_err(source_failure)?;
     let mut lines = match changes {
         None => vec![format!(
-            "would be made, with replicas {}",
+            "would be created with replicas {}",
             loaded.cluster.spec.replicas
         )],
-        Some(changes) if changes.is_empty() => vec!["the files say what it is already".to_owned()],
+        Some(changes) if changes.is_empty() => vec!["already matches the manifests".to_owned()],
         Some(changes) => changes.iter().map(ToString::to_string).collect(),
     };
     if arguments.fresh && directory.cluster(&name).root().exists() {
-        lines.push("all its data, keys and logs would be thrown away".into());
+        lines.push("all data, keys and logs would be deleted".into());
     }
     for line in lines {
         terminal.result(format!("{name}: {line} (dry run: nothing was changed)"));
@@ -149,7 +149,7 @@ fn source_failure(error: SourceError) -> Failure {
         SourceError::Problems(problems) => {
             let mut found = problems.0.into_iter();
             let Some(first) = found.next() else {
-                return Failure::usage("the files cannot be used");
+                return Failure::usage("the manifests are invalid");
             };
             found.fold(Failure::from_report(first.report()), |failure, problem| {
                 failure.detail(problem.to_string())
@@ -173,11 +173,11 @@ impl Start<'_> {
 
     fn already_running(&self, holder: Option<&Holder>) -> Failure {
         let who = holder.map_or_else(String::new, |holder| {
-            format!(" by tim up, process {}", holder.process.pid)
+            format!(" (tim up, process {})", holder.process.pid)
         });
-        let observed = format!("{} is run{who} already", self.cluster);
+        let observed = format!("{} is already running{who}", self.cluster);
         let remedy = format!(
-            "{0} status {1}, or {0} down {1} first; edits of the file are taken up as they are",
+            "{0} status {1}, or stop it with {0} down {1}; manifest edits are applied automatically",
             self.command, self.cluster
         );
         Failure::new(&command_line::ALREADY_RUNNING, observed)
@@ -210,7 +210,7 @@ impl Start<'_> {
         if folder.root().exists() {
             let data = shown_path(folder.root());
             self.terminal
-                .message(format!("--fresh throws away all data, keys and logs in {data}."));
+                .message(format!("--fresh deletes all data, keys and logs in {data}."));
             confirm(self.terminal, &self.cluster, self.arguments.yes)?;
             asked = if self.arguments.yes { Asked::No } else { Asked::Yes };
         }

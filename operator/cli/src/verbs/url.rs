@@ -13,27 +13,27 @@ use tim_client::Address;
 /// Version of the document.
 const SCHEMA_VERSION: u32 = 1;
 
-/// What programs get.
+/// Output of `tim url`.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UrlDocument {
-    /// Version of this form.
+    /// Schema version of this document.
     pub schema_version: u32,
-    /// Name of the cluster.
+    /// Cluster name.
     pub cluster: String,
-    /// Its nodes; a client needs any of them, and comes back faster when it knows several.
+    /// URLs of each node. A client can use any node, and fails over faster if it knows several.
     pub nodes: Vec<NodeUrls>,
 }
 
-/// Addresses of one node.
+/// URLs of one node.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeUrls {
-    /// Where clients open their WebSocket.
+    /// WebSocket URL for clients.
     pub web_socket: String,
-    /// Where accounts are registered and login tokens asked for, by POST.
+    /// URL for registration and login token requests (POST).
     pub requests: String,
-    /// The chat page, unless it is switched off.
+    /// URL of the chat page, if enabled.
     pub chat_page: String,
 }
 

@@ -7,13 +7,13 @@ use crate::terminal::Terminal;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-/// What programs get.
+/// Output of `tim version`.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VersionDocument {
-    /// Version of this form.
+    /// Schema version of this document.
     pub schema_version: u32,
-    /// Version of the program.
+    /// Version of `tim`.
     pub version: &'static str,
 }
 

@@ -53,7 +53,7 @@ fn a_taken_port_is_said_and_another_one_taken() {
     let said = notes.join("; ");
     let process = format!("{port} is used by process {}", std::process::id());
     assert!(
-        said.contains(&process) && said.contains(&format!("took {}", ports.client)),
+        said.contains(&process) && said.contains(&format!("using {}", ports.client)),
         "{said}"
     );
 }

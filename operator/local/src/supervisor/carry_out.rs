@@ -32,9 +32,9 @@ pub(super) enum ActionError {
     Trust(#[from] TrustFileError),
     #[error(transparent)]
     Control(#[from] ControlError),
-    #[error("nodes cannot be asked before the supervisor has its certificate")]
+    #[error("cannot query nodes until the supervisor has a certificate")]
     NoControls,
-    #[error("{0} does not run")]
+    #[error("{0} is not running")]
     NotRunning(String),
 }
 

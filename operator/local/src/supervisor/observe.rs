@@ -120,7 +120,7 @@ impl Supervisor {
             Ok(record) => record.map_or(0, |record| record.replicas),
             Err(error) => {
                 let code = tim_catalogue::configuration::UNREADABLE_FILE.code;
-                tracing::error!(code, %error, "the list of processes cannot be read; what runs goes on");
+                tracing::error!(code, %error, "cannot read the workload record; running nodes are unaffected");
                 self.runner
                     .nodes()
                     .map(|node| node.ordinal + 1)

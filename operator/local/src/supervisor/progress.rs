@@ -96,7 +96,7 @@ fn judge(step: Step, picture: &Picture<'_>) -> Result<String, String> {
     match step {
         Step::Trust => match picture.without_certificate {
             0 => Ok(String::new()),
-            missing => Err(format!("{missing} certificates are being made")),
+            missing => Err(format!("issuing {missing} certificates")),
         },
         Step::Databases => databases(picture),
         Step::Nodes => nodes(picture),
@@ -175,7 +175,7 @@ fn nodes(picture: &Picture<'_>) -> Result<String, String> {
 
 fn leader(picture: &Picture<'_>) -> Result<String, String> {
     if picture.wanted.is_empty() {
-        return Ok("no nodes wanted".into());
+        return Ok("scaled to zero".into());
     }
     let leader = picture
         .replies
@@ -190,7 +190,7 @@ fn leader(picture: &Picture<'_>) -> Result<String, String> {
         .max();
     match (leader, epoch) {
         (Some((name, _)), Some(epoch)) => Ok(format!("{name}, epoch {epoch}")),
-        (None, _) => Err("the nodes elect one".into()),
+        (None, _) => Err("electing a leader".into()),
         (Some(_), None) => Err("the partition map is being written".into()),
     }
 }

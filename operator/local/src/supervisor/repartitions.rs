@@ -80,7 +80,7 @@ impl Supervisor {
                 observed.refusal = refusal;
                 plan = planner::plan(&observed);
             }
-            Err(error) => tracing::warn!(repartition = name, %error, "a step failed; it is tried again"),
+            Err(error) => tracing::warn!(repartition = name, %error, "repartition step failed; retrying"),
         }
         self.store.write_status::<TimRepartition>(&name, &plan.status)?;
         let now = (plan.status.phase, plan.status.phase_reason.clone());
@@ -135,7 +135,7 @@ impl Supervisor {
                     }
                     None => known = Known::Nothing,
                 },
-                Err(error) => tracing::debug!(%error, "a node was asked in vain"),
+                Err(error) => tracing::debug!(%error, "request to a node failed"),
             }
         }
         known

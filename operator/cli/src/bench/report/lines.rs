@@ -37,7 +37,7 @@ impl BenchDocument {
         if self.setting.strangers > 0 {
             let (asked, open) = (self.setting.strangers.into(), figures.strangers);
             lines.push(format!(
-                "strangers {} of {} connected at the end",
+                "open      {} of {} unauthenticated connections at the end",
                 count(open),
                 count(asked)
             ));
@@ -46,7 +46,7 @@ impl BenchDocument {
             lines.push(first_logins(first));
         }
         if let Some(each) = figures.bytes_per_session {
-            lines.push(format!("session   {each} bytes of the server's memory each"));
+            lines.push(format!("memory    {each} bytes per session on the server"));
         }
         lines
     }
@@ -55,14 +55,14 @@ impl BenchDocument {
         let figures = &self.figures;
         let done = count(figures.operations);
         let what = match self.setting.load.as_str() {
-            "idle" => return format!("idle      {done} sessions kept for {:.1} s", figures.seconds),
+            "idle" => return format!("idle      {done} sessions held for {:.1} s", figures.seconds),
             "reconnect" => {
                 let broken = figures
                     .reconnects
                     .as_ref()
                     .map_or(0, |reconnects| reconnects.sessions);
                 let (broken, seconds) = (count(broken), figures.seconds);
-                return format!("back      {done} of {broken} sessions, the last one after {seconds:.2} s");
+                return format!("restored  {done} of {broken} sessions within {seconds:.2} s");
             }
             "logins" => "logins",
             "relay" => "relayed",
@@ -89,10 +89,10 @@ impl BenchDocument {
         let rate = server
             .operations_per_processor_second
             .map_or_else(String::new, |rate| {
-                format!(", {} per second of it", count(rate.round() as u64))
+                format!(", {} operations per CPU-second", count(rate.round() as u64))
             });
         format!(
-            "server    {:.2} s of processor time{rate}   memory {}",
+            "server    {:.2} s of CPU time{rate}   memory {}",
             server.processor_seconds,
             memory.join(", ")
         )
@@ -101,16 +101,16 @@ impl BenchDocument {
     fn checked(&self) -> String {
         let checks = &self.figures.checks;
         let mut text = format!(
-            "checked   {} lost   {} doubled   {} out of order",
+            "checked   {} lost   {} duplicated   {} out of order",
             count(checks.lost),
             count(checks.duplicated),
             count(checks.reordered)
         );
         let others = [
-            (checks.unanswered, "without an answer"),
+            (checks.unanswered, "unanswered"),
             (checks.refused, "refused"),
             (checks.reconnects, "reconnects"),
-            (checks.redelivered, "delivered again after a reconnect"),
+            (checks.redelivered, "redelivered after a reconnect"),
         ];
         for (number, what) in others.into_iter().filter(|(number, _)| *number > 0) {
             text.push_str(&format!("   {} {what}", count(number)));
@@ -143,7 +143,7 @@ fn storm_lines(storm: &Storm, alone: Option<&Percentiles>) -> Vec<String> {
         let mut line = times("in storm", beside);
         if let Some(alone) = alone {
             let factor = beside.p99_milliseconds / alone.p99_milliseconds.max(f64::MIN_POSITIVE);
-            line.push_str(&format!("   ({factor:.1} times the p99)"));
+            line.push_str(&format!("   ({factor:.1}x baseline p99)"));
         }
         lines.push(line);
     }
@@ -151,7 +151,7 @@ fn storm_lines(storm: &Storm, alone: Option<&Percentiles>) -> Vec<String> {
         (times.p50_milliseconds, times.p99_milliseconds)
     });
     let mut line = format!(
-        "newcomers {} registered and logged in: {:.0} per second, p50 {p50:.0} ms, p99 {p99:.0} ms",
+        "sign-ups  {} registered and logged in: {:.0} per second, p50 {p50:.0} ms, p99 {p99:.0} ms",
         count(storm.newcomers),
         per(storm.newcomers, storm.seconds)
     );
@@ -166,18 +166,22 @@ fn storm_lines(storm: &Storm, alone: Option<&Percentiles>) -> Vec<String> {
 }
 
 fn reconnect_lines(reconnects: &Reconnects) -> Vec<String> {
-    let mut lines: Vec<String> = reconnects.times.iter().map(|row| times("again", row)).collect();
+    let mut lines: Vec<String> = reconnects
+        .times
+        .iter()
+        .map(|row| times("failover", row))
+        .collect();
     lines.push(format!(
-        "failed    {} log-ins before those",
+        "failed    {} login attempts",
         count(reconnects.failed_logins)
     ));
     for process in &reconnects.memory {
         let after = process.after_bytes.map_or_else(
-            || "has ended".to_owned(),
+            || "exited".to_owned(),
             |resident| format!("{} after", bytes(resident)),
         );
         lines.push(format!(
-            "process   {}: memory {} before, {} at most, {after}",
+            "process   {}: memory {} before, {} peak, {after}",
             process.pid,
             bytes(process.before_bytes),
             bytes(process.peak_bytes)
@@ -189,7 +193,7 @@ fn reconnect_lines(reconnects: &Reconnects) -> Vec<String> {
 fn first_logins(first: &FirstLogins) -> String {
     let p50 = first.times.map_or(0.0, |times| times.p50_milliseconds);
     format!(
-        "before    {} first logins: {:.0} per second, p50 {p50:.1} ms",
+        "warm-up   {} first logins: {:.0} per second, p50 {p50:.1} ms",
         count(first.logins),
         per(first.logins, first.seconds)
     )
@@ -248,7 +252,7 @@ mod tests {
             },
         );
         assert!(
-            text.contains("(1.5 times the p99)") && text.contains("60 per second"),
+            text.contains("(1.5x baseline p99)") && text.contains("60 per second"),
             "{text}"
         );
     }
@@ -273,11 +277,11 @@ mod tests {
             ..Figures::default()
         };
         let text = shown("reconnect", figures);
+        assert!(text.contains("4,999 of 5,000 sessions within 3.25 s"), "{text}");
         assert!(
-            text.contains("4,999 of 5,000 sessions, the last one after 3.25 s"),
+            text.contains("1 lost") && text.contains("7 login attempts"),
             "{text}"
         );
-        assert!(text.contains("1 lost") && text.contains("7 log-ins"), "{text}");
     }
 
     #[test]
@@ -286,7 +290,7 @@ mod tests {
             unanswered: 3,
             ..Checks::default()
         };
-        assert_eq!(checks.violations(), ["3 without an answer"]);
+        assert_eq!(checks.violations(), ["3 unanswered"]);
     }
 
     #[test]
@@ -306,7 +310,7 @@ mod tests {
             },
         );
         assert!(
-            text.contains("0.50 s of processor time, 40,000 per second of it"),
+            text.contains("0.50 s of CPU time, 40,000 operations per CPU-second"),
             "{text}"
         );
     }

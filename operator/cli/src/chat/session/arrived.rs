@@ -33,7 +33,7 @@ impl Session<'_> {
             Event::Connected { .. } => {
                 if let Some(lost) = self.lost.take() {
                     self.note(&format!(
-                        "connected again after {:.1} s",
+                        "reconnected after {:.1} s",
                         lost.elapsed().as_secs_f64()
                     ));
                     self.outbox.try_again();
@@ -53,7 +53,7 @@ impl Session<'_> {
         } else if message.od_type != operation::BUSINESS {
             let text = message.data_string.as_deref().unwrap_or("(no text)");
             self.terminal
-                .result(format!("you, elsewhere: {}", of_others(text)));
+                .result(format!("you (other device): {}", of_others(text)));
         } else if let (Some(business::FRIEND), Some(friend)) = (message.bn_type, message.to_node()) {
             self.notice(business::FRIEND, friend).await;
         }
@@ -71,7 +71,7 @@ impl Session<'_> {
             let name = self.accounts.of(&from);
             return self.note(&format!("{name} {erased}"));
         }
-        self.show(message, if waited { "   (waited for you)" } else { "" });
+        self.show(message, if waited { "   (offline message)" } else { "" });
     }
 
     pub(super) fn show(&self, message: &TimMessage, remark: &str) {
@@ -90,7 +90,7 @@ impl Session<'_> {
         let from = presence.from_tid.as_ref().map(|tid| tid.node.as_str());
         let name = self.accounts.of(from.unwrap_or_default());
         match (&presence.status, presence.offline) {
-            (_, Some(true)) => self.note(&format!("{name} has gone")),
+            (_, Some(true)) => self.note(&format!("{name} went offline")),
             (Some(status), _) => self.note(&format!("{name}: {status}")),
             _ => {}
         }
@@ -113,7 +113,7 @@ impl Session<'_> {
                 self.befriend().await;
                 self.outbox.try_again();
             }
-            business::ADD_ROSTER => self.note(&format!("{name} wants to be friends")),
+            business::ADD_ROSTER => self.note(&format!("{name} sent a friend request")),
             business::FRIEND => {
                 if !std::mem::replace(&mut self.friends_said, true) {
                     self.note(&format!("you and {name} are friends"));
@@ -134,10 +134,10 @@ impl Session<'_> {
             }
             business::PASS_ROOM | business::PULL_ROOM => {
                 self.note(&format!(
-                    "you are in room {room}; /room join {room} to talk there"
+                    "you joined room {room}; switch to it with /room join {room}"
                 ));
             }
-            business::REFUSE_ROOM => self.note(&format!("{name} does not let you into room {room}")),
+            business::REFUSE_ROOM => self.note(&format!("{name} declined your request to join room {room}")),
             business::KICK_ROOM => {
                 self.room = self.room.take().filter(|talked_in| talked_in != room);
                 self.note(&format!("{name} has removed you from room {room}"));
@@ -155,7 +155,7 @@ impl Session<'_> {
                     self.room = self.room.take().filter(|talked_in| talked_in != room);
                     self.note(&format!("you have left room {room}"));
                 }
-                (Some(business::PULL_ROOM), _) => self.note("taken in"),
+                (Some(business::PULL_ROOM), _) => self.note("member added"),
                 _ => {}
             };
         }
@@ -188,7 +188,7 @@ impl Session<'_> {
 /// What a notice that a message is gone says, and of which one.
 fn erased(message: &TimMessage) -> Option<String> {
     let does = match message.od_type {
-        operation::REVOKE => "took back",
+        operation::REVOKE => "revoked",
         operation::BURN => "burnt",
         _ => return None,
     };
@@ -200,10 +200,10 @@ fn reconnecting(attempt: u32, wait: Duration, reason: &str) -> String {
     let what = if attempt <= 1 {
         "connection lost"
     } else {
-        "still no connection"
+        "reconnect failed"
     };
     let next = if wait < NOTICEABLE {
-        "connecting again".to_owned()
+        "reconnecting".to_owned()
     } else {
         format!("next attempt in {:.1} s", wait.as_secs_f64())
     };
@@ -220,7 +220,7 @@ mod tests {
             mid: Some(5),
             ..TimMessage::direct("bob", operation::REVOKE)
         };
-        assert_eq!(erased(&revoke).as_deref(), Some("took back message #5"));
+        assert_eq!(erased(&revoke).as_deref(), Some("revoked message #5"));
         assert_eq!(erased(&TimMessage::direct("bob", operation::NORMAL)), None);
     }
 
@@ -228,11 +228,11 @@ mod tests {
     fn a_lost_connection_is_told_in_words_and_seconds() {
         assert_eq!(
             reconnecting(1, Duration::ZERO, "closed by the server with 1012 "),
-            "connection lost (closed by the server with 1012); connecting again"
+            "connection lost (closed by the server with 1012); reconnecting"
         );
         assert_eq!(
             reconnecting(5, Duration::from_millis(1_533), "Connection refused"),
-            "still no connection (Connection refused); next attempt in 1.5 s"
+            "reconnect failed (Connection refused); next attempt in 1.5 s"
         );
     }
 }

@@ -56,9 +56,9 @@ async fn with_password(server: &Server, name: &str, password: &str) -> Outcome<C
             connected.map_err(|error| failure(name, &error))
         }
         Err(AccountError::Refused(_)) => {
-            let observed = format!("\"{name}\" is registered there, and not with this password ({refused})");
+            let observed = format!("\"{name}\" is registered with a different password ({refused})");
             Err(Failure::new(&command_line::ACCOUNT_REFUSED, observed)
-                .remedy("try the password again, or choose another name with --as"))
+                .remedy("check the password, or choose another name with --as"))
         }
         Err(error) => Err(Failure::new(&command_line::SERVER_UNREACHABLE, error.to_string())),
     }

@@ -14,13 +14,13 @@ impl Session<'_> {
                 (Some(number), None) => self.client.revoke(&peer, number).await.map(|_| ()),
                 (Some(number), Some(room)) => self.client.revoke_in_room(room, number).await.map(|_| ()),
                 (None, _) => {
-                    return self.note("nothing was sent here yet; /back NUMBER names a message");
+                    return self.note("no message sent here yet; use /back NUMBER to revoke an earlier one");
                 }
             },
             // The number would be that of another message, in the chat that one has left for the room.
             Line::Burn(_) if self.room.is_some() => {
                 return self.note(&format!(
-                    "nothing is burnt in rooms; /room goes back to {}",
+                    "/burn is not available in rooms; /room returns to the chat with {}",
                     self.peer
                 ));
             }
@@ -51,7 +51,7 @@ impl Session<'_> {
             }
             (RoomLine::List, _) => self.client.request_rooms().await,
             (RoomLine::Add(_) | RoomLine::Leave, None) => {
-                return self.note("you talk in no room; /room new TOPIC makes one");
+                return self.note("no room is selected; create one with /room new TOPIC");
             }
             (RoomLine::Add(account), Some(room)) => {
                 let account = self.accounts.node(&account).to_owned();
@@ -60,7 +60,7 @@ impl Session<'_> {
             (RoomLine::Leave, Some(room)) => self.client.leave_room(&room).await,
             (RoomLine::Back, _) => {
                 self.room = None;
-                return self.note(&format!("you talk to {} again", self.peer));
+                return self.note(&format!("now chatting with {}", self.peer));
             }
         };
         if let Err(error) = asked {
@@ -71,7 +71,7 @@ impl Session<'_> {
     /// From now on lines go there.
     pub(super) fn talk_in(&mut self, room: &str) {
         self.note(&format!(
-            "you talk in room {room}; others come with /room join {room}"
+            "now chatting in room {room}; others can join with /room join {room}"
         ));
         self.room = Some(room.to_owned());
     }

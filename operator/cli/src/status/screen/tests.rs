@@ -26,8 +26,8 @@ fn document() -> StatusDocument {
         cluster_id: "default.chat".into(),
         target: "local cluster chat in .tim/".into(),
         verdict: Verdict::Degraded,
-        reason: "1 of 3 nodes does not answer: chat-2".into(),
-        meaning: "Chat goes on; no message is at risk.".into(),
+        reason: "1 of 3 nodes is not responding: chat-2".into(),
+        meaning: "Messaging continues; no message is at risk.".into(),
         code: Some("TIM-N104".into()),
         observed_at: "2026-11-20T14:07:22Z".into(),
         replicas: 3,
@@ -75,7 +75,7 @@ fn one_line_says_verdict_reason_and_code() {
     for part in [
         "chat",
         "DEGRADED",
-        "does not answer: chat-2",
+        "is not responding: chat-2",
         "tim explain TIM-N104",
     ] {
         assert!(first.contains(part), "{first}");
@@ -148,7 +148,7 @@ fn columns_that_nobody_fills_are_left_out() {
     document.nodes.clear();
     let all = lines(&document, Detail::default(), Timestamp::UNIX_EPOCH);
     assert!(
-        all.contains(&"No node runs, and none is wanted.".to_owned()),
+        all.contains(&"The cluster is scaled to zero.".to_owned()),
         "{all:?}"
     );
 }
@@ -158,7 +158,7 @@ fn the_footer_names_certificates_and_the_running_repartition() {
     let text = shown(Detail::default()).join("\n");
     assert!(text.contains("Certificates: 61 d."), "{text}");
     assert!(text.contains("Repartition: chat-split-1 Copying 42 %."), "{text}");
-    assert!(text.contains("Room to lose a node: no (needs 3 serving)."));
+    assert!(text.contains("Tolerates node loss: no (needs 3 serving)."));
 }
 
 #[test]

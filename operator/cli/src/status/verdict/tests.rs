@@ -158,7 +158,7 @@ fn one_node_stopped_by_a_signal_does_not_answer() {
     assert!(
         judge(&observed)
             .reason
-            .contains("1 of 3 nodes does not answer: chat-2")
+            .contains("1 of 3 nodes is not responding: chat-2")
     );
     assert!(judge(&observed).meaning.contains("losing one more"));
     assert!(!room::to_lose_a_node(&observed));
@@ -174,7 +174,7 @@ fn too_few_voters_answer() {
         (Verdict::Degraded, code(&node::NODE_UNREACHABLE))
     );
     let meaning = judge(&observed).meaning;
-    assert!(meaning.contains("changes of the partition map wait"), "{meaning}");
+    assert!(meaning.contains("partition map changes are blocked"), "{meaning}");
 }
 
 #[test]

@@ -136,7 +136,7 @@ fn check(line: &[u8]) -> Result<(), String> {
     })?;
     let given = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
     if !given(&line.account) && !given(&line.name) {
-        return Err("neither account nor name is given".to_owned());
+        return Err("either account or name is required".to_owned());
     }
     let form = StoredPassword::of(&line.password_hash);
     form.map(drop).map_err(|error| format!("passwordHash: {error}"))

@@ -81,14 +81,16 @@ impl Endpoint {
                 .remedy("--url https://HOST:PORT, the node's admin listener")
         };
         if !(url.starts_with("http://") || url.starts_with("https://")) || url.contains(['@', '?', '#']) {
-            return Err(wrong("not an address of the form http://HOST:PORT"));
+            return Err(wrong("expected a URL of the form http://HOST:PORT"));
         }
         let uri: Uri = format!("{}{PATH}", url.trim_end_matches('/'))
             .parse()
-            .map_err(|_| wrong("not an address"))?;
+            .map_err(|_| wrong("invalid URL"))?;
         if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(
-                Failure::usage("--token-file: holds no token").remedy("name the file with the token that was made with the cluster, or with one of tim-node admin-token")
+                Failure::usage("--token-file: the file contains no valid token").remedy(
+                    "use the cluster's generated token file, or create a token with tim-node admin-token",
+                ),
             );
         }
         Ok(Self {
@@ -110,7 +112,7 @@ impl Endpoint {
                 Ok(Ok(imported)) => return Ok(imported),
                 Ok(Err(failed)) => failed,
                 Err(_) => Failed {
-                    reason: format!("no answer within {} s", CALL_LIMIT.as_secs()),
+                    reason: format!("no response within {} s", CALL_LIMIT.as_secs()),
                     passes: true,
                 },
             };
@@ -138,11 +140,11 @@ impl Endpoint {
         let read = read.map_err(|error| fails(error.to_string(), true))?.to_bytes();
         if status.is_success() {
             return serde_json::from_slice(&read)
-                .map_err(|error| fails(format!("the answer is not understood: {error}"), false));
+                .map_err(|error| fails(format!("invalid response: {error}"), false));
         }
         let problem: Problem = serde_json::from_slice(&read).unwrap_or_default();
         let told = match problem.code.as_str() {
-            "" => format!("answered {status}"),
+            "" => format!("the server returned {status}"),
             code => format!("{code} {}. try: {}", problem.detail, problem.remedy),
         };
         let passes = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
@@ -173,7 +175,7 @@ fn trusting(file: &Path) -> Outcome<rustls::ClientConfig> {
             .map_err(|error| unusable(error.to_string()))?;
     }
     if roots.is_empty() {
-        return Err(unusable("holds no certificate".to_owned()));
+        return Err(unusable("no certificate found in the file".to_owned()));
     }
     let config = rustls::ClientConfig::builder().with_root_certificates(roots);
     Ok(config.with_no_client_auth())

@@ -28,7 +28,7 @@ pub(super) fn lines(seen: &ClusterView, context: &Context) -> Vec<String> {
     lines.extend(next(seen, context));
     lines.push(if context.detached {
         format!(
-            "It runs in the background; {} down stops it and keeps its data.",
+            "Running in the background; {} down stops the cluster and keeps its data.",
             context.command
         )
     } else {
@@ -39,12 +39,12 @@ pub(super) fn lines(seen: &ClusterView, context: &Context) -> Vec<String> {
 
 fn nodes(nodes: &[NodeView]) -> Vec<String> {
     if nodes.is_empty() {
-        return vec!["  no node runs: replicas is 0".into()];
+        return vec!["  no nodes running: replicas is 0".into()];
     }
     let mut table = Table::new(&[
         ("NODE", Align::Left),
         ("PID", Align::Left),
-        ("CLIENTS CONNECT TO", Align::Left),
+        ("CLIENT URL", Align::Left),
         ("ADMIN", Align::Left),
     ]);
     for node in nodes {
@@ -91,7 +91,7 @@ fn places(seen: &ClusterView, context: &Context) -> Vec<String> {
     let mut lines = vec![
         format!("  data   {data}"),
         format!("  logs   {logs}   ({} logs -f)", context.command),
-        format!("  token  {folder}/keys/administrator.token   (administrators' API)"),
+        format!("  token  {folder}/keys/administrator.token   (admin API)"),
     ];
     let in_files: Vec<&Place> = seen
         .places
@@ -102,7 +102,7 @@ fn places(seen: &ClusterView, context: &Context) -> Vec<String> {
     if declared && !in_files.is_empty() {
         let names: Vec<&str> = in_files.iter().map(|place| place.name.as_str()).collect();
         let note = format!(
-            "{}: SQLite files in {data}, since no Secret among the documents says where else",
+            "{}: SQLite files in {data}, because no Secret in the manifests provides a DSN",
             names.join(", ")
         );
         lines.extend(indented(&note));
@@ -125,7 +125,7 @@ fn by_secret(seen: &ClusterView) -> Vec<String> {
                 .dsn_secret_ref
                 .name;
             Some(format!(
-                "{}: {}, as Secret {secret} says",
+                "{}: {}, configured by Secret {secret}",
                 place.name,
                 place.kind()
             ))
@@ -146,7 +146,7 @@ fn next(seen: &ClusterView, context: &Context) -> Vec<String> {
     if !seen.nodes.is_empty() {
         tries.push((
             format!("{command} chat --as alice bob"),
-            "talk to someone (a second terminal: --as bob alice)".to_owned(),
+            "chat with bob (in a second terminal: --as bob alice)".to_owned(),
         ));
     }
     tries.extend(chat_page(seen));
@@ -154,19 +154,19 @@ fn next(seen: &ClusterView, context: &Context) -> Vec<String> {
     if let Some(pid) = victim.filter(|_| seen.nodes.len() > 1) {
         tries.push((
             format!("kill -9 {pid}"),
-            "a node dies; watch what users notice: nothing".to_owned(),
+            "kill a node and watch its clients fail over".to_owned(),
         ));
     }
     if !seen.cluster.spec.databases.is_empty() {
         let more = seen.cluster.spec.replicas + 2;
         tries.push((
             format!("{command} scale {name} --replicas {more}"),
-            format!("or edit {}, it is being watched", context.file),
+            format!("add nodes (or edit {})", context.file),
         ));
         if let Some(slot) = slot_to_split(seen) {
             tries.push((
                 format!("{command} split {name} --at {slot}"),
-                "move a part of the data while you chat".to_owned(),
+                "split a partition while you chat".to_owned(),
             ));
         }
     }
@@ -198,7 +198,7 @@ fn chat_page(seen: &ClusterView) -> Option<(String, String)> {
     let scheme = if record.client_tls { "https" } else { "http" };
     let url = record.client_url();
     let (_, authority) = url.strip_suffix("/tim")?.split_once("://")?;
-    let why = "two people in a browser, and every step of a message".to_owned();
+    let why = "chat as two users in a browser and trace each message".to_owned();
     Some((format!("open {scheme}://{authority}/chat"), why))
 }
 

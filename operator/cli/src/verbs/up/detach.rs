@@ -23,7 +23,7 @@ pub(super) async fn run(start: &Start<'_>, global: &Global) -> Outcome {
     if start.arguments.fresh && folder.root().exists() {
         start
             .terminal
-            .message(format!("--fresh throws away all data of {}.", start.cluster));
+            .message(format!("--fresh deletes all data in cluster {}.", start.cluster));
         confirm(start.terminal, &start.cluster, start.arguments.yes)?;
     }
     // Beside the cluster's folder, which --fresh removes.
@@ -87,12 +87,12 @@ async fn follow(start: &Start<'_>, mut child: Child, log: &Path, limit: Duration
             if let Some(exit) = known.filter(|exit| *exit != Exit::Done) {
                 return Ok(exit);
             }
-            let observed = format!("it ended with {status}; see {}", log.display());
+            let observed = format!("the supervisor exited with {status}; see {}", log.display());
             return Err(Failure::new(&command_line::SUPERVISOR_FAILED, observed));
         }
         if tokio::time::Instant::now() >= deadline {
             let observed = format!(
-                "{} is not ready after {} s; it is still being started",
+                "{} is not ready after {} s; startup continues in the background",
                 start.cluster,
                 limit.as_secs()
             );

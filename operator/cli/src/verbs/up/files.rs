@@ -30,7 +30,7 @@ pub(super) fn choose(
     dry_run: bool,
 ) -> Outcome<Vec<PathBuf>> {
     if let Some(missing) = named.iter().find(|file| !file.is_file()) {
-        let observed = format!("{}: there is no such file", missing.display());
+        let observed = format!("{}: file not found", missing.display());
         return Err(Failure::new(&configuration::UNREADABLE_FILE, observed).exit(Exit::Usage));
     }
     if !named.is_empty() {
@@ -45,17 +45,14 @@ pub(super) fn choose(
         }
     }
     if dry_run {
-        return Err(
-            Failure::usage(format!("there is no {EXAMPLE} and no {OWN} to check")).remedy(format!(
-                "name a file, or run it without --dry-run: it writes {OWN} first"
-            )),
-        );
+        return Err(Failure::usage(format!("neither {EXAMPLE} nor {OWN} exists"))
+            .remedy(format!("specify a manifest, or omit --dry-run to generate {OWN}")));
     }
     let own = PathBuf::from(OWN);
     write_atomically(&own, OWN_CONTENT.as_bytes(), Readers::Everyone)
         .map_err(|error| Failure::unexpected(&error))?;
     terminal.message(format!(
-        "{OWN} written: three nodes and two databases; edit it as you like"
+        "{OWN} written with three nodes and two databases; edit it to change the cluster"
     ));
     Ok(vec![own])
 }

@@ -131,9 +131,7 @@ impl Narrator {
         }
         self.step("configuration valid", &parts.join(", "));
         for change in &applied.cluster.reverted {
-            self.note(&format!(
-                "{change}: a command had changed it, the file says otherwise"
-            ));
+            self.note(&format!("{change}: the manifest overrides an earlier command"));
         }
         for change in applied
             .cluster
@@ -141,11 +139,11 @@ impl Narrator {
             .iter()
             .filter(|change| !applied.cluster.reverted.contains(change))
         {
-            self.note(&format!("{change}: changed in the file"));
+            self.note(&format!("{change}: changed in the manifest"));
         }
         if !applied.kept_databases.is_empty() {
             self.note(&format!(
-                "{} kept: made by tim split",
+                "{} kept: created by tim split",
                 applied.kept_databases.join(", ")
             ));
         }
@@ -158,7 +156,7 @@ impl Narrator {
                 .iter()
                 .map(|document| format!("{} {}", document.kind, document.name))
                 .collect();
-            self.note(&format!("left out, for Kubernetes only: {}", names.join(", ")));
+            self.note(&format!("skipped (Kubernetes only): {}", names.join(", ")));
         }
     }
 
@@ -205,7 +203,7 @@ impl Narrator {
             }
             Event::Adopted { nodes } => {
                 self.adopted = true;
-                self.note(&format!("{} still ran and go on", nodes.join(", ")));
+                self.note(&format!("adopted running nodes: {}", nodes.join(", ")));
             }
             Event::Problem(report) => {
                 // What is wrong may be wrong with them, and starting over may be what helps.
@@ -218,7 +216,7 @@ impl Narrator {
 
     fn detail(&self, step: Step, detail: String) -> String {
         if step == Step::Trust {
-            "kept beside the data, never printed".to_owned()
+            "stored with the data, never printed".to_owned()
         } else {
             detail
         }
@@ -268,7 +266,7 @@ fn title(step: Step, schema: Option<u64>) -> String {
 
 fn kept_text(date: &str, messages: Option<u64>) -> String {
     let messages = messages.map_or_else(String::new, |count| format!(", {}", plural_u64(count, "message")));
-    format!("  data of {date} kept{messages}, --fresh starts over")
+    format!("  data from {date} kept{messages}, --fresh starts over")
 }
 
 fn waiting_title(step: Step) -> &'static str {
@@ -284,7 +282,7 @@ fn waiting_title(step: Step) -> &'static str {
 fn event_text(event: &Event) -> Option<String> {
     Some(match event {
         Event::Problem(report) => report.to_string(),
-        Event::Healed(report) => format!("over: {} {}", report.cause().code, report.observed()),
+        Event::Healed(report) => format!("resolved: {} {}", report.cause().code, report.observed()),
         Event::Recovered {
             node,
             how,
@@ -293,12 +291,12 @@ fn event_text(event: &Event) -> Option<String> {
             messages_lost,
         } => {
             let mut text = format!(
-                "{node} ended by {how}, serves again after {}",
+                "{node} exited ({how}), serving again after {}",
                 seconds(*restarted_after)
             );
             if let Some((count, after)) = sessions_back {
                 text.push_str(&format!(
-                    "; {} back after {}",
+                    "; {} restored after {}",
                     plural_u64(*count, "session"),
                     seconds(*after)
                 ));
@@ -310,13 +308,13 @@ fn event_text(event: &Event) -> Option<String> {
         }
         Event::Killed { node, silent } => {
             format!(
-                "{node} has not answered for {}: killed, it is started again",
+                "{node} was unresponsive for {} and was killed; restarting",
                 seconds(*silent)
             )
         }
         Event::Serving { node, after } => format!("{node} serving ({})", seconds(*after)),
         Event::Stopped { node, again: true } => {
-            format!("{node} stopped after draining, to start with what has changed")
+            format!("{node} drained and stopped; restarting to apply changes")
         }
         Event::Stopped { node, again: false } => format!("{node} stopped"),
         Event::Changed {
@@ -324,7 +322,7 @@ fn event_text(event: &Event) -> Option<String> {
             changes,
             reverted,
         } => changed_text(file.as_ref(), changes, reverted),
-        Event::Refused { message } => format!("{message} (the cluster is left as it was)"),
+        Event::Refused { message } => format!("{message} (the cluster is unchanged)"),
         Event::Repartition { name, phase, reason } => {
             let reason = reason
                 .as_ref()
@@ -332,11 +330,14 @@ fn event_text(event: &Event) -> Option<String> {
             format!("{name} {phase}{reason}")
         }
         Event::Stopping { nodes } => {
-            format!("stopping {}; again Ctrl-C stops at once", plural(*nodes, "node"))
+            format!(
+                "stopping {}; press Ctrl-C again to stop immediately",
+                plural(*nodes, "node")
+            )
         }
-        Event::StoppedAll { killed: 0 } => "stopped; nothing acknowledged is lost, data kept".to_owned(),
+        Event::StoppedAll { killed: 0 } => "stopped; acknowledged messages are durable, data kept".to_owned(),
         Event::StoppedAll { killed } => format!(
-            "stopped, {} by force; what was acknowledged is durable, data kept",
+            "stopped, {} killed; acknowledged messages are durable, data kept",
             plural(*killed, "node")
         ),
         // Told as a recovery once it is over.
@@ -352,7 +353,7 @@ fn changed_text(file: Option<&PathBuf>, changes: &[FieldChange], reverted: &[Fie
         .iter()
         .map(|change| {
             let back = if reverted.contains(change) {
-                " (back to what the file says)"
+                " (reverted to the manifest)"
             } else {
                 ""
             };
@@ -397,7 +398,8 @@ mod tests {
         };
         assert_eq!(
             event_text(&event).unwrap(),
-            "chat-1 ended by signal 9, serves again after 0.4 s; 3 sessions back after 0.9 s, 0 messages lost"
+            "chat-1 exited (signal 9), serving again after 0.4 s; 3 sessions restored after 0.9 s, 0 \
+             messages lost"
         );
     }
 
@@ -407,11 +409,11 @@ mod tests {
         assert_eq!(title(Step::Databases, None), "databases migrated");
         assert_eq!(
             kept_text("2026-11-19", Some(1_204)),
-            "  data of 2026-11-19 kept, 1,204 messages, --fresh starts over"
+            "  data from 2026-11-19 kept, 1,204 messages, --fresh starts over"
         );
         assert_eq!(
             kept_text("2026-11-19", None),
-            "  data of 2026-11-19 kept, --fresh starts over"
+            "  data from 2026-11-19 kept, --fresh starts over"
         );
     }
 
@@ -430,7 +432,7 @@ mod tests {
         );
         assert_eq!(
             text,
-            "examples/chat.yaml changed: replicas 5 → 3 (back to what the file says)"
+            "examples/chat.yaml changed: replicas 5 → 3 (reverted to the manifest)"
         );
         assert_eq!(
             changed_text(None, &[change], &[]),

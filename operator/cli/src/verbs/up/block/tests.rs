@@ -69,8 +69,8 @@ fn view() -> ClusterView {
                 "chat-0",
                 43_101,
                 &[
-                    "5080 is used by process 3312 (nginx): took 43101",
-                    "--port insists",
+                    "5080 is used by process 3312 (nginx): using 43101",
+                    "set --port to require a specific port",
                 ],
             ),
             node("chat-1", 43_117, &[]),
@@ -97,7 +97,7 @@ fn the_block_says_where_and_what_next() {
     let text = lines(&view(), &context()).join("\n");
     for part in [
         "chat-1  41221  ws://127.0.0.1:43117/tim  http://127.0.0.1:43119",
-        "chat-0: 5080 is used by process 3312 (nginx): took 43101; --port insists",
+        "chat-0: 5080 is used by process 3312 (nginx): using 43101; set --port to require a specific port",
         "data   .tim/chat/data",
         "(cargo tim logs -f)",
         "token  .tim/chat/keys/administrator.token",
