@@ -8,30 +8,32 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Accounts {
-    /// Salt of the derivation; the default is the reference engine's, so that existing ids stay. Treated as a secret.
+    /// Salt for deriving account IDs. The default matches upstream tim, which preserves existing IDs. Treated as a
+    /// secret.
     pub salt: String,
-    /// Seed of the check byte as text (`maskseed` of generation 2.1); empty: the default seed.
+    /// Text seed for the ID check byte (`maskseed` in tim 2.1). Empty selects the default seed.
     pub mask_seed: String,
-    /// Seed of the check byte as a number (`seed` of generation 2.0); 0: the default seed. Only one of the two is set.
+    /// Numeric seed for the ID check byte (`seed` in tim 2.0). 0 selects the default seed. Cannot be combined with
+    /// `mask_seed`.
     pub seed: i64,
-    /// What account ids are: `derived` from name and domain as the reference engine does it, or the `names` themselves, for
-    /// clusters whose accounts have ids from elsewhere. Never changed once there are accounts.
+    /// Account ID format. `derived` computes IDs from name and domain, as upstream tim does. `names` uses the login
+    /// name, for IDs assigned by an external system. Do not change this once accounts exist.
     pub ids: AccountIds,
-    /// Whose the users are: the cluster's `own`, ANYONE without a password (`anyone`), or those of a `database` of yours. The
-    /// latter two need `ids = "names"`.
+    /// Source of users: `own` (built-in accounts), `anyone` (NO password check) or `database` (external user
+    /// database). The last two require `ids = "names"`.
     pub users: Users,
-    /// Whether the cluster's own users may write to each other without being friends, as with `message_noauth` of the reference
-    /// engine; never to who has blocked them. Rooms are for their members all the same.
+    /// Allows direct messages between built-in accounts that are not friends (`message_noauth` in upstream tim).
+    /// Blocks and room membership are still enforced. Alias: `strangers_may_write`.
     pub strangers_may_write: bool,
-    /// Users in a database of yours.
+    /// External user database.
     pub database: UserDatabase,
-    /// Tokens of another user system.
+    /// Login with JSON Web Tokens.
     pub jwt: JsonWebTokens,
-    /// Who is asked about logins.
+    /// Login authorisation callback.
     pub callback: LoginCallback,
     /// Password hashing.
     pub passwords: Passwords,
-    /// Deleted accounts.
+    /// Account deletion.
     pub deletion: Deletion,
 }
 
@@ -40,8 +42,8 @@ pub struct Accounts {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Deletion {
-    /// How long after its beginning what the account has sent and stored is erased, in seconds: longer than anything of it
-    /// can still be under way. Nobody logs in as it meanwhile, and messages to it are refused.
+    /// Delay before a deleted account's messages and data are erased, in seconds. Must exceed the lifetime of any
+    /// in-flight request. Logins and messages to the account are rejected during the delay.
     pub settle_seconds: u64,
 }
 
@@ -51,7 +53,7 @@ impl Default for Deletion {
     }
 }
 
-/// What account ids are.
+/// Account ID format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -68,20 +70,21 @@ pub enum AccountIds {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Passwords {
-    /// Memory of one hash in KiB (OWASP: 19 MiB with two passes and one lane).
+    /// Argon2id memory cost, in KiB. OWASP recommends 19 MiB with two iterations and parallelism 1.
     pub memory_kib: u32,
-    /// Passes over the memory.
+    /// Argon2id iteration count.
     pub iterations: u32,
-    /// Hashes computed at once.
+    /// Maximum concurrent hash computations.
     pub workers: u32,
-    /// Logins that may wait for a worker, and as many new passwords, such as those of registrations. The two take turns, and so do
-    /// the addresses that ask. Where there is no place, whoever has most waits no longer: its login is told to come back, its
-    /// registration answered 5104.
+    /// Capacity of each of the two hashing queues: logins, and new passwords such as registrations. Workers alternate
+    /// between queues and between client addresses. A full queue evicts a request from the address with the most: a
+    /// login is asked to retry, and a registration fails with 5104.
     pub queue_max: u32,
-    /// Verified credentials remembered under a keyed hash, so that a reconnect costs no new hash; twice as many are kept for
-    /// other nodes, so that one there costs none either. 0 switches it off.
+    /// Number of verified credentials cached as keyed hashes, so that reconnects skip password hashing. The node
+    /// caches twice as many again for clients that reconnect to other nodes. 0 disables the cache.
     pub remembered_max: u32,
-    /// How long one is remembered, in seconds; begun anew while the account has a session on the node that verified it.
+    /// Lifetime of a cached credential, in seconds. Renewed while the account has a session on the node that verified
+    /// it. Alias: `remembered_seconds`.
     pub remembered_seconds: u64,
 }
 
@@ -137,7 +140,7 @@ impl Accounts {
             return Err(LoadError::invalid(
                 "accounts.ids",
                 "derived",
-                "\"names\" where accounts.users is not \"own\": the accounts are called as they are elsewhere",
+                "\"names\" when accounts.users is not \"own\", because external users keep their external IDs",
             ));
         }
         self.database.validate(self.users)?;

@@ -16,16 +16,16 @@ pub const ADMIN_TOKEN_PREFIX: &str = "tim-admin-";
 /// Who calls with the token of `admin.first_token_file`.
 pub const FIRST_ADMINISTRATOR: &str = "administrator";
 
-/// What a token may do; each role may do what those before it may.
+/// Permissions of a token. Each role includes the preceding ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Look: profiles, blocks, who is online.
+    /// Read profiles, blocks and presence.
     Read,
-    /// Keep order: block, end sessions, change profiles, make and remove virtual rooms.
+    /// Block accounts, close sessions, edit profiles, and create or delete virtual rooms.
     Operate,
-    /// Whatever an account's owner can do: register, set passwords, make login tokens.
+    /// Register accounts, set passwords and issue login tokens.
     Admin,
 }
 
@@ -40,14 +40,14 @@ impl Role {
     }
 }
 
-/// A token, of which only its hash is known.
+/// An admin API token, stored as a hash.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AdminToken {
-    /// Whose it is; the audit log names it.
+    /// Caller name recorded in the audit log.
     pub name: String,
-    /// What it may do.
+    /// Permissions granted to the token.
     pub role: Role,
     /// SHA-256 of the token, hexadecimal; `tim-node admin-token` prints it.
     pub sha256: String,
@@ -64,7 +64,7 @@ pub struct ConsoleUser {
     pub password_hash: String,
 }
 
-/// Who may call.
+/// Admin API credentials.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Administrators {
@@ -74,38 +74,38 @@ pub struct Administrators {
     pub users: Vec<ConsoleUser>,
 }
 
-/// Section `[admin]`. Without tokens nobody may call the API.
+/// Section `[admin]`. The admin API rejects all calls if no tokens are configured.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Admin {
-    /// A file with a token of the role `admin`, as it is presented: the one that is made with a cluster. Its caller is called
-    /// `administrator`. Read again when it changes; missing or empty: none.
+    /// File with the plaintext token generated at cluster creation. The token has the role `admin` and the caller
+    /// name `administrator`. Reloaded on change. A missing or empty file disables the token.
     pub first_token_file: PathBuf,
-    /// A TOML file with `[[tokens]]` and `[[users]]` as below, read again when it changes; empty: none. One that cannot
-    /// be used lets nobody in.
+    /// Optional TOML file with `[[tokens]]` and `[[users]]` in the format of `admin.tokens` and `admin.users`.
+    /// Reloaded on change. An unreadable or invalid file grants no access.
     pub tokens_file: PathBuf,
-    /// Whether the HTTP admin API of tim 2.0 (`/timToken` and so on) is offered as well.
+    /// Enables the tim 2.0 HTTP admin API (`/timToken` and related routes).
     pub tim_2_0_api: bool,
-    /// Whether the WebSocket `/tim` of tim 2.1 is offered: console users subscribe to who comes and goes, and push into
+    /// Enables the tim 2.1 admin WebSocket `/tim`, where console users subscribe to presence events and publish to
     /// virtual rooms.
     pub tim_2_1_websocket: bool,
-    /// Connections of it at once; more are told to come back.
+    /// Maximum concurrent admin WebSocket connections. Further callers are asked to retry.
     pub websockets_max: u32,
-    /// Wrong tokens and passwords from one address per minute; then passwords from there, and tokens that somebody has
-    /// chosen, are refused for a while, and only random tokens get in. 0: no limit.
+    /// Rate limit on failed authentications per IP address, per minute. Above it, passwords and user-chosen tokens
+    /// from that address are temporarily rejected; randomly generated tokens still work. 0 disables the limit.
     pub failed_authentications_per_address_per_minute: u32,
-    /// Largest body of a request, in bytes.
+    /// Maximum request body size, in bytes.
     pub body_bytes_max: u32,
-    /// Requests that are served at once; more are told to come back.
+    /// Maximum concurrent requests. Further callers are asked to retry.
     pub requests_max: u32,
-    /// How long a request may take, in milliseconds.
+    /// Request timeout, in milliseconds.
     pub request_timeout_millis: u64,
-    /// Tokens of the API under `/api/v1`, beside those of the file: `[[admin.tokens]]` with `name`, `role` (`read`,
-    /// `operate`, `admin`) and `sha256`, as `tim-node admin-token` prints them.
+    /// Tokens for `/api/v1`, in addition to those in `tokens_file`. Each `[[admin.tokens]]` has a `name`, a `role`
+    /// (`read`, `operate`, `admin`) and a `sha256`. Generate entries with `tim-node admin-token`.
     pub tokens: Vec<AdminToken>,
-    /// Console users of the API of 2.0, beside those of the file: `[[admin.users]]` with `name` and `password_hash`, as
-    /// `tim-node admin-password` prints them.
+    /// Console users for the tim 2.0 API, in addition to those in `tokens_file`. Each `[[admin.users]]` has a `name`
+    /// and a `password_hash`. Generate entries with `tim-node admin-password`.
     pub users: Vec<ConsoleUser>,
 }
 
@@ -189,7 +189,7 @@ impl Administrators {
             name(&key, &token.name)?;
             let digits = token.sha256.bytes().all(|byte| byte.is_ascii_hexdigit());
             if token.sha256.len() != SHA256_DIGITS || !digits {
-                let valid = "64 hexadecimal digits, as `tim-node admin-token` prints them";
+                let valid = "64 hexadecimal digits, as printed by `tim-node admin-token`";
                 return Err(LoadError::invalid(&format!("{key}.sha256"), &token.sha256, valid));
             }
         }
@@ -197,7 +197,7 @@ impl Administrators {
             let key = format!("{prefix}users[{index}]");
             name(&key, &user.name)?;
             if !user.password_hash.starts_with("$argon2id$") {
-                let valid = "a hash that begins with $argon2id$, as `tim-node admin-password` prints it";
+                let valid = "a hash that begins with $argon2id$, as printed by `tim-node admin-password`";
                 return Err(LoadError::invalid(&format!("{key}.password_hash"), "…", valid));
             }
         }

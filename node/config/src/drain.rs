@@ -8,13 +8,14 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Drain {
-    /// How long a drain may take before what is left is closed all the same, in seconds.
+    /// Drain timeout, in seconds. Any remaining sessions are then closed.
     pub timeout_seconds: u64,
-    /// How long the node waits after it has left the view, so that load balancers notice, in seconds.
+    /// Delay between leaving the membership view and closing sessions, in seconds. Gives load balancers time to
+    /// update.
     pub settle_seconds: u64,
     /// Sessions closed per second.
     pub connections_per_second: u32,
-    /// How long outstanding confirmations of one session are awaited, in milliseconds.
+    /// Time to wait for a session's outstanding delivery confirmations, in milliseconds.
     pub confirmation_wait_millis: u64,
 }
 

@@ -9,13 +9,13 @@ use std::path::PathBuf;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Identity {
-    /// Name of this node, unique in the cluster and stable over restarts (`chat-0`).
+    /// Node name, such as `chat-0`. Must be unique in the cluster and stable across restarts.
     pub name: String,
-    /// The cluster it belongs to; databases, certificates and peers are bound to it.
+    /// Cluster ID. Databases, certificates and peers are bound to it.
     pub cluster_id: String,
-    /// Failure zone; the two owners of a presence shard are put into different ones where there are several.
+    /// Failure zone. The two owners of a presence shard are placed in different zones when possible.
     pub zone: String,
-    /// Folder for the control group's log and state. Nothing else of a node is on its disk.
+    /// Directory for the control group (Raft) log and state, the node's only local state.
     pub data_directory: PathBuf,
 }
 

@@ -39,29 +39,29 @@ impl JwtAlgorithm {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct JsonWebTokens {
-    /// Who makes the tokens, as their claim `iss` says; empty: such tokens are not taken.
+    /// Required value of the `iss` claim. Empty disables JWT login.
     pub issuer: String,
-    /// For whom they are, as their claim `aud` says.
+    /// Required value of the `aud` claim.
     pub audience: String,
-    /// How they may be signed; of `HS…` or of the others, not of both.
+    /// Accepted signature algorithms. HMAC (`HS…`) and public-key algorithms cannot be mixed.
     pub algorithms: Vec<JwtAlgorithm>,
-    /// Where the issuer publishes its keys, a JWK set. One of `jwks_url`, `jwks_file` and `secret_file` is needed.
+    /// URL of the issuer's JWK set. Set exactly one of `jwks_url`, `jwks_file` and `secret_file`.
     pub jwks_url: String,
-    /// A file with a JWK set.
+    /// File that contains a JWK set.
     pub jwks_file: PathBuf,
-    /// A file with the secret of `HS…`.
+    /// File that contains the shared secret for HMAC (`HS…`) algorithms.
     pub secret_file: PathBuf,
-    /// The claim that holds the account's name.
+    /// Claim that contains the account name.
     pub account_claim: String,
-    /// The claim that holds the domain of the name; empty: no domain.
+    /// Claim that contains the account's domain. If empty, no domain is used.
     pub domain_claim: String,
-    /// Whether an account that is not there is made at its first login.
+    /// Creates missing accounts on first login.
     pub create_accounts: bool,
-    /// How far the issuer's clock may be off, in seconds.
+    /// Allowed clock skew, in seconds.
     pub leeway_seconds: u64,
-    /// Keys are read again after so long, and at once when a token names one that is not known.
+    /// Key refresh interval, in seconds. A token with an unknown key ID triggers an immediate refresh.
     pub refresh_seconds: u64,
-    /// Keys that could not be read again for so long are not used any more, in seconds.
+    /// Time for which cached keys stay valid when refreshes fail, in seconds.
     pub keys_max_age_seconds: u64,
 }
 
@@ -107,7 +107,7 @@ impl JsonWebTokens {
             }
         }
         if ids == AccountIds::Names && !self.domain_claim.is_empty() {
-            let valid = "\"\" where accounts.ids is \"names\": people of the same name in two domains would be one account there";
+            let valid = "\"\" when accounts.ids is \"names\", because users with the same name in different domains would share an account";
             return Err(LoadError::invalid(
                 "accounts.jwt.domain_claim",
                 &self.domain_claim,

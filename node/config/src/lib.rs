@@ -49,36 +49,36 @@ pub use webhooks::{WebhookEvent, Webhooks, shown_address};
 
 use serde::{Deserialize, Serialize};
 
-/// Everything a node is told. Sections are independent; [`NodeConfig::validate`] checks each and what spans them.
+/// The complete node configuration. [`NodeConfig::validate`] checks each section and the constraints between them.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct NodeConfig {
-    /// Who the node is.
+    /// Node identity.
     pub node: Identity,
-    /// Where it listens.
+    /// Listen addresses and TLS.
     pub listeners: Listeners,
     /// Keys and certificates.
     pub trust: Trust,
-    /// How it finds the others and notices their end.
+    /// Peer discovery and failure detection.
     pub membership: Membership,
-    /// The databases.
+    /// Database connections and message retention.
     pub storage: Storage,
-    /// The layout that a new cluster begins with.
+    /// Initial partition map of a new cluster.
     pub partitioning: Partitioning,
-    /// Connections of clients.
+    /// Client sessions and message delivery.
     pub sessions: Sessions,
-    /// Accounts and passwords.
+    /// Accounts and authentication.
     pub accounts: Accounts,
-    /// Administrators.
+    /// Admin API.
     pub admin: Admin,
-    /// Who outside is told what happens.
+    /// Event delivery to webhook endpoints.
     pub webhooks: Webhooks,
-    /// Leaving without loss.
+    /// Graceful shutdown.
     pub drain: Drain,
-    /// Upper bounds of queues and batches.
+    /// Rate limits and resource limits.
     pub limits: Limits,
-    /// Logs, metrics, traces.
+    /// Logs, metrics and traces.
     pub telemetry: Telemetry,
 }
 

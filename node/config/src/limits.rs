@@ -8,70 +8,74 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
-    /// Connections of clients per node.
+    /// Maximum client connections per node.
     pub connections_max: u32,
-    /// Connections of clients per node that have not logged in, HTTP requests among them. Where there are as many, the one
-    /// that came first is closed for the newcomer.
+    /// Maximum unauthenticated connections per node, including HTTP requests. At the limit, a new connection evicts
+    /// the oldest one.
     pub unauthenticated_max: u32,
-    /// Largest frame a client may send, in bytes.
+    /// Maximum size of a client frame, in bytes.
     pub frame_bytes_max: u32,
-    /// Largest frame of a client that has not logged in, and largest request to `/tim2`, in bytes. A login or registration needs
-    /// a few hundred, one with a JSON Web Token some thousand.
+    /// Maximum size of a frame before login and of a `/tim2` request, in bytes. A login or registration takes a few
+    /// hundred bytes, or a few thousand with a JSON Web Token.
     pub login_frame_bytes_max: u32,
-    /// Bytes of frames that have not arrived whole, and of requests until their answer has been read, of all clients of a node
-    /// together; small ones do not count. Beyond, the client whose frame or request began first is disconnected.
+    /// Per-node memory limit for partially received frames and for requests whose response is still unread, in bytes.
+    /// Small ones are exempt. At the limit, the client with the oldest frame or request is disconnected.
     pub inbound_bytes_per_node_max: u32,
-    /// Messages of one session that may be without an outcome.
+    /// Maximum in-flight messages (neither acknowledged nor rejected) per session.
     pub submissions_per_session_max: u32,
-    /// Bodies of messages without an outcome, in bytes, of all sessions of a node together; more are answered 5104. Of one session
-    /// 1 MiB, and the last message whatever its size: then nothing more is read from its client.
+    /// Per-node memory limit for in-flight message bodies, in bytes. Further messages fail with 5104. Each session
+    /// may also hold only 1 MiB plus one message of any size before the node stops reading from it.
     pub submitted_bytes_per_node_max: u32,
-    /// Bytes that may wait to be written to one connection, beside one frame of any size.
+    /// Send buffer limit per connection, in bytes, plus one frame of any size.
     pub outbound_bytes_max: u32,
-    /// The same for all connections of a node together. Beyond, frames of live streams that wait are dropped first; then the client
-    /// that has been behind for longest is disconnected; what is stored it is given again.
+    /// Limit for all send buffers on a node, in bytes. At the limit, the node drops queued live-stream frames, then
+    /// disconnects the client that has lagged longest. Stored messages are redelivered.
     pub outbound_bytes_per_node_max: u32,
-    /// Messages in one transaction of a home.
+    /// Maximum messages per transaction on a home (a conversation's owner node).
     pub batch_messages_max: u32,
-    /// Messages that may wait for a transaction, per database.
+    /// Maximum messages queued for commit, per database.
     pub home_queue_max: u32,
-    /// Conversations whose head and version a home keeps in memory.
+    /// Maximum conversations whose head and version a home caches.
     pub home_conversations_max: u32,
-    /// Members of all rooms together that a home keeps in memory, about 60 bytes each; beyond, the rooms used longest ago are
-    /// read again when they are used. One room may have more.
+    /// Maximum room members that a home caches across all rooms, at about 60 bytes each. The least recently used
+    /// rooms are evicted and reloaded on demand. A single room may exceed the limit.
     pub home_room_members_max: u32,
-    /// Messages and requests of one session per second, as many of them at once; more are answered 5104. 0: no limit.
+    /// Rate limit and burst size for messages and requests per session, per second. Excess requests fail with 5104. 0
+    /// disables the limit.
     pub session_requests_per_second: u32,
-    /// The same for all sessions that an account has on one node together.
+    /// Like `session_requests_per_second`, but shared by an account's sessions on one node.
     pub account_requests_per_second: u32,
-    /// The same for all sessions of a node together, after the limits of session and account. 0: no limit.
+    /// Like `session_requests_per_second`, but shared by all sessions on a node. Applied after the session and
+    /// account limits. 0 disables the limit.
     pub node_requests_per_second: u32,
-    /// Wrong passwords that one client address may present per minute, as many of them at once; then its logins by password are
-    /// told to come back, and its token requests and changes of passwords answered 5104. 0: no limit. An IPv6 address counts as
-    /// its /64. Behind a load balancer that hides addresses all clients have one.
+    /// Rate limit and burst size for wrong passwords per client IP address, per minute. Above it, password logins are
+    /// asked to retry, and token requests and password changes fail with 5104. 0 disables the limit. IPv6 addresses
+    /// are grouped by /64. Behind a load balancer that hides source addresses, all clients share one limit.
     pub failed_logins_per_address_per_minute: u32,
-    /// Registrations by one client address per minute, as many of them at once; more are answered 5104. 0: no limit. What is
-    /// said of addresses above holds here as well.
+    /// Rate limit and burst size for registrations per client IP address, per minute. Excess requests fail with 5104.
+    /// 0 disables the limit. Addresses are grouped as for `failed_logins_per_address_per_minute`.
     pub registrations_per_address_per_minute: u32,
-    /// Largest big-data frame (commands 95, 96, 97) that is put together from several messages, in bytes.
+    /// Maximum size of a big-data frame (commands 95, 96, 97) reassembled from several messages, in bytes.
     pub big_data_bytes_max: u32,
-    /// Largest frame to clients that are built as atim is, which closes the connection over a larger one, in bytes. They are known by
-    /// the zeros that Java's buffers leave behind what they send. Raise it where yours reads into a larger buffer.
+    /// Maximum size of a frame sent to atim-style clients, in bytes; atim disconnects on larger frames. These clients
+    /// are detected by the trailing zeros from their Java buffers. Increase it if your client has a larger read
+    /// buffer.
     pub atim_frame_bytes_max: u32,
-    /// Members of one room; who wants to join a full one is answered 4111.
+    /// Maximum members per room. Joining a full room fails with 4111.
     pub room_members_max: u32,
-    /// Virtual rooms that a node holds, as relay or as backup.
+    /// Maximum virtual rooms that a node hosts as relay or backup.
     pub virtual_rooms_max: u32,
-    /// Of these the ones of one owner; whoever wants more is answered 5104. Rooms are spread over the nodes, so that in a cluster
-    /// an owner may have more.
+    /// Maximum virtual rooms per owner on one node. Creating more fails with 5104. Rooms are distributed across
+    /// nodes, so an owner's cluster-wide total can be higher.
     pub virtual_rooms_per_owner_max: u32,
-    /// Virtual rooms that one session may subscribe to.
+    /// Maximum virtual room subscriptions per session.
     pub subscriptions_per_session_max: u32,
-    /// Bytes of live streams, big data and other frames that are not stored that may wait for one session; beyond, the oldest are
-    /// dropped. Files are sent so: one that is larger than this arrives with holes where the receiver is much slower than the
-    /// sender. For live video alone a lower value keeps slow viewers closer to the present.
+    /// Per-session queue limit for live streams, big data and other non-persistent frames, in bytes. At the limit,
+    /// the oldest frames are dropped. File transfers use this queue, so a larger file can lose chunks if the receiver
+    /// is much slower than the sender. If you only stream live video, a lower value reduces latency for slow viewers.
     pub stream_bytes_per_session_max: u32,
-    /// Bytes of live streams that may wait in this node or for another one; beyond, new frames are dropped.
+    /// Per-node limit for live-stream data queued locally or for peers, in bytes. At the limit, new frames are
+    /// dropped.
     pub stream_bytes_per_node_max: u32,
 }
 

@@ -5,21 +5,21 @@ use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-/// One listening socket for people or clients.
+/// A client or admin listener.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Listener {
-    /// Address and port; port 0 takes a free one.
+    /// Listen address and port. Port 0 selects a free port.
     pub address: SocketAddr,
-    /// Whether it speaks TLS: with the certificate of `certificate_file`, or else with the node's own, which only those
-    /// believe who know the cluster's authority.
+    /// Enables TLS. Uses `certificate_file` if set, otherwise the node certificate, which requires clients to trust
+    /// the cluster CA.
     #[serde(default)]
     pub tls: bool,
-    /// A certificate that clients believe, with its chain, in PEM form; read again when it changes. Empty: the node's own.
+    /// PEM certificate chain, reloaded on change. If empty, the node certificate is used.
     #[serde(default)]
     pub certificate_file: PathBuf,
-    /// The key of `certificate_file`, in PEM form and without a password.
+    /// Unencrypted PEM private key for `certificate_file`.
     #[serde(default)]
     pub key_file: PathBuf,
 }
@@ -61,19 +61,20 @@ impl Listener {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ServerApi {
-    /// Whether it listens at all.
+    /// Enables the tim 2.1 server API (Thrift).
     pub enabled: bool,
-    /// Address and port; port 0 takes a free one.
+    /// Listen address and port. Port 0 selects a free port.
     pub address: SocketAddr,
-    /// Whether it speaks TLS: with the certificate of `certificate_file`, or else with the node's own.
+    /// Enables TLS. Uses `certificate_file` if set, otherwise the node certificate, which requires clients to trust
+    /// the cluster CA.
     pub tls: bool,
-    /// A certificate that callers believe, with its chain, in PEM form; read again when it changes. Empty: the node's own.
+    /// PEM certificate chain, reloaded on change. If empty, the node certificate is used.
     pub certificate_file: PathBuf,
-    /// The key of `certificate_file`, in PEM form and without a password.
+    /// Unencrypted PEM private key for `certificate_file`.
     pub key_file: PathBuf,
-    /// Connections at once; more are closed as they come.
+    /// Maximum concurrent connections. Further connections are closed immediately.
     pub connections_max: u32,
-    /// A connection that has sent nothing for so long, in milliseconds, is closed.
+    /// Time after which an idle connection is closed, in milliseconds.
     pub idle_timeout_millis: u64,
 }
 
@@ -105,17 +106,18 @@ impl ServerApi {
 pub struct Listeners {
     /// tim clients: WebSocket `/tim` and `/`, HTTP `/tim2`.
     pub client: Listener,
-    /// Health, readiness, status, metrics, and the interfaces of administrators.
+    /// Health, readiness, status, metrics and the admin APIs.
     pub admin: Listener,
     /// The server API of tim 2.1 (thrift), for console users of `admin.users`. Off unless it is enabled.
     pub server_api: ServerApi,
-    /// Peers and operator: gRPC over TCP, always mutual TLS, and gossip over UDP on the same port.
+    /// Listen address for peers and the operator. Serves gRPC with mutual TLS over TCP, and gossip over UDP on the
+    /// same port.
     pub peer: SocketAddr,
-    /// Host name or address under which peers reach this node; empty: the address of `peer`.
+    /// Host name or IP address advertised to peers. If empty, the address of `peer` is used.
     pub advertise_host: String,
-    /// Port under which peers reach this node; 0: the port of `peer`.
+    /// Port advertised to peers. If 0, the port of `peer` is used.
     pub advertise_port: u16,
-    /// Whether the client port serves the chat page on `/chat`: a small client for the browser, from this node alone.
+    /// Serves a self-contained browser chat client at `/chat` on the client port.
     pub chat_page: bool,
 }
 
@@ -186,7 +188,7 @@ impl Listeners {
                 (true, true) => continue,
                 (false, false) if tls => continue,
                 (false, false) => {
-                    let valid = "true where certificate_file is set";
+                    let valid = "true when certificate_file is set";
                     return Err(LoadError::invalid(
                         &format!("listeners.{section}.tls"),
                         "false",

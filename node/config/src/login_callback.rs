@@ -3,18 +3,18 @@
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
 
-/// Section `[accounts.callback]`: every login is shown to an address of yours before it is checked, as with
-/// `connectauth_url` of the reference engine.
+/// Section `[accounts.callback]`: an external endpoint authorises each login before its credentials are checked
+/// (`connectauth_url` in upstream tim).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct LoginCallback {
-    /// Where the login is posted as JSON (`TimAuth`, password included); an answer whose first byte is 1 lets it go on.
-    /// Empty: nowhere.
+    /// URL that receives each login as a JSON POST (`TimAuth`, including the password). The login proceeds if the
+    /// first byte of the response is 1. Empty disables the callback.
     pub url: String,
-    /// How long the answer may take, in milliseconds.
+    /// Request timeout, in milliseconds.
     pub timeout_millis: u64,
-    /// Logins that are shown at once; more are told to come back.
+    /// Maximum concurrent callback requests. Further logins are asked to retry.
     pub requests_max: u32,
 }
 

@@ -22,7 +22,7 @@ pub struct RangeStart {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Partitioning {
-    /// Ranges in any order; empty: the databases share the slots evenly.
+    /// Slot ranges, in any order. If empty, slots are divided evenly among the databases.
     pub layout: Vec<RangeStart>,
 }
 
@@ -62,7 +62,7 @@ impl Partitioning {
                 return Err(LoadError::invalid(
                     KEY,
                     &range.from.to_string(),
-                    "different lower bounds below 1048576",
+                    "unique lower bounds below 1048576",
                 ));
             }
             if !databases.contains(&range.database) {

@@ -6,25 +6,26 @@ use serde::{Deserialize, Serialize};
 /// Longest time that can be said, in seconds: a hundred years.
 const SECONDS_MAX: u64 = 3_155_760_000;
 
-/// Section `[storage.retention]`: what goes by itself. Nothing does unless it is said here.
+/// Section `[storage.retention]`: automatic message deletion, disabled by default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Retention {
-    /// Messages and notices between two accounts go when they are so old, in seconds; 0: never.
+    /// Retention period for direct messages and notices, in seconds. 0 keeps them forever.
     pub direct_seconds: u64,
-    /// The same in rooms, whether or not every member has them.
+    /// Retention period for room messages and notices, in seconds, even if some members have not received them. 0
+    /// keeps them forever.
     pub room_seconds: u64,
-    /// What the system has told accounts.
+    /// Retention period for system messages, in seconds. 0 keeps them forever.
     pub system_seconds: u64,
-    /// Between two accounts and from the system: what not every device has confirmed stays until it is so old, in seconds;
-    /// 0: it goes with the rest.
+    /// Direct and system messages that some device has not confirmed are kept until this age, in seconds. If 0, the
+    /// normal retention period applies.
     pub undelivered_seconds: u64,
-    /// Of a conversation only so many entries stay, the newest ones; 0: any number.
+    /// Maximum entries kept per conversation. The oldest are deleted first. 0 disables the limit.
     pub entries_per_conversation_max: u64,
-    /// How long after a walk over all conversations the next one begins, in seconds.
+    /// Delay between retention scans, in seconds.
     pub interval_seconds: u64,
-    /// Pause between two pages of 200 conversations of a walk, in milliseconds.
+    /// Pause after each page of 200 conversations in a scan, in milliseconds.
     pub pause_millis: u64,
 }
 

@@ -8,46 +8,49 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Sessions {
-    /// How long a connection may stay without login, in milliseconds.
+    /// Time allowed for a new connection to log in, in milliseconds.
     pub login_timeout_millis: u64,
-    /// A client that sends no ping for this long is dropped, in seconds.
+    /// Time without a ping after which a client is disconnected, in seconds.
     pub ping_timeout_seconds: u64,
-    /// How long a delivery waits for its confirmation before it is sent again, in milliseconds.
+    /// Time to wait for a delivery confirmation before resending, in milliseconds.
     pub confirm_timeout_millis: u64,
-    /// How often a delivery is sent before the session counts as silent.
+    /// Delivery attempts before a session is considered unresponsive.
     pub confirm_attempts: u32,
-    /// Deliveries without a confirmation that a session may have at once; it begins with 16 and comes to this by confirming.
+    /// Maximum unconfirmed deliveries per session. The window starts at 16 and grows as the client confirms.
     pub unconfirmed_max: u32,
-    /// How long after login a client may ask for offline messages before they are pushed, in milliseconds.
+    /// Time after login for a client to request offline messages before the node pushes them, in milliseconds.
     pub offline_grace_millis: u64,
-    /// Messages in one offline batch.
+    /// Number of offline messages per batch.
     pub offline_batch_messages: u32,
-    /// How often every session is checked for messages that it misses, in seconds.
+    /// Interval between checks of each session for undelivered messages, in seconds.
     pub undelivered_check_seconds: u64,
-    /// How long a login token lives, in seconds.
+    /// Login token lifetime, in seconds.
     pub token_lifetime_seconds: u64,
-    /// Sessions of one account over the whole cluster; beyond it the oldest one ends and its client is told to stay away.
+    /// Maximum sessions per account across the cluster. At the limit, the oldest session is evicted and its client is
+    /// instructed not to reconnect.
     pub per_account_max: u32,
-    /// Sessions of one account with devices of one class (`termtyp`), likewise.
+    /// Maximum sessions per account and device class (`termtyp`). Enforced like `per_account_max`.
     pub per_device_class_max: u32,
-    /// So soon after an account's login before, in seconds, nobody's place is taken whose client gives a sign of life: a login
-    /// beyond the limits is answered 4111. 0: a place is always taken.
+    /// Period after an account's previous login during which sessions that respond to a ping cannot be evicted, in
+    /// seconds. A login over the session limits then fails with 4111. 0 always allows eviction.
     pub login_interval_seconds: u64,
-    /// How far an account's devices have got is kept `per_device_class` (`termtyp`), so that each gets every message, or
-    /// `per_account`: what one device has confirmed, none is given again, as with the reference engine.
+    /// Scope of delivery cursors. With `per_device_class`, each device class (`termtyp`) receives every message. With
+    /// `per_account`, a message confirmed by one device is not redelivered to any other, as in upstream tim.
     pub cursors: Cursors,
-    /// Sets of device classes that share one cursor, such as `[[1, 2], [3, 4]]`; the others have their own. All nodes need the
-    /// same.
+    /// Groups of device classes that share a cursor, such as `[[1, 2], [3, 4]]`. Unlisted classes each have their
+    /// own. Must be identical on all nodes.
     pub shared_cursors: Vec<Vec<i8>>,
-    /// Commands that are switched off, by number: 14, 15, 17, 19, 21, 22, 41, 42, 90 to 97. They are answered 4107.
+    /// Command numbers to disable, from 14, 15, 17, 19, 21, 22, 41, 42 and 90 to 97. Disabled commands fail with
+    /// 4107.
     pub commands_off: Vec<u8>,
-    /// Whether the friends of an account are told when its last session has ended (the reverse of `presence_offline_block`).
+    /// Notifies an account's friends when its last session ends (the inverse of `presence_offline_block` in upstream
+    /// tim).
     pub offline_notices: bool,
-    /// A virtual room into which nobody has pushed for this long is removed, in seconds.
+    /// Time without a published frame after which a virtual room is deleted, in seconds.
     pub virtual_room_idle_seconds: u64,
 }
 
-/// For whom it is kept what was delivered.
+/// Scope of delivery cursors.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -100,7 +103,7 @@ impl Sessions {
         classes.sort_unstable();
         classes.dedup();
         if classes.len() != count || self.shared_cursors.iter().any(|set| set.len() < 2) {
-            return invalid("sets of two or more device classes, each class in one of them at most");
+            return invalid("non-overlapping sets of two or more device classes");
         }
         Ok(())
     }

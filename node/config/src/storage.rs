@@ -9,19 +9,19 @@ use std::path::PathBuf;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Storage {
-    /// Names of the databases, as the partition map uses them.
+    /// Database names used in the partition map.
     pub databases: Vec<String>,
-    /// Folder with one file per database, named as the database, that holds its DSN.
+    /// Directory with one DSN file per database, named after the database.
     pub dsn_directory: PathBuf,
-    /// Connections per PostgreSQL or MySQL database and node.
+    /// Connection pool size per PostgreSQL or MySQL database, on each node.
     pub connections_max: u32,
-    /// How long a new connection may take, in milliseconds.
+    /// Connection timeout, in milliseconds.
     pub connect_timeout_millis: u64,
-    /// How long one statement may take, in milliseconds.
+    /// Statement timeout, in milliseconds.
     pub statement_timeout_millis: u64,
-    /// How often a database that does not answer is tried again, in milliseconds.
+    /// Retry interval for an unreachable database, in milliseconds.
     pub retry_interval_millis: u64,
-    /// What goes by itself.
+    /// Automatic message deletion.
     pub retention: Retention,
 }
 
@@ -54,7 +54,7 @@ impl Storage {
                 return Err(LoadError::invalid(
                     "storage.databases",
                     name,
-                    "different names of 1 to 63 lower-case letters, digits or '-'",
+                    "unique names of 1 to 63 lower-case letters, digits or '-'",
                 ));
             }
         }

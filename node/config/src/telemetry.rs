@@ -8,13 +8,14 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Telemetry {
-    /// OTLP/gRPC endpoint (`http://host:4317`); empty: `OTEL_EXPORTER_OTLP_ENDPOINT`, and without that nothing is sent.
+    /// OTLP/gRPC endpoint, such as `http://host:4317`. If empty, `OTEL_EXPORTER_OTLP_ENDPOINT` is used; without
+    /// either, export is disabled.
     pub otlp_endpoint: String,
-    /// Log filter in the form of `RUST_LOG` (`info`, `tim_node=debug,info`).
+    /// Log filter in `RUST_LOG` syntax, such as `info` or `tim_node=debug,info`.
     pub log_filter: String,
-    /// Log lines as JSON (for collectors) or as text (for people).
+    /// Writes logs as JSON instead of plain text.
     pub log_json: bool,
-    /// Share of traces that are kept, 0.0 to 1.0.
+    /// Trace sampling ratio, from 0.0 to 1.0.
     pub trace_ratio: f64,
 }
 

@@ -68,7 +68,7 @@ fn values_outside_their_range_are_named_with_the_valid_set() {
     let message = error_of(&format!("{SMALL}connections_max = 1\n"));
     assert_eq!(
         message,
-        "TIM-C102 storage.connections_max: \"1\"; valid: 2 to 1000. try: use one of the values that the message lists"
+        "TIM-C102 storage.connections_max: \"1\"; valid: 2 to 1000. try: set the field to a valid value"
     );
     assert!(error_of(&format!("{SMALL}connections_max = \"many\"\n")).contains("storage.connections_max"));
     assert!(error_of("[node]\nname = \"a\"\n").contains("node.cluster_id is not set"));
@@ -142,7 +142,7 @@ fn a_certificate_of_a_listener_has_a_key_and_is_shown() {
         "{SMALL}[listeners.server_api]\ncertificate_file = \"/c/tls.crt\"\nkey_file = \"/c/tls.key\"\n"
     ));
     assert!(
-        message.contains("listeners.server_api.tls: \"false\"; valid: true where certificate_file is set"),
+        message.contains("listeners.server_api.tls: \"false\"; valid: true when certificate_file is set"),
         "{message}"
     );
 }

@@ -9,13 +9,14 @@ use std::path::PathBuf;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Trust {
-    /// The cluster's key ring: TOML with `primary` and `[[key]]` tables of `id` and `secret` (base64, 32 bytes).
+    /// Cluster key ring: a TOML file with `primary` and `[[key]]` tables, each with an `id` and a `secret` (32 bytes,
+    /// base64).
     pub keyring_file: PathBuf,
-    /// The key that seals what is stored (base64, 32 bytes).
+    /// File with the encryption key for stored data (32 bytes, base64).
     pub storage_key_file: PathBuf,
-    /// Folder with `ca.crt` and, for this node's name, `NAME.crt` and `NAME.key`.
+    /// Directory that contains `ca.crt`, `NAME.crt` and `NAME.key`, where NAME is the node name.
     pub tls_directory: PathBuf,
-    /// How often the files are looked at, in milliseconds.
+    /// Interval between checks for changed key and certificate files, in milliseconds.
     pub reload_interval_millis: u64,
 }
 

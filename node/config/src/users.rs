@@ -4,55 +4,60 @@ use crate::LoadError;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
-/// Who may log in, and who they are.
+/// Source of users.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Users {
-    /// Accounts of the cluster, with passwords.
+    /// Built-in accounts with passwords.
     #[default]
     Own,
-    /// ANYBODY, under any name and without a password that counts (`nodb` of the reference engine). For networks in which
-    /// everybody is trusted, and behind `accounts.callback`.
+    /// Any name is accepted with NO password check (`nodb` in upstream tim). Use only on a trusted network or with
+    /// `accounts.callback`.
     Anyone,
-    /// Those that the statements of `accounts.database` know (`externaldb` of the reference engine).
+    /// Users returned by the queries in `accounts.database` (`externaldb` in upstream tim).
     Database,
 }
 
-/// Section `[accounts.database]`: users in a database of yours, asked by statements of yours. A question mark is a
-/// parameter, always bound as text; `CAST(? AS INTEGER)` makes a number of it. Accounts are those whose ids the statements give.
+/// Section `[accounts.database]`: SQL queries against an external user database. Each `?` parameter is bound as text;
+/// use `CAST(? AS INTEGER)` for a number. The IDs that the queries return are the account IDs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct UserDatabase {
-    /// File that holds the DSN: sqlite, postgres, mysql or mariadb. Treated as a secret; read again when logins fail.
+    /// File with the DSN of the external user database (sqlite, postgres, mysql or mariadb). Treated as a secret.
+    /// Reloaded when logins fail.
     pub dsn_file: PathBuf,
-    /// Who logs in: with two parameters (name, password) it gives the account's id, or no row; with one (name) it gives the id and
-    /// the password's hash (argon2id in PHC form, or bcrypt), which the node verifies.
+    /// Login query. With two parameters (name, password), it returns the account ID, or no row to reject the login.
+    /// With one (name), it returns the ID and a password hash (argon2id in PHC format, or bcrypt) for the node to
+    /// verify.
     pub login: String,
-    /// Whether an account (one parameter) exists: a number above 0. Empty: whoever is named does.
+    /// Query that returns a positive number if an account (one parameter) exists. If empty, every account is assumed
+    /// to exist.
     pub exists: String,
-    /// Whether an account (first parameter) may write to another (second): a number above 0. Empty: friends of the cluster's
-    /// own roster may.
+    /// Query that returns a positive number if the sender (first parameter) may message the recipient (second). If
+    /// empty, they must be friends in the built-in roster.
     pub may_message: String,
-    /// The friends of an account (one parameter): their ids, a row each. Empty: the cluster's own roster.
+    /// Query that returns the friend IDs of an account (one parameter), one per row. If empty, the built-in roster is
+    /// used.
     pub roster: String,
-    /// The rooms of an account (one parameter): their ids, a row each. Goes with `room_members`; both empty: rooms are the
-    /// cluster's own.
+    /// Query that returns the room IDs of an account (one parameter), one per row. Requires `room_members`. If both
+    /// are empty, built-in rooms are used.
     pub rooms: String,
-    /// The members of a room (one parameter): their ids, a row each; no row: no such room. Goes with `rooms`.
+    /// Query that returns the member IDs of a room (one parameter), one per row. No rows means that the room does not
+    /// exist. Requires `rooms`.
     pub room_members: String,
-    /// Connections per node.
+    /// Connection pool size per node.
     pub connections_max: u32,
-    /// How long one statement may take, in milliseconds.
+    /// Statement timeout, in milliseconds.
     pub timeout_millis: u64,
-    /// Statements that run or wait at once; who comes then is told to come back.
+    /// Maximum running and queued queries. Further clients are asked to retry.
     pub requests_max: u32,
-    /// Most rows of one answer. One that has more is not taken at all.
+    /// Maximum rows per query result. A larger result is rejected, not truncated.
     pub rows_max: u32,
-    /// How long an answer about two accounts, or about the members of a room, is remembered, in milliseconds.
+    /// Cache lifetime for results about a pair of accounts or a room's members, in milliseconds.
     pub remembered_millis: u64,
-    /// How long nothing is asked after the database has failed, in milliseconds.
+    /// Time for which queries are suspended after a database failure, in milliseconds. Alias: `rest_millis`.
     pub rest_millis: u64,
 }
 

@@ -4,20 +4,20 @@ use crate::LoadError;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
-/// What a webhook is told of.
+/// Webhook event type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum WebhookEvent {
     /// A message was stored.
     #[serde(rename = "message.sent")]
     MessageSent,
-    /// A room was made, changed or ended, or somebody came or went.
+    /// A room was created, changed or deleted, or a member joined or left.
     #[serde(rename = "room.changed")]
     RoomChanged,
-    /// An account has its first session.
+    /// An account's first session started.
     #[serde(rename = "account.online")]
     AccountOnline,
-    /// An account has no session any more.
+    /// An account's last session ended.
     #[serde(rename = "account.offline")]
     AccountOffline,
 }
@@ -27,22 +27,23 @@ pub enum WebhookEvent {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Webhooks {
-    /// Where events are posted, `http://` or `https://`; empty: nowhere.
+    /// Endpoint (`http://` or `https://`) that receives events by POST. Empty disables delivery.
     pub url: String,
-    /// Which: `message.sent`, `room.changed`, `account.online`, `account.offline`.
+    /// Event types to deliver: `message.sent`, `room.changed`, `account.online`, `account.offline`.
     pub events: Vec<WebhookEvent>,
-    /// A file with the secret that signs every request, read again for each; needed with `url`.
+    /// File with the signing secret, read for every request. Required if `url` is set.
     pub secret_file: PathBuf,
-    /// Whether `message.sent` holds what the message says.
+    /// Includes the message content in `message.sent` events.
     pub include_content: bool,
-    /// Where logins and logouts are posted in the form of tim 2.0 (`notice.loginstat.url`); empty: nowhere.
+    /// Endpoint that receives logins and logouts in the tim 2.0 format (`notice.loginstat.url`). Empty disables
+    /// delivery.
     pub login_states_url: String,
-    /// How long an answer may take, in milliseconds.
+    /// Request timeout, in milliseconds.
     pub timeout_millis: u64,
-    /// Most events in one request to `url`; so many only while they pile up.
+    /// Maximum events per request to `url`. Batches fill only when there is a backlog.
     pub batch_max: u32,
-    /// Events that may wait in each database and for each of the two addresses; of more the oldest are given up. 0: none is
-    /// given up, and what waits takes room in the databases.
+    /// Maximum queued events per database and endpoint. At the limit, the oldest are dropped. If 0, none are dropped
+    /// and the backlog can use unlimited database space.
     pub waiting_max: u32,
 }
 
