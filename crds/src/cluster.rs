@@ -30,7 +30,7 @@ pub const REPLICAS_MAX: i32 = 1000;
 
 // Numbers get into messages by `format`: an API server takes the length of `string(number)` for unlimited, and refuses the
 // whole definition for what joining it may cost.
-/// A cluster of tim nodes: how many, of which image, on which databases.
+/// A cluster of chat nodes, defined by its replica count, image and databases.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[kube(
     group = "timcluster.io",
@@ -42,27 +42,27 @@ pub const REPLICAS_MAX: i32 = 1000;
     derive = "Default",
     shortname = "timc",
     category = "tim",
-    doc = "A cluster of tim nodes: how many, of which image, on which databases.",
+    doc = "A cluster of chat nodes, defined by its replica count, image and databases.",
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",
         label_selector_path = ".status.selector"
     ),
-    printcolumn(name = "Desired", type_ = "integer", json_path = ".spec.replicas", description = "Nodes wanted."),
-    printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas", description = "Nodes that serve."),
-    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "What is going on, for humans."),
-    printcolumn(name = "Partitions", type_ = "integer", json_path = ".status.partitions.ranges", description = "Ranges of the partition map."),
+    printcolumn(name = "Desired", type_ = "integer", json_path = ".spec.replicas", description = "Desired number of nodes."),
+    printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas", description = "Number of ready nodes."),
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "Summary of the cluster state."),
+    printcolumn(name = "Partitions", type_ = "integer", json_path = ".status.partitions.ranges", description = "Number of ranges in the partition map."),
     printcolumn(name = "Version", type_ = "string", json_path = ".status.version", description = "Version that all nodes run."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    printcolumn(name = "Reason", type_ = "string", json_path = ".status.phaseReason", description = "Why the phase is what it is.", priority = 1),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.phaseReason", description = "Reason for the current phase.", priority = 1),
     validation = Rule::new("size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')").message(
-        "TIM-C106 metadata.name must have at most 40 characters, lower-case letters, digits and '-', beginning with a letter: names of pods and Services derive from it"
+        "TIM-C106 metadata.name must start with a letter and have at most 40 lower-case letters, digits or '-', because pod and Service names derive from it"
     )
 )]
 #[x_kube(
     validation = Rule::new("self.replicas >= 0").message(Message::Expression("'TIM-C102 replicas must be 0 or more (is %d)'.format([self.replicas])".into())),
     validation = Rule::new("has(self.databases) && size(self.databases) > 0 || self.replicas <= 1").message(Message::Expression(
-        "\"TIM-C107 databases: SQLite lives on one node's disk, so replicas must be 1 (is %d). try: replicas: 1, or give databases a PostgreSQL or MySQL DSN\".format([self.replicas])".into()
+        "\"TIM-C107 databases: SQLite is local to one node, so replicas must be 1 (is %d). try: replicas: 1, or give databases a PostgreSQL or MySQL DSN\".format([self.replicas])".into()
     )),
     validation = Rule::new("has(self.clusterId) == has(oldSelf.clusterId) && (!has(self.clusterId) || self.clusterId == oldSelf.clusterId)").message(
         "TIM-C104 clusterId cannot be changed, added or removed: databases and certificates are bound to it. try: a new TimCluster"
@@ -71,23 +71,23 @@ pub const REPLICAS_MAX: i32 = 1000;
         "TIM-C108 partitioning.layout: every range must name one of spec.databases"
     ),
     validation = Rule::new("self.drain.timeoutSeconds + 30 <= self.pod.terminationGracePeriodSeconds").message(Message::Expression(
-        "'TIM-C109 drain.timeoutSeconds + 30 must be at most pod.terminationGracePeriodSeconds (%d + 30 > %d), else Kubernetes kills a node that still drains'.format([self.drain.timeoutSeconds, self.pod.terminationGracePeriodSeconds])".into()
+        "'TIM-C109 drain.timeoutSeconds + 30 must be at most pod.terminationGracePeriodSeconds (%d + 30 > %d), or Kubernetes may kill a draining node'.format([self.drain.timeoutSeconds, self.pod.terminationGracePeriodSeconds])".into()
     ))
 )]
 #[serde(rename_all = "camelCase")]
 pub struct TimClusterSpec {
-    /// Image of the nodes. Absent: the operator's default image at the time the cluster was created; a later release of
-    /// the operator does not change it. Ignored on a laptop.
+    /// Node container image. Defaults to the operator's default image at cluster creation; upgrading the operator
+    /// does not change it. Ignored by `tim up`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
 
-    /// How many nodes are wanted. 0 stops all of them and keeps the data. `kubectl scale` and an HPA write this field.
+    /// Desired number of nodes. 0 stops all nodes and keeps the data. `kubectl scale` and an HPA write this field.
     #[serde(default = "one")]
     #[schemars(range(max = 1000))]
     pub replicas: i32,
 
-    /// Identity of the cluster in databases, certificates and handshakes; cannot be changed. Absent: NAMESPACE.NAME.
+    /// Identifies the cluster in databases, certificates and handshakes. Immutable. Defaults to NAMESPACE.NAME.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 1, max = 105),
@@ -95,48 +95,49 @@ pub struct TimClusterSpec {
     )]
     pub cluster_id: Option<String>,
 
-    /// Additions to the nodes' configuration file.
+    /// Node configuration overrides.
     #[serde(default, skip_serializing_if = "Config::is_empty")]
     pub config: Config,
 
-    /// Ports that clients and administrators use.
+    /// Client and admin listeners.
     #[serde(default = "network::default_listeners")]
     #[schemars(length(max = 2))]
     #[x_kube(
         merge_strategy = ListMerge::Map(vec!["name".into()]),
-        validation = Rule::new("self.all(l, l.port != 5083)").message("TIM-C102 listeners: port 5083 belongs to the links between nodes, choose another"),
+        validation = Rule::new("self.all(l, l.port != 5083)").message("TIM-C102 listeners: port 5083 is reserved for peer traffic; choose another port"),
         validation = Rule::new("size(self) < 2 || self[0].port != self[1].port").message("TIM-C102 listeners: two listeners cannot share a port"),
-        validation = Rule::new("self.all(l, !has(l.certificateSecretRef) || l.tls)").message("TIM-C102 listeners: certificateSecretRef needs tls: true, else nobody is shown the certificate")
+        validation = Rule::new("self.all(l, !has(l.certificateSecretRef) || l.tls)").message("TIM-C102 listeners: certificateSecretRef requires tls: true")
     )]
     pub listeners: Vec<Listener>,
 
-    /// Where certificates come from.
+    /// Node certificate management.
     #[serde(default)]
     pub tls: Tls,
 
-    /// The volume of each node: control group state, and SQLite files where no databases are declared.
+    /// Per-node volume. Holds the control group (Raft) state and, if no databases are declared, the SQLite files.
     #[serde(default)]
     pub storage: Storage,
 
-    /// How a node is emptied before it stops.
+    /// Connection draining before a node stops.
     #[serde(default)]
     pub drain: Drain,
 
-    /// How many nodes an eviction may take away at the same time (PodDisruptionBudget).
+    /// PodDisruptionBudget settings.
     #[serde(default)]
     pub disruption: Disruption,
 
-    /// Settings of the pods.
+    /// Pod settings.
     #[serde(default)]
     pub pod: Pod,
 
-    /// The databases that hold the partitions. None: one SQLite file on the volume of the single node.
+    /// Databases that store the partitions. If empty, the cluster is limited to one node, with a SQLite file on its
+    /// volume.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub databases: Vec<Database>,
 
-    /// Which database holds which slots.
+    /// Assignment of slots to databases.
     #[serde(default, skip_serializing_if = "Partitioning::is_empty")]
     pub partitioning: Partitioning,
 
@@ -144,7 +145,7 @@ pub struct TimClusterSpec {
     #[serde(default)]
     pub network_policy: NetworkPolicy,
 
-    /// Where traces, metrics and logs go.
+    /// Export of traces, metrics and logs.
     #[serde(default, skip_serializing_if = "Telemetry::is_empty")]
     pub telemetry: Telemetry,
 }

@@ -78,7 +78,7 @@ pub fn read(file: &str, text: &str) -> Result<Documents, Problems> {
             file,
             1,
             format!(
-                "the file has {} bytes; at most {TEXT_BYTES_MAX} are read",
+                "the file has {} bytes; at most {TEXT_BYTES_MAX} are allowed",
                 text.len()
             ),
         )

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Condition, Time};
 
-/// One movement of data between databases. Everything but `cancel` is immutable.
+/// An online data migration between databases. All fields except `cancel` are immutable.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[kube(
     group = "timcluster.io",
@@ -18,30 +18,30 @@ use crate::{Condition, Time};
     derive = "Default",
     shortname = "timr",
     category = "tim",
-    doc = "One movement of data between databases of a TimCluster, while people chat.",
+    doc = "An online data migration between the databases of a TimCluster.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
-    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "How far it is."),
-    printcolumn(name = "Percent", type_ = "integer", json_path = ".status.progress.percent", description = "Of the copy; -1 unknown, 100 only after its end."),
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "Current phase of the repartition."),
+    printcolumn(name = "Percent", type_ = "integer", json_path = ".status.progress.percent", description = "Percentage copied; -1 if unknown. Reaches 100 only when the copy is complete."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    printcolumn(name = "Reason", type_ = "string", json_path = ".status.phaseReason", description = "What it waits for.", priority = 1),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.phaseReason", description = "Reason for the current phase.", priority = 1),
     validation = Rule::new("size(self.metadata.name) <= 63").message("TIM-C106 metadata.name must have at most 63 characters")
 )]
 #[x_kube(
     validation = Rule::new("self.clusterRef == oldSelf.clusterRef && self.operation == oldSelf.operation && self.cutover == oldSelf.cutover").message(
         "TIM-C104 a TimRepartition cannot be changed, only cancelled (spec.cancel: true). try: delete it and create another"
     ),
-    validation = Rule::new("!oldSelf.cancel || self.cancel").message("TIM-C104 cancel cannot be taken back. try: create another TimRepartition")
+    validation = Rule::new("!oldSelf.cancel || self.cancel").message("TIM-C104 cancel cannot be undone. try: create another TimRepartition")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct TimRepartitionSpec {
-    /// The TimCluster, in the same namespace.
+    /// TimCluster to repartition, in the same namespace.
     pub cluster_ref: ClusterRef,
-    /// What to do; exactly one.
+    /// Operation to perform. Set exactly one.
     pub operation: Operation,
-    /// When to switch over.
+    /// Policy for the cutover to the target database.
     #[serde(default)]
     pub cutover: Cutover,
-    /// Give up: the copy is removed, the source stays as it is. Too late once switched over.
+    /// Cancels the repartition, deleting the copy and leaving the source unchanged. Has no effect after the cutover.
     #[serde(default)]
     pub cancel: bool,
 }
@@ -50,43 +50,43 @@ pub struct TimRepartitionSpec {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterRef {
-    /// Its name.
+    /// Name of the TimCluster.
     #[schemars(length(min = 1, max = 40))]
     pub name: String,
 }
 
-/// What to do; exactly one.
+/// Operation to perform. Set exactly one.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("has(self.split)").message("TIM-C105 operation: exactly one of [split] is needed"))]
+#[x_kube(validation = Rule::new("has(self.split)").message("TIM-C105 operation: exactly one of [split] is required"))]
 pub struct Operation {
-    /// Cut a range in two and move the upper part to another database.
+    /// Splits a range in two and moves the upper part to another database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split: Option<Split>,
 }
 
-/// Cut a range in two and move the upper part to another database.
+/// Splits a range in two and moves the upper part to another database.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = Rule::new("self.at.all(a, a > self.from)").message("TIM-C102 split.at must lie above split.from, inside the range"),
+    validation = Rule::new("self.at.all(a, a > self.from)").message("TIM-C102 split.at must be greater than split.from and inside the range"),
     validation = Rule::new("size(self.at) == size(self.targets)").message("TIM-C102 split needs one target for each slot in at")
 )]
 pub struct Split {
-    /// Lower bound of the range to cut, as `status.partitions` of the TimCluster shows it.
+    /// First slot of the range to split, as listed in the TimCluster's `status.partitions`.
     #[schemars(range(min = 0, max = 1048575))]
     pub from: u32,
-    /// Where to cut: first slot of the part that moves.
+    /// Split point: the first slot to move.
     #[schemars(length(min = 1, max = 1), inner(range(min = 1, max = 1048575)))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub at: Vec<u32>,
-    /// Where that part goes.
+    /// Target database for the moved slots.
     #[schemars(length(min = 1, max = 1))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub targets: Vec<SplitTarget>,
 }
 
-/// A database that takes over a part.
+/// Target database for the moved slots.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct SplitTarget {
@@ -95,16 +95,16 @@ pub struct SplitTarget {
     pub database: String,
 }
 
-/// When to switch over.
+/// Policy for the cutover to the target database.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Cutover {
-    /// Automatic: as soon as the copy is verified; cleaning follows at once.
+    /// With Automatic, the cutover starts as soon as the copy is verified, and source cleanup follows immediately.
     #[serde(default)]
     pub policy: CutoverPolicy,
 }
 
-/// When to switch over.
+/// Policy for the cutover to the target database.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum CutoverPolicy {
     /// As soon as the copy is verified.
@@ -112,79 +112,79 @@ pub enum CutoverPolicy {
     Automatic,
 }
 
-/// How far a repartition is.
+/// Observed state of the repartition.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct TimRepartitionStatus {
-    /// The generation of the spec that this status speaks of.
+    /// Spec generation that this status reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// How far it is.
+    /// Current phase of the repartition.
     #[serde(default)]
     pub phase: RepartitionPhase,
-    /// What it waits for, or why it ended.
+    /// Reason for the current phase, such as the cause of a delay or failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub phase_reason: Option<String>,
-    /// Idempotency key at the nodes: starting twice starts once.
+    /// Idempotency key that prevents the nodes from starting the operation twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub operation_id: Option<String>,
-    /// Epoch that the switch installs.
+    /// Epoch that takes effect at the cutover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fencing_epoch: Option<i64>,
-    /// The ranges it ends with.
+    /// Progress of each resulting range.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["from".into()]))]
     pub ranges: Vec<RangeProgress>,
-    /// All ranges together.
+    /// Overall progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
-    /// The switch.
+    /// Cutover status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cutover: Option<CutoverStatus>,
-    /// Whether it can no longer be cancelled.
+    /// True once the repartition can no longer be cancelled.
     #[serde(default)]
     pub point_of_no_return: bool,
-    /// The state, for machines.
+    /// Standard Kubernetes status conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
-    /// When the nodes took it on.
+    /// Time at which the nodes accepted the operation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
-    /// When it ended.
+    /// Time at which the operation finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
 }
 
-/// How far a repartition is.
+/// Current phase of the repartition.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum RepartitionPhase {
-    /// Not taken on yet; the reason says why.
+    /// Not started; see `phaseReason`.
     #[default]
     Pending,
-    /// The target gets its schema and its fence.
+    /// Creating the schema and write fence on the target.
     PreparingTargets,
-    /// Rows are copied.
+    /// Copying rows.
     Copying,
-    /// Changes made meanwhile are copied.
+    /// Replaying changes made during the copy.
     CatchingUp,
-    /// Both sides are compared.
+    /// Comparing source and target.
     Verifying,
-    /// The source's fence is being closed.
+    /// Closing the write fence on the source.
     CuttingOver,
-    /// The source's rows are removed.
+    /// Deleting moved rows from the source.
     Cleaning,
-    /// Done.
+    /// Finished successfully.
     Completed,
     /// The copy is being removed.
     Canceling,
-    /// Given up; the source is as it was.
+    /// Cancelled. The source is unchanged.
     Canceled,
-    /// It cannot go on; the source is as it was.
+    /// Failed. The source is unchanged.
     Failed,
 }
 
@@ -212,51 +212,51 @@ impl RepartitionPhase {
     }
 }
 
-/// One range and how far it is.
+/// Progress of one range.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct RangeProgress {
     /// First slot.
     pub from: u32,
-    /// Database that had it.
+    /// Source database.
     #[schemars(length(max = 40))]
     pub source: String,
-    /// Database that gets it.
+    /// Target database.
     #[schemars(length(max = 40))]
     pub target: String,
     /// Rows copied so far.
     #[serde(default)]
     pub rows_copied: i64,
-    /// Rows expected; -1 unknown.
+    /// Estimated number of rows; -1 if unknown.
     #[serde(default)]
     pub rows_estimated: i64,
     /// Rows compared.
     #[serde(default)]
     pub rows_verified: i64,
-    /// Differences found.
+    /// Mismatches found during verification.
     #[serde(default)]
     pub mismatches: i64,
 }
 
-/// All ranges together.
+/// Overall progress.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Progress {
-    /// Of the copy; -1 unknown, 100 only after its end.
+    /// Percentage copied; -1 if unknown. Reaches 100 only when the copy is complete.
     pub percent: i32,
 }
 
-/// The switch.
+/// Cutover status.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct CutoverStatus {
-    /// How often it was tried.
+    /// Number of cutover attempts.
     #[serde(default)]
     pub attempts: i32,
-    /// How long writes waited the last time.
+    /// Write pause during the last attempt, in milliseconds.
     #[serde(default)]
     pub last_write_pause_millis: i64,
-    /// When it succeeded.
+    /// Time of the successful cutover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub switched_at: Option<Time>,
 }

@@ -10,10 +10,10 @@ use crate::{TimCluster, TimRepartition, schema};
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The derived schema cannot be read back.
-    #[error("the derived schema does not read back: {0}")]
+    #[error("cannot parse the derived schema: {0}")]
     Schema(#[from] serde_json::Error),
     /// The definition cannot be written as YAML.
-    #[error("the definition does not write as YAML: {0}")]
+    #[error("cannot serialise the CRD as YAML: {0}")]
     Yaml(#[from] serde_yaml::Error),
 }
 

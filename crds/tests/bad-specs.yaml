@@ -5,21 +5,21 @@
   message: TIM-C102 replicas must be 0 or more (is -1)
   spec: {replicas: -1}
 - name: SQLite with two replicas
-  message: "TIM-C107 databases: SQLite lives on one node's disk, so replicas must be 1 (is 2). try: replicas: 1, or give databases a PostgreSQL or MySQL DSN"
+  message: "TIM-C107 databases: SQLite is local to one node, so replicas must be 1 (is 2). try: replicas: 1, or give databases a PostgreSQL or MySQL DSN"
   spec: {replicas: 2}
 - name: an empty list of databases is none
-  message: "TIM-C107 databases: SQLite lives on one node's disk, so replicas must be 1 (is 3). try: replicas: 1, or give databases a PostgreSQL or MySQL DSN"
+  message: "TIM-C107 databases: SQLite is local to one node, so replicas must be 1 (is 3). try: replicas: 1, or give databases a PostgreSQL or MySQL DSN"
   spec: {replicas: 3, databases: []}
 - name: name of 41 characters
-  message: "TIM-C106 metadata.name must have at most 40 characters, lower-case letters, digits and '-', beginning with a letter: names of pods and Services derive from it"
+  message: "TIM-C106 metadata.name must start with a letter and have at most 40 lower-case letters, digits or '-', because pod and Service names derive from it"
   metadataName: abcdefghijabcdefghijabcdefghijabcdefghija
   spec: {}
 - name: name with a dot
-  message: "TIM-C106 metadata.name must have at most 40 characters, lower-case letters, digits and '-', beginning with a letter: names of pods and Services derive from it"
+  message: "TIM-C106 metadata.name must start with a letter and have at most 40 lower-case letters, digits or '-', because pod and Service names derive from it"
   metadataName: chat.eu
   spec: {}
 - name: name that begins with a digit
-  message: "TIM-C106 metadata.name must have at most 40 characters, lower-case letters, digits and '-', beginning with a letter: names of pods and Services derive from it"
+  message: "TIM-C106 metadata.name must start with a letter and have at most 40 lower-case letters, digits or '-', because pod and Service names derive from it"
   metadataName: 1chat
   spec: {}
 - name: clusterId changed
@@ -47,7 +47,7 @@
   old: {storage: {storageClassName: fast}}
   spec: {storage: {storageClassName: slow}}
 - name: no range from 0
-  message: "TIM-C108 partitioning.layout: exactly one range must begin at slot 0, else the first slots belong to nobody"
+  message: "TIM-C108 partitioning.layout: exactly one range must begin at slot 0, so that every slot has a database"
   spec:
     databases: [{name: d0, dsnSecretRef: {name: s}}]
     partitioning: {layout: [{from: 5, database: d0}]}
@@ -60,19 +60,19 @@
   message: "TIM-C108 partitioning.layout: every range must name one of spec.databases"
   spec: {partitioning: {layout: [{from: 0, database: d0}]}}
 - name: drain longer than the pod's grace
-  message: "TIM-C109 drain.timeoutSeconds + 30 must be at most pod.terminationGracePeriodSeconds (400 + 30 > 360), else Kubernetes kills a node that still drains"
+  message: "TIM-C109 drain.timeoutSeconds + 30 must be at most pod.terminationGracePeriodSeconds (400 + 30 > 360), or Kubernetes may kill a draining node"
   spec: {drain: {timeoutSeconds: 400}}
 - name: listener on the port of peers
-  message: "TIM-C102 listeners: port 5083 belongs to the links between nodes, choose another"
+  message: "TIM-C102 listeners: port 5083 is reserved for peer traffic; choose another port"
   spec: {listeners: [{name: client, port: 5083}]}
 - name: two listeners on one port
   message: "TIM-C102 listeners: two listeners cannot share a port"
   spec: {listeners: [{name: client, port: 5082}, {name: admin, port: 5082}]}
 - name: certificate that nobody is shown
-  message: "TIM-C102 listeners: certificateSecretRef needs tls: true, else nobody is shown the certificate"
+  message: "TIM-C102 listeners: certificateSecretRef requires tls: true"
   spec: {listeners: [{name: client, port: 5080, certificateSecretRef: {name: chat-tls}}]}
 - name: a choice of clients that nothing enforces
-  message: "TIM-C102 networkPolicy: clientFrom needs enabled: true, else everybody may still connect"
+  message: "TIM-C102 networkPolicy: clientFrom has no effect without enabled: true"
   spec: {networkPolicy: {clientFrom: [{ipBlock: {cidr: 10.0.0.0/8}}]}}
 - name: unknown field
   local: "spec.replica is not a field of TimCluster; did you mean spec.replicas?"
@@ -101,7 +101,7 @@
   server: "spec.databases[0].dsnSecretRef: Required value"
   spec: {databases: [{name: d0}]}
 - name: database twice
-  local: 'spec.databases[1]: name "d0" is there twice'
+  local: 'spec.databases[1]: duplicate name "d0"'
   server: 'spec.databases[1]: Duplicate value: {"name":"d0"}'
   spec: {databases: [{name: d0, dsnSecretRef: {name: s}}, {name: d0, dsnSecretRef: {name: t}}]}
 - name: cluster id in capitals
@@ -110,11 +110,11 @@
   spec: {clusterId: Chat}
 - name: repartition without an operation
   kind: TimRepartition
-  message: "TIM-C105 operation: exactly one of [split] is needed"
+  message: "TIM-C105 operation: exactly one of [split] is required"
   spec: {clusterRef: {name: chat}, operation: {}}
 - name: split at its lower bound
   kind: TimRepartition
-  message: "TIM-C102 split.at must lie above split.from, inside the range"
+  message: "TIM-C102 split.at must be greater than split.from and inside the range"
   spec: {clusterRef: {name: chat}, operation: {split: {from: 5, at: [5], targets: [{database: d2}]}}}
 - name: repartition changed
   kind: TimRepartition
@@ -123,7 +123,7 @@
   spec: {clusterRef: {name: chat}, operation: {split: {from: 0, at: [6], targets: [{database: d2}]}}}
 - name: cancel taken back
   kind: TimRepartition
-  message: "TIM-C104 cancel cannot be taken back. try: create another TimRepartition"
+  message: "TIM-C104 cancel cannot be undone. try: create another TimRepartition"
   old: {clusterRef: {name: chat}, cancel: true, operation: {split: {from: 0, at: [5], targets: [{database: d2}]}}}
   spec: {clusterRef: {name: chat}, operation: {split: {from: 0, at: [5], targets: [{database: d2}]}}}
 - name: a merge is not offered yet

@@ -23,7 +23,7 @@ pub(crate) async fn action(context: &Context, seen: &Seen, action: &Action) -> R
         namespace = cluster.namespace().unwrap_or_default(),
         cluster = cluster.name_any(),
         action = ?action,
-        "carrying out"
+        "applying action"
     );
     match action {
         Action::AddFinalizer => write_finalizer(context, cluster, true).await,

@@ -13,14 +13,14 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) async fn run(url: &str) -> ExitCode {
     let Ok(address) = url.parse() else {
-        return failed(&Report::new(&USAGE, format!("\"{url}\" is no URL")), 2);
+        return failed(&Report::new(&USAGE, format!("\"{url}\" is not a valid URL")), 2);
     };
     let client = Client::builder(TokioExecutor::new()).build_http::<Empty<axum::body::Bytes>>();
     let observed = match tokio::time::timeout(TIMEOUT, client.get(address)).await {
         Ok(Ok(answer)) if answer.status().is_success() => return ExitCode::SUCCESS,
-        Ok(Ok(answer)) => format!("{url} answers {}", answer.status()),
+        Ok(Ok(answer)) => format!("{url} returned {}", answer.status()),
         Ok(Err(error)) => format!("{url}: {error}"),
-        Err(_) => format!("{url} does not answer in {} s", TIMEOUT.as_secs()),
+        Err(_) => format!("{url} timed out after {} s", TIMEOUT.as_secs()),
     };
     failed(&Report::new(&SERVER_UNREACHABLE, observed), 1)
 }

@@ -39,7 +39,7 @@ pub(crate) fn stop_token() -> anyhow::Result<CancellationToken> {
             _ = terminate.recv() => {}
             _ = interrupt.recv() => {}
         }
-        tracing::info!("asked to stop: reconciles under way are finished");
+        tracing::info!("shutting down after running reconciliations finish");
         stop.cancel();
     });
     Ok(token)

@@ -90,9 +90,9 @@ impl Events {
             Ok(()) => {}
             Err(kube::Error::Api(answer)) if is_terminating(&answer) => {}
             Err(kube::Error::Api(answer)) => {
-                tracing::info!(error = answer.message, reason, "an Event was not published");
+                tracing::info!(error = answer.message, reason, "failed to publish an Event");
             }
-            Err(error) => tracing::info!(%error, reason, "an Event was not published"),
+            Err(error) => tracing::info!(%error, reason, "failed to publish an Event"),
         }
     }
 

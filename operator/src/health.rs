@@ -43,7 +43,7 @@ pub(crate) async fn serve(
 }
 
 const LANDING: &str =
-    "tim-operator: /healthz, /readyz, /metrics. The clusters: kubectl get timclusters --all-namespaces\n";
+    "tim-operator: /healthz, /readyz, /metrics. To list clusters: kubectl get timclusters --all-namespaces\n";
 
 async fn ready(State(health): State<Arc<Health>>) -> impl IntoResponse {
     if health.ready.load(Ordering::Relaxed) {

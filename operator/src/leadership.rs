@@ -30,7 +30,7 @@ impl Leadership {
             .with_grace(RENEW_BEFORE_END_SECONDS)
             .build()
             .await
-            .with_context(|| format!("ask for the lease {}/{}", settings.namespace, settings.lease))?;
+            .with_context(|| format!("acquire the lease {}/{}", settings.namespace, settings.lease))?;
         let (held, task) = manager.watch().await;
         Ok(Self { held, task })
     }
@@ -43,8 +43,8 @@ impl Leadership {
         self.held
             .wait_for(|held| *held)
             .await
-            .context("the task that renews the lease has ended")?;
-        tracing::info!("holding the lease: this replica acts");
+            .context("the lease renewal task stopped")?;
+        tracing::info!("acquired the lease: this replica is the leader");
         Ok(())
     }
 
@@ -63,7 +63,7 @@ impl Leadership {
         if let Ok(Ok(manager)) = self.task.await
             && let Err(error) = manager.release().await
         {
-            tracing::info!(%error, "the lease was not given back; it runs out by itself");
+            tracing::info!(%error, "failed to release the lease; it will expire");
         }
     }
 }

@@ -41,7 +41,7 @@ async fn main() -> ExitCode {
             tracing::error!(
                 code = UNEXPECTED.code,
                 error = format!("{error:#}"),
-                "the operator ends"
+                "the operator is exiting"
             );
             ExitCode::FAILURE
         }
@@ -62,7 +62,7 @@ async fn run(settings: Settings) -> anyhow::Result<()> {
 
     let outcome = tokio::select! {
         outcome = act(&settings, &health) => outcome,
-        outcome = &mut probes => outcome.context("the task of the probes")?,
+        outcome = &mut probes => outcome.context("run the probe server")?,
     };
     telemetry.shutdown(TELEMETRY_SHUTDOWN).await;
     outcome
@@ -85,7 +85,7 @@ async fn act(settings: &Settings, health: &health::Health) -> anyhow::Result<()>
     let context = Arc::new(Context::new(client, settings));
     let finished = controllers::run(context, settings, stop);
     tokio::select! {
-        () = leadership.lost() => anyhow::bail!("the lease is lost: another replica acts, this process starts anew"),
+        () = leadership.lost() => anyhow::bail!("lost the leader lease; exiting to restart"),
         () = finished => {}
     }
     leadership.give_back().await;

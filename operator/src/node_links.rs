@@ -134,7 +134,10 @@ impl NodeLinks {
             }
             Err(_) => {
                 self.forget(&node.uid);
-                Err(failure(format!("no answer within {} s", CALL_TIMEOUT.as_secs())))
+                Err(failure(format!(
+                    "no response within {} s",
+                    CALL_TIMEOUT.as_secs()
+                )))
             }
         }
     }

@@ -42,7 +42,7 @@ async fn missing(client: &Client) -> Option<Report> {
         kube::Error::Api(status) if status.is_forbidden() => None,
         kube::Error::Api(status) if status.is_not_found() => Some(Report::new(
             &kubernetes::CRD_MISSING,
-            "timclusters.timcluster.io or timrepartitions.timcluster.io is not there; waiting for it",
+            "waiting for the CRDs timclusters.timcluster.io and timrepartitions.timcluster.io to be installed",
         )),
         error => Some(Report::new(&kubernetes::API_UNREACHABLE, format!("{error}"))),
     }

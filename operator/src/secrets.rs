@@ -243,7 +243,7 @@ impl ClusterSecrets {
         let name = secret.name_any();
         if self.foreign.contains(&kind) {
             let observed = format!(
-                "Secret {}/{name} exists and is not of TimCluster {}",
+                "Secret {}/{name} exists and is not controlled by TimCluster {}",
                 self.namespace, self.cluster
             );
             return Err(Failure::NameTaken(Report::new(&kubernetes::NAME_TAKEN, observed)));

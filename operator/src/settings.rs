@@ -3,14 +3,14 @@
 use clap::{Parser, Subcommand};
 use std::net::SocketAddr;
 
-/// Makes clusters of instant-messaging nodes of every TimCluster it sees.
+/// Kubernetes operator that manages TimCluster and TimRepartition resources.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "tim-operator", version)]
 pub(crate) struct Settings {
     #[command(subcommand)]
     pub(crate) command: Option<Command>,
 
-    /// Namespaces to look at; none: all of them (needs the rights of a ClusterRole)
+    /// Namespaces to watch; defaults to all, which requires a ClusterRole
     #[arg(
         long = "watch-namespace",
         env = "TIM_OPERATOR_WATCH_NAMESPACES",
@@ -18,49 +18,49 @@ pub(crate) struct Settings {
     )]
     pub(crate) watch_namespaces: Vec<String>,
 
-    /// Namespace of the operator itself, for its lease
+    /// Operator namespace, which holds the leader election Lease
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     pub(crate) namespace: String,
 
-    /// Name of this replica, for the lease and for Events
+    /// Replica name used in the Lease and in Events
     #[arg(long, env = "POD_NAME", default_value = "tim-operator")]
     pub(crate) identity: String,
 
-    /// Name of the lease that decides which replica acts
+    /// Name of the leader election Lease
     #[arg(long, env = "TIM_OPERATOR_LEASE", default_value = "tim-operator")]
     pub(crate) lease: String,
 
-    /// Address of health, readiness and metrics
+    /// Listen address for health, readiness and metrics
     #[arg(long, env = "TIM_OPERATOR_LISTEN", default_value = "0.0.0.0:8080")]
     pub(crate) listen: SocketAddr,
 
-    /// OTLP/gRPC endpoint; without it OTEL_EXPORTER_OTLP_ENDPOINT counts
+    /// OTLP/gRPC endpoint; defaults to OTEL_EXPORTER_OTLP_ENDPOINT
     #[arg(long, env = "TIM_OPERATOR_OTLP_ENDPOINT", default_value = "")]
     pub(crate) otlp_endpoint: String,
 
-    /// Log filter in the form of RUST_LOG
+    /// Log filter in RUST_LOG syntax
     #[arg(long, env = "TIM_OPERATOR_LOG", default_value = "info")]
     pub(crate) log: String,
 
-    /// Log lines as text instead of JSON
+    /// Write logs as plain text instead of JSON
     #[arg(long, env = "TIM_OPERATOR_LOG_TEXT")]
     pub(crate) log_text: bool,
 
-    /// Image of nodes for clusters whose spec names none
+    /// Node image for clusters that do not set spec.image
     #[arg(long, env = "TIM_OPERATOR_NODE_IMAGE", default_value = concat!("timcluster/tim-node:", env!("CARGO_PKG_VERSION")))]
     pub(crate) default_image: String,
 
-    /// Clusters worked on at the same time
+    /// Maximum number of clusters reconciled concurrently
     #[arg(long, env = "TIM_OPERATOR_CONCURRENCY", default_value_t = 16)]
     pub(crate) concurrency: u16,
 }
 
-/// What the program does instead of operating.
+/// Utility subcommands.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum Command {
-    /// Ask a URL, answer with the exit code whether it is well (`helm test` runs this)
+    /// Probe a health URL and exit non-zero on failure (used by `helm test`)
     Check {
-        /// What to ask
+        /// URL to probe
         #[arg(long)]
         url: String,
     },

@@ -25,25 +25,26 @@ fn dsn() -> String {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Database {
-    /// Name by which ranges refer to it.
+    /// Database name used in the partition map.
     #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
-    /// The Secret with its DSN (`sqlite:`, `postgres:` or `mysql:`). On a laptop a Secret that is not among the documents
-    /// means a SQLite file.
+    /// Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`). If the manifests do not define it, `tim up`
+    /// uses a SQLite file.
     pub dsn_secret_ref: SecretKey,
 }
 
-/// Which database holds which slots.
+/// Assignment of slots to databases.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Partitioning {
-    /// The partition map that a new cluster begins with: each range reaches from its lower bound to the next. Read once;
-    /// later edits move nothing and set the condition LayoutDiffers. Absent: the databases share the slots evenly.
+    /// Initial partition map. Each range ends where the next one starts. Applied only at cluster creation: later
+    /// edits move no data and set the LayoutDiffers condition. By default, slots are divided evenly among the
+    /// databases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(
         merge_strategy = ListMerge::Map(vec!["from".into()]),
-        validation = Rule::new("size(self) == 0 || self.exists_one(r, r.from == 0)").message("TIM-C108 partitioning.layout: exactly one range must begin at slot 0, else the first slots belong to nobody")
+        validation = Rule::new("size(self) == 0 || self.exists_one(r, r.from == 0)").message("TIM-C108 partitioning.layout: exactly one range must begin at slot 0, so that every slot has a database")
     )]
     pub layout: Vec<Range>,
 }
@@ -67,17 +68,17 @@ pub struct Range {
     pub database: String,
 }
 
-/// Additions to the nodes' configuration file.
+/// Node configuration overrides.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Config {
-    /// Keys of node.toml, as the configuration reference names them (`sessions.commands_off: [14]`) or by section
-    /// (`sessions: {commands_off: [14]}`); they win over what the operator sets, except identity, addresses and paths. A
-    /// change restarts the nodes one by one.
+    /// Keys of node.toml, in dotted form (`sessions.commands_off: [14]`) or nested by section
+    /// (`sessions: {commands_off: [14]}`). They override the operator's settings, except identity, addresses and
+    /// paths. A change triggers a rolling restart.
     #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
     #[schemars(schema_with = "crate::schema::open_object")]
     pub inline: serde_json::Map<String, serde_json::Value>,
-    /// Secrets with further TOML, read in this order, each over the ones before.
+    /// Secrets that contain additional TOML configuration. Later entries override earlier ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into(), "key".into()]))]

@@ -13,25 +13,24 @@ pub const ADMIN_PORT: u16 = 5082;
 /// Port of peers: gRPC over TCP, gossip over UDP. Not a setting.
 pub const PEER_PORT: u16 = 5083;
 
-/// A port of the nodes.
+/// A listener on every node.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Listener {
-    /// What it is for.
+    /// Purpose of the listener.
     pub name: ListenerName,
-    /// The port.
+    /// TCP port.
     #[schemars(range(min = 1, max = 65535))]
     pub port: u16,
-    /// Whether it speaks TLS: with the certificate of `certificateSecretRef`, or else with the node's own, which browsers
-    /// do not believe.
+    /// Enables TLS. Uses the certificate from `certificateSecretRef` if set, otherwise the node certificate, which
+    /// browsers do not trust.
     #[serde(default)]
     pub tls: bool,
-    /// The Secret with the certificate that clients believe, as cert-manager writes it and `kubectl create secret tls`
-    /// makes it. A changed one is taken up without a restart. On a laptop a Secret that is not among the documents means
-    /// the node's own certificate.
+    /// TLS Secret with a certificate that clients trust, as created by cert-manager or `kubectl create secret tls`.
+    /// Reloaded without a restart. If the manifests do not define it, `tim up` uses the node certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate_secret_ref: Option<CertificateSecret>,
-    /// The Service in front of it.
+    /// Service that exposes the listener.
     #[serde(default)]
     pub service: Service,
 }
@@ -69,11 +68,11 @@ pub struct CertificateSecret {
     pub name: String,
 }
 
-/// What a listener is for.
+/// Purpose of the listener.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 #[serde(rename_all = "camelCase")]
 pub enum ListenerName {
-    /// WebSocket and HTTP of chat clients.
+    /// WebSocket and HTTP traffic from chat clients.
     #[default]
     Client,
     /// Health, readiness, status and metrics.
@@ -93,14 +92,14 @@ impl ListenerName {
     }
 }
 
-/// The Service of a listener.
+/// Service that exposes the listener.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Service {
     /// Type of the Service.
     #[serde(default, rename = "type")]
     pub type_: ServiceType,
-    /// Annotations of the Service, for load balancers.
+    /// Service annotations, for example to configure a load balancer.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 32))]
     pub annotations: BTreeMap<String, String>,
@@ -129,11 +128,11 @@ impl ServiceType {
     }
 }
 
-/// Where certificates come from.
+/// Node certificate management.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Tls {
-    /// SelfManaged: the operator keeps a CA for this cluster, issues and renews the nodes' certificates.
+    /// With SelfManaged, the operator maintains a CA for the cluster and issues and renews node certificates.
     #[serde(default)]
     pub mode: TlsMode,
 }
@@ -141,7 +140,7 @@ pub struct Tls {
 /// Source of certificates.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum TlsMode {
-    /// A CA of the cluster's own.
+    /// A per-cluster CA managed by the operator.
     #[default]
     SelfManaged,
 }
@@ -150,39 +149,39 @@ pub enum TlsMode {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = Rule::new("self.enabled || !has(self.clientFrom) || size(self.clientFrom) == 0").message("TIM-C102 networkPolicy: clientFrom needs enabled: true, else everybody may still connect")
+    validation = Rule::new("self.enabled || !has(self.clientFrom) || size(self.clientFrom) == 0").message("TIM-C102 networkPolicy: clientFrom has no effect without enabled: true")
 )]
 pub struct NetworkPolicy {
-    /// Whether to make one.
+    /// Creates the NetworkPolicy.
     #[serde(default)]
     pub enabled: bool,
-    /// Who may reach the client port; needs `enabled`. Empty: everybody.
+    /// Sources allowed to connect to the client port. Requires `enabled`. If empty, all sources are allowed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub client_from: Vec<NetworkPeer>,
 }
 
-/// Who may reach a port: pods, namespaces, or addresses.
+/// A traffic source: pods, namespaces or an IP range.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkPeer {
-    /// Pods with these labels, in the cluster's namespace or those of `namespaceSelector`.
+    /// Selects pods in the cluster's namespace, or in the namespaces that match `namespaceSelector`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_selector: Option<LabelMatch>,
-    /// Namespaces with these labels.
+    /// Selects namespaces by label.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace_selector: Option<LabelMatch>,
-    /// Addresses; not together with selectors.
+    /// Selects an IP range. Cannot be combined with selectors.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ip_block: Option<IpBlock>,
 }
 
-/// Labels that must all be there; none: everything.
+/// Label selector. All labels must match; an empty selector matches everything.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct LabelMatch {
-    /// Labels and their values.
+    /// Required labels and their values.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 16))]
     pub match_labels: BTreeMap<String, String>,
@@ -192,10 +191,10 @@ pub struct LabelMatch {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct IpBlock {
-    /// The range, such as 10.0.0.0/8.
+    /// IP range in CIDR notation, such as 10.0.0.0/8.
     #[schemars(length(min = 1, max = 64))]
     pub cidr: String,
-    /// Ranges within it that are left out.
+    /// Subranges to exclude.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), inner(length(max = 64)))]
     pub except: Vec<String>,

@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Settings of the pods.
+/// Pod settings.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Pod {
@@ -14,11 +14,12 @@ pub struct Pod {
     #[serde(default = "default_grace_seconds")]
     #[schemars(range(min = 1, max = 86400))]
     pub termination_grace_period_seconds: i64,
-    /// Resources of the node's container. It requests `cpu: 100m` and `memory: 128Mi` unless that resource is named here.
+    /// Compute resources of the node container. Requests default to `cpu: 100m` and `memory: 128Mi` unless that
+    /// resource is set here.
     #[serde(default, skip_serializing_if = "Resources::is_empty")]
     pub resources: Resources,
-    /// A partial pod template (`metadata`, `spec`), merged over the operator's as a strategic merge: containers, volumes
-    /// and environment by name, everything else by key. The node's container is called `node`.
+    /// Partial pod template (`metadata`, `spec`) applied to the operator's template as a strategic merge. Containers,
+    /// volumes and environment variables merge by name, other fields by key. The node container is named `node`.
     #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
     #[schemars(schema_with = "crate::schema::open_object")]
     pub overlay: serde_json::Map<String, serde_json::Value>,
@@ -42,11 +43,11 @@ impl Default for Pod {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Resources {
-    /// What is reserved.
+    /// Resource requests.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 8))]
     pub requests: BTreeMap<String, IntOrString>,
-    /// What may not be exceeded.
+    /// Resource limits.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 8))]
     pub limits: BTreeMap<String, IntOrString>,
@@ -59,23 +60,24 @@ impl Resources {
     }
 }
 
-/// How a node is emptied before it stops.
+/// Connection draining before a node stops.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Drain {
-    /// Seconds a drain may take.
+    /// Drain timeout, in seconds.
     #[serde(default = "default_timeout_seconds")]
     #[schemars(range(min = 1, max = 86400))]
     pub timeout_seconds: i64,
-    /// Seconds between leaving the Service and the first closed connection, for load balancers to notice.
+    /// Delay between leaving the Service and closing the first connection, in seconds. Gives load balancers time to
+    /// update.
     #[serde(default = "default_settle_seconds")]
     #[schemars(range(min = 0, max = 3600))]
     pub settle_seconds: i64,
-    /// Connections closed per second, so that the others are not stormed.
+    /// Connections closed per second. Limits the reconnect load on the remaining nodes.
     #[serde(default = "default_connections_per_second")]
     #[schemars(range(min = 1, max = 100000))]
     pub connections_per_second: i64,
-    /// What happens when the time is over.
+    /// Action to take when the drain times out.
     #[serde(default)]
     pub on_timeout: DrainTimeout,
 }
@@ -103,21 +105,21 @@ impl Default for Drain {
     }
 }
 
-/// What happens when a drain takes longer than it may.
+/// Action to take when the drain times out.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum DrainTimeout {
-    /// The node stops; its clients reconnect elsewhere, nothing acknowledged is lost.
+    /// Stop the node. Its clients reconnect to other nodes and no acknowledged message is lost.
     #[default]
     Force,
-    /// The node is left draining until it is empty.
+    /// Keep draining until no connections remain.
     Wait,
 }
 
-/// How many nodes an eviction may take away.
+/// PodDisruptionBudget settings.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Disruption {
-    /// Nodes that may be away voluntarily at the same time. 0 forbids evictions.
+    /// Maximum number of nodes unavailable during voluntary disruptions. 0 blocks evictions.
     #[serde(default = "default_max_unavailable")]
     #[schemars(range(min = 0, max = 1000))]
     pub max_unavailable: i32,
@@ -135,11 +137,12 @@ impl Default for Disruption {
     }
 }
 
-/// Where traces, metrics and logs go.
+/// Export of traces, metrics and logs.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Telemetry {
-    /// OTLP/gRPC endpoint such as `http://collector:4317`. Absent: the standard OTEL_* variables, else nothing is sent.
+    /// OTLP/gRPC endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without them,
+    /// export is disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512), regex(pattern = r"^(https?://.+)?$"))]
     pub otlp_endpoint: Option<String>,

@@ -6,58 +6,58 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Condition, Time};
 
-/// What is known of a cluster.
+/// Observed state of the cluster.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct TimClusterStatus {
-    /// The generation of the spec that this status speaks of.
+    /// Spec generation that this status reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// What is going on, for humans; machines read conditions.
+    /// Human-readable summary of the cluster state. Use conditions for automation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<ClusterPhase>,
-    /// Why the phase is what it is.
+    /// Reason for the current phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub phase_reason: Option<String>,
-    /// Nodes that exist.
+    /// Current number of nodes.
     #[serde(default)]
     pub replicas: i32,
-    /// Nodes that serve.
+    /// Number of ready nodes.
     #[serde(default)]
     pub ready_replicas: i32,
-    /// Nodes of the wanted revision.
+    /// Number of nodes at the desired revision.
     #[serde(default)]
     pub updated_replicas: i32,
-    /// Nodes that serve and are not draining.
+    /// Number of ready nodes that are not draining.
     #[serde(default)]
     pub available_replicas: i32,
-    /// Label selector of the pods, for /scale.
+    /// Pod label selector for the scale subresource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub selector: Option<String>,
-    /// Version that all nodes run; moves when the last one does.
+    /// Version running on all nodes. Changes after the last node is updated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub version: Option<String>,
-    /// Image that the nodes shall run.
+    /// Desired node image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub target_image: Option<String>,
-    /// Revision that all nodes had last.
+    /// Last revision that was rolled out to all nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub current_revision: Option<String>,
-    /// Revision (image and configuration) that the spec asks for.
+    /// Desired revision (image and configuration).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub update_revision: Option<String>,
-    /// The state, for machines.
+    /// Standard Kubernetes status conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
-    /// The nodes.
+    /// Status of each node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1000))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
@@ -65,36 +65,36 @@ pub struct TimClusterStatus {
     /// The partition map, as the nodes report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<Partitions>,
-    /// The nodes' certificates.
+    /// Expiry and renewal of node certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificates: Option<Certificates>,
 }
 
-/// What is going on.
+/// Summary of the cluster state.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum ClusterPhase {
-    /// Nothing serves yet.
+    /// No node is ready yet.
     #[default]
     Pending,
     /// Nodes are being added.
     ScalingOut,
     /// Nodes are being drained and removed.
     ScalingIn,
-    /// Nodes are being replaced one by one.
+    /// A rolling update is in progress.
     Updating,
-    /// All is as the spec wants it.
+    /// The cluster matches its spec.
     Running,
-    /// Some nodes do not serve.
+    /// Some nodes are not ready.
     Degraded,
-    /// No node serves.
+    /// No node is ready.
     Unavailable,
     /// `replicas` is 0.
     Stopped,
-    /// Writes are stopped by the annotation.
+    /// Reconciliation is paused by the timcluster.io/pause annotation.
     Paused,
-    /// The spec cannot be carried out until it or something it names changes.
+    /// Reconciliation cannot continue until the spec or a referenced object changes.
     Blocked,
-    /// Being deleted.
+    /// The cluster is being deleted.
     Deleting,
 }
 
@@ -117,49 +117,49 @@ impl ClusterPhase {
     }
 }
 
-/// One node.
+/// Status of one node.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeStatus {
     /// Name of the node and its pod.
     #[schemars(length(max = 63))]
     pub name: String,
-    /// Identity of this life of the pod or process.
+    /// Unique ID of this pod or process instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub uid: Option<String>,
-    /// Revision it runs.
+    /// Revision that the node runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub revision: Option<String>,
-    /// Where it is in its life.
+    /// Lifecycle state of the node.
     #[serde(default)]
     pub state: NodeState,
-    /// Whether it takes clients.
+    /// Whether the node accepts clients.
     #[serde(default)]
     pub serving: bool,
-    /// Its drain, while there is one.
+    /// Progress of the current drain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<DrainStatus>,
 }
 
-/// Where a node is in its life.
+/// Lifecycle state of the node.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum NodeState {
-    /// Not started, or not answering yet.
+    /// Not started or not yet responding.
     #[default]
     Pending,
-    /// Joining the others.
+    /// Joining the cluster.
     Joining,
-    /// Taking clients.
+    /// Accepting clients.
     Serving,
-    /// Being emptied.
+    /// Closing client connections.
     Draining,
-    /// Emptied.
+    /// Fully drained.
     Left,
-    /// It does not answer.
+    /// Not responding.
     Unreachable,
-    /// It cannot start.
+    /// Unable to start.
     Failed,
 }
 
@@ -178,18 +178,18 @@ impl NodeState {
     }
 }
 
-/// The drain of a node.
+/// Progress of the current drain.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct DrainStatus {
-    /// When it began.
+    /// Start time of the drain.
     pub started_at: Time,
-    /// When the node stops at the latest, if `onTimeout` is Force.
+    /// Time by which the node is stopped if `onTimeout` is Force.
     pub deadline: Time,
-    /// Connections at the beginning.
+    /// Connections open when the drain started.
     #[serde(default)]
     pub initial_connections: i64,
-    /// Connections left.
+    /// Connections still open.
     #[serde(default)]
     pub remaining_connections: i64,
 }
@@ -198,22 +198,22 @@ pub struct DrainStatus {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Partitions {
-    /// Epoch of the map: the highest of its ranges.
+    /// Highest epoch of any range in the map.
     #[serde(default)]
     pub epoch: i64,
     /// Number of ranges.
     #[serde(default)]
     pub ranges: i32,
-    /// The ranges, while there are at most 64.
+    /// Ranges in the map. Omitted if there are more than 64.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["from".into()]))]
     pub map: Vec<PartitionRange>,
-    /// The TimRepartition at work.
+    /// Name of the running TimRepartition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub active_repartition: Option<String>,
-    /// Those that wait for it.
+    /// Names of the queued TimRepartitions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100), inner(length(max = 63)))]
     pub queued_repartitions: Vec<String>,
@@ -225,20 +225,20 @@ pub struct Partitions {
 pub struct PartitionRange {
     /// First slot.
     pub from: u32,
-    /// Database that holds it.
+    /// Database that stores the range.
     #[schemars(length(max = 40))]
     pub database: String,
-    /// Number of the range's last change.
+    /// Epoch (version number) of the range's last change.
     #[serde(default)]
     pub epoch: i64,
 }
 
-/// The nodes' certificates.
+/// Expiry and renewal of node certificates.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Certificates {
-    /// When the first of them ends.
+    /// Earliest expiry time of any node certificate.
     pub not_after: Time,
-    /// When they are renewed.
+    /// Time of the next renewal.
     pub renew_at: Time,
 }

@@ -16,18 +16,18 @@ use serde::{Deserialize, Serialize};
     )
 )]
 pub struct Storage {
-    /// Size of the volume; it can grow where the class allows expansion, never shrink.
+    /// Volume size. Can be increased if the StorageClass allows expansion, but never decreased.
     #[serde(default = "default_size")]
     #[schemars(
         length(max = 16),
         regex(pattern = r"^[1-9][0-9]{0,9}(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$")
     )]
     pub size: String,
-    /// Class of the volume. Absent: the default class.
+    /// StorageClass of the volume. Immutable. If unset, the default class is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub storage_class_name: Option<String>,
-    /// What happens to volumes that are not needed any more.
+    /// Retention policy for unused volumes.
     #[serde(default)]
     pub retain: Retain,
 }
@@ -46,26 +46,26 @@ impl Default for Storage {
     }
 }
 
-/// What happens to volumes that are not needed any more.
+/// Retention policy for unused volumes.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Retain {
-    /// When the TimCluster is deleted. The Secret with the storage key goes with the volumes only where `databases` is
-    /// empty: declared databases stay, and cannot be read without it.
+    /// Policy when the TimCluster is deleted. The storage key Secret is deleted with the volumes only if `databases`
+    /// is empty, because declared databases outlive the cluster and are unreadable without the key.
     #[serde(default)]
     pub when_deleted: RetainPolicy,
-    /// When `replicas` is lowered.
+    /// Policy when `replicas` is reduced.
     #[serde(default)]
     pub when_scaled: RetainPolicy,
 }
 
-/// Keep or remove.
+/// Retention policy for unused volumes.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum RetainPolicy {
-    /// Keep.
+    /// Keep the volumes.
     #[default]
     Retain,
-    /// Remove.
+    /// Delete the volumes.
     Delete,
 }
 

@@ -89,7 +89,10 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Vec<Node>, Problems> {
             .collect()),
         Err(error) => {
             let line = error.location().map_or(1, |location| location.line());
-            let message = format!("not YAML: {}", first_line(&error.without_snippet().to_string()));
+            let message = format!(
+                "invalid YAML: {}",
+                first_line(&error.without_snippet().to_string())
+            );
             Err(Problem::new(&configuration::UNREADABLE_FILE, file, line, message).into())
         }
     }

@@ -65,7 +65,7 @@ pub(super) fn from_node(root: &Node, origin: &Origin) -> Result<Secret, Problems
             let value = if encoded {
                 STANDARD
                     .decode(text.split_whitespace().collect::<String>())
-                    .map_err(|_| wrong("must be base64; plain text belongs under stringData"))?
+                    .map_err(|_| wrong("must be base64; use stringData for plain text"))?
             } else {
                 text.clone().into_bytes()
             };

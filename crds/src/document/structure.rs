@@ -211,7 +211,7 @@ impl Walk<'_> {
                 self.report(
                     &INVALID_VALUE,
                     &format!("{path}[{index}]"),
-                    format!("{path}[{index}]: {} is there twice", shown.join(", ")),
+                    format!("{path}[{index}]: duplicate {}", shown.join(", ")),
                 );
             }
             seen.push(identity);

@@ -67,9 +67,7 @@ fn lines_count_from_the_beginning_of_the_file_in_later_documents_too() {
     let line = text.lines().count();
     assert_eq!(
         problem(&text),
-        format!(
-            "TIM-C102 examples/chat.yaml:{line}: data.dsn must be base64; plain text belongs under stringData"
-        )
+        format!("TIM-C102 examples/chat.yaml:{line}: data.dsn must be base64; use stringData for plain text")
     );
 }
 
@@ -106,7 +104,7 @@ fn a_remedy_is_said_once() {
 fn rules_are_judged_with_their_code_and_line() {
     assert_eq!(
         problem(&chat(|text| text.replace("replicas: 1", "replicas: 3"))),
-        "TIM-C107 examples/chat.yaml:5: databases: SQLite lives on one node's disk, so replicas must be 1 (is 3). \
+        "TIM-C107 examples/chat.yaml:5: databases: SQLite is local to one node, so replicas must be 1 (is 3). \
          try: replicas: 1, or give databases a PostgreSQL or MySQL DSN"
     );
     assert_eq!(

@@ -90,10 +90,9 @@ pub fn render(cluster: &TimCluster, surroundings: &Surroundings) -> Result<Strin
     let mut table = own(cluster, surroundings);
     let inline = inline(cluster)?;
     if let Some(key) = RESERVED.iter().find(|key| holds(&inline, key)) {
-        let observed =
-            format!("spec.config.inline: {key} is decided by other fields of the spec, not by inline");
+        let observed = format!("spec.config.inline: {key} is derived from the spec and cannot be overridden");
         return Err(Report::new(&configuration::INVALID_VALUE, observed)
-            .with_remedy("take the key out of spec.config.inline"));
+            .with_remedy("remove the key from spec.config.inline"));
     }
     merge(&mut table, inline);
     let text = toml::to_string(&table).map_err(|error| invalid(&error.to_string()))?;

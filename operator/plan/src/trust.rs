@@ -50,13 +50,13 @@ const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
 #[derive(Debug, thiserror::Error)]
 pub enum TrustError {
     /// The library refused to make one. Retrying helps only if the system's random numbers were missing.
-    #[error("a certificate cannot be made: {0}")]
+    #[error("cannot issue a certificate: {0}")]
     Make(#[from] rcgen::Error),
     /// A text is not PEM, or not a certificate. It stays so until the Secret or file is mended.
     #[error("not a certificate: {0}")]
     Read(String),
     /// The system gives no random numbers. Retry.
-    #[error("the system gives no random numbers")]
+    #[error("the system random number generator failed")]
     Random,
 }
 

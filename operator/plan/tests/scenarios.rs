@@ -58,7 +58,7 @@ fn a_cluster_begins_in_one_pass_secrets_before_certificates_before_nodes() {
     model.tick(usize::MAX);
     assert_eq!(
         phase(&model),
-        (ClusterPhase::Running, "3 of 3 nodes serve".into())
+        (ClusterPhase::Running, "3 of 3 nodes ready".into())
     );
     let status = model.cluster.status.unwrap_or_default();
     assert_eq!(
@@ -356,7 +356,7 @@ fn a_certificate_that_clients_would_refuse_stops_replacements_and_heals() {
         (
             found("2026-11-01T00:00:00Z"),
             "TIM-N132",
-            "the certificate ended on 2026-11-01T00:00:00Z",
+            "the certificate expired on 2026-11-01T00:00:00Z",
         ),
     ] {
         model.listener_certificates = [(ListenerName::Client, present)].into();
@@ -497,7 +497,7 @@ fn a_layout_that_differs_from_the_map_moves_nothing_and_is_said() {
     assert_eq!((status.as_str(), reason.as_str()), ("True", "MapDiffers"));
     assert_eq!(
         message,
-        "spec: 0→d1; nodes: 0→d0 524288→d1. A layout is read once; TimRepartitions move data"
+        "spec: 0→d1; nodes: 0→d0 524288→d1. The layout applies only at creation; use a TimRepartition to move data"
     );
 }
 

@@ -67,11 +67,11 @@ pub(super) async fn remove_voter(
     };
     let reply = context
         .links
-        .call(&trust, address, "take a voter out through", call)
+        .call(&trust, address, "remove a voter through", call)
         .await?;
     match reply.cause {
         Some(cause) if !reply.removed => Err(Failure::Node {
-            operation: format!("take {voter} out of the control group"),
+            operation: format!("remove {voter} from the control group"),
             reason: cause.detail,
         }),
         _ => Ok(()),
@@ -88,9 +88,9 @@ pub(super) async fn delete(
 ) -> Result<(), Failure> {
     let cluster = &seen.observed.cluster;
     let (word, note) = match reason {
-        DeleteReason::Replaced => ("NodeReplaced", format!("{node} is drained and is made anew")),
-        DeleteReason::Broken => ("NodeBroken", format!("{node} does not work and is made anew")),
-        DeleteReason::DrainTimeout => ("DrainTimeout", format!("{node} took longer to drain than it may")),
+        DeleteReason::Replaced => ("NodeReplaced", format!("recreating {node} after its drain")),
+        DeleteReason::Broken => ("NodeBroken", format!("recreating {node} because it is unhealthy")),
+        DeleteReason::DrainTimeout => ("DrainTimeout", format!("{node} exceeded its drain timeout")),
     };
     context
         .events
@@ -120,9 +120,9 @@ fn reach<'seen>(
     let address = seen
         .addresses
         .get(node)
-        .ok_or_else(|| failure("it has no address"))?;
+        .ok_or_else(|| failure("the pod has no address"))?;
     if uid.is_some_and(|uid| uid != address.uid) {
-        return Err(failure("it lives another life by now"));
+        return Err(failure("the pod has been replaced"));
     }
     Ok((trust, address))
 }

@@ -23,7 +23,7 @@ pub(super) async fn apply(context: &Context, seen: &Seen, id: &ObjectId) -> Resu
         .is_some_and(|present| !present.owned)
     {
         let observed = format!(
-            "{} {namespace}/{} exists and is not of TimCluster {}",
+            "{} {namespace}/{} exists and is not controlled by TimCluster {}",
             id.kind,
             id.name,
             cluster.name_any()

@@ -38,7 +38,7 @@ pub(super) async fn apply(
         .is_some_and(|workload| !workload.owned)
     {
         let observed = format!(
-            "StatefulSet {name} exists and is not of TimCluster {}",
+            "StatefulSet {name} exists and is not controlled by TimCluster {}",
             cluster.name_any()
         );
         return Err(Failure::NameTaken(Report::new(&kubernetes::NAME_TAKEN, observed)));
@@ -96,6 +96,6 @@ pub(super) async fn grow_volume(
     namespaced::<PersistentVolumeClaim>(context, cluster)
         .patch(&claim, &PatchParams::default(), &Patch::Merge(patch))
         .await
-        .map_err(Failure::api(format!("grow volume claim {claim}")))?;
+        .map_err(Failure::api(format!("expand volume claim {claim}")))?;
     Ok(())
 }

@@ -84,7 +84,7 @@ fn say(cluster: &TimCluster, context: &Context, failure: Failure) -> Failure {
             namespace = cluster.namespace().unwrap_or_default(),
             cluster = cluster.name_any(),
             error_type = failure.error_type(),
-            "{failure}; trying again"
+            "{failure}; retrying"
         );
     }
     failure

@@ -125,7 +125,7 @@ async fn known(context: &Context, nodes: &Nodes, operation_id: &str) -> Known {
         let call = context.links.call(
             &nodes.trust,
             node,
-            "ask for a repartition at",
+            "query a repartition at",
             |mut control| async move { control.repartition_status(request).await },
         );
         match call.await {
@@ -136,7 +136,7 @@ async fn known(context: &Context, nodes: &Nodes, operation_id: &str) -> Known {
                 return Known::Report(Box::new(control_api::operation_report(operation)));
             }
             Ok(_) => known = Known::Nothing,
-            Err(failure) => tracing::debug!(%failure, "a node was asked in vain"),
+            Err(failure) => tracing::debug!(%failure, "node request failed"),
         }
     }
     known
@@ -150,7 +150,7 @@ async fn carry_out(
     actions: &[planner::Action],
 ) -> Result<Option<(String, String)>, Failure> {
     for action in actions {
-        tracing::info!(repartition = repartition.name_any(), ?action, "carrying out");
+        tracing::info!(repartition = repartition.name_any(), ?action, "applying action");
         let refused = match action {
             planner::Action::AddFinalizer => {
                 write_finalizer(context, repartition, true).await?;
@@ -190,6 +190,6 @@ fn driver(nodes: Option<&Nodes>) -> Result<(&OperatorTrust, &NodeAddress), Failu
     let reached = nodes.and_then(|nodes| Some((&nodes.trust, nodes.answering.first()?)));
     reached.ok_or_else(|| Failure::Node {
         operation: String::from("reach a node for a repartition"),
-        reason: String::from("none answers"),
+        reason: String::from("no node is reachable"),
     })
 }

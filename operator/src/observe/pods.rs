@@ -108,7 +108,7 @@ fn trouble(pod: &Pod, name: &str) -> Option<Trouble> {
                 .map(|end| end.exit_code);
             let code = code.map_or_else(String::new, |code| format!(", exit code {code}"));
             let observed = format!(
-                "{name} ends again and again with image {}{code}; see its log",
+                "{name} is crash-looping with image {}{code}; see its log",
                 container.image
             );
             return Some(Trouble {
@@ -119,7 +119,7 @@ fn trouble(pod: &Pod, name: &str) -> Option<Trouble> {
     }
     unschedulable(pod).map(|message| Trouble {
         cause: &kubernetes::UNSCHEDULABLE,
-        observed: format!("{name} finds no place: {message}"),
+        observed: format!("{name} cannot be scheduled: {message}"),
     })
 }
 

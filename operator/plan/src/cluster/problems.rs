@@ -106,7 +106,7 @@ fn secrets(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
         let name = names::secret(&intent.name, storage_key);
         let report = Report::new(
             &kubernetes::STORAGE_KEY_MISSING,
-            format!("Secret {name}, which holds the storage key, is gone"),
+            format!("storage key Secret {name} is missing"),
         );
         problems.push(Problem::blocking(Area::Databases, report));
     }
@@ -138,7 +138,7 @@ fn databases(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) 
                 Report::new(
                     &configuration::SQLITE_ONE_REPLICA,
                     format!(
-                        "databases: SQLite lives on one node's disk, so replicas must be 1 (is {})",
+                        "databases: SQLite is local to one node, so replicas must be 1 (is {})",
                         intent.replicas
                     ),
                 )
@@ -164,11 +164,11 @@ fn listener_certificates(observed: &Observed, problems: &mut Vec<Problem>) {
             }
             Some(ListenerCertificate::Found(certificate)) if certificate.not_after <= observed.now => (
                 &node::LISTENER_CERTIFICATE_EXPIRED,
-                format!("the certificate ended on {}", certificate.not_after),
+                format!("the certificate expired on {}", certificate.not_after),
             ),
             Some(ListenerCertificate::Found(certificate)) if certificate.not_before > observed.now => (
                 &node::LISTENER_CERTIFICATE_UNUSABLE,
-                format!("the certificate begins only on {}", certificate.not_before),
+                format!("the certificate is not valid before {}", certificate.not_before),
             ),
             Some(ListenerCertificate::Found(_)) => continue,
         };
@@ -208,7 +208,7 @@ fn forgotten_database(observed: &Observed, problems: &mut Vec<Problem>) {
             &storage::UNKNOWN_DATABASE,
             format!("databases: \"{database}\" still holds slots but is not in spec.databases"),
         )
-        .with_remedy("put the database back, or move its slots away first");
+        .with_remedy("add the database back to spec.databases, or move its slots before removing it");
         problems.push(Problem::blocking(Area::Databases, report));
     }
 }
@@ -262,7 +262,7 @@ fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
         return lost.then(|| {
             Problem::noted(
                 Area::Nodes,
-                Report::new(&node::NODE_UNREACHABLE, format!("{} does not answer", node.name)),
+                Report::new(&node::NODE_UNREACHABLE, format!("{} is unreachable", node.name)),
             )
         });
     };

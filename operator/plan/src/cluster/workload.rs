@@ -101,14 +101,14 @@ fn may_scale_in(observed: &Observed, intent: &Intent, workload: &Workload, work:
             .is_some_and(|status| status.partitions.is_some());
         if began {
             work.waiting = Some(format!(
-                "no node can tell whether the control group counts on {name}"
+                "no node can report whether {name} is a control group voter"
             ));
         }
         return !began;
     };
     let counted_on = report.voters.contains(&name);
     if counted_on {
-        work.waiting = Some(format!("the control group still counts on {name}"));
+        work.waiting = Some(format!("{name} is still a control group voter"));
     }
     !counted_on
 }

@@ -47,7 +47,7 @@ pub(super) fn template(source: &Source<'_>) -> Result<Value, Report> {
             &configuration::INVALID_VALUE,
             format!("spec.pod.overlay: {error}"),
         );
-        return Err(report.with_remedy("write the overlay as a part of a pod template: metadata, spec"));
+        return Err(report.with_remedy("write the overlay as a partial pod template with metadata and spec"));
     }
     requests::add_defaults(&mut merged["spec"], CONTAINER);
     // By these the nodes are found and told apart, whatever the overlay says.

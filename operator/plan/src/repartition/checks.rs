@@ -32,13 +32,13 @@ pub(super) fn waiting(observed: &Observed) -> Option<Report> {
     if let Some(first) = ahead(observed) {
         return Some(Report::new(
             &repartition::ONE_AT_A_TIME,
-            format!("{first} comes first: one repartition runs at a time"),
+            format!("queued behind {first}: one repartition runs at a time"),
         ));
     }
     if observed.known == Known::Silence || observed.ranges.is_empty() {
         return Some(Report::new(
             &node::NODE_UNREACHABLE,
-            format!("no node of {name} answers"),
+            format!("no node of {name} is reachable"),
         ));
     }
     range(observed, split.from, at, &target)
@@ -91,7 +91,7 @@ fn range(observed: &Observed, from: u32, at: u32, target: &str) -> Option<Report
     (source == target).then(|| {
         Report::new(
             &repartition::TARGET_INVALID,
-            format!("\"{target}\" holds the range {from} … {} already", end - 1),
+            format!("\"{target}\" already holds the range {from} … {}", end - 1),
         )
     })
 }

@@ -24,7 +24,7 @@ pub(super) fn build(
     match &observed.known {
         Known::Report(report) => follow(observed, report, &mut status),
         Known::Silence if status.operation_id.is_some() => {
-            status.phase_reason = Some("no node answers".into())
+            status.phase_reason = Some("no node is reachable".into())
         }
         _ if observed.repartition.spec.cancel => end_unstarted(observed, &mut status),
         _ => {
@@ -120,18 +120,18 @@ fn reason(report: &OperationReport) -> String {
         ..
     } = report;
     match report.phase {
-        Phase::Pending => "the nodes have taken it on".into(),
-        Phase::PreparingTargets => format!("{target} gets its schema and fence"),
+        Phase::Pending => "accepted by the nodes".into(),
+        Phase::PreparingTargets => format!("creating the schema and fence on {target}"),
         Phase::Copying if *rows_total == 0 => format!("{rows_copied} rows copied from {source} to {target}"),
         Phase::Copying => format!("{rows_copied} of {rows_total} rows copied from {source} to {target}"),
-        Phase::CatchingUp => format!("changes made meanwhile are copied to {target}"),
-        Phase::Verifying => format!("{source} and {target} are compared"),
-        Phase::CuttingOver => format!("{source} hands over to {target}"),
-        Phase::Cleaning => format!("{target} serves; {source} is cleaned"),
-        Phase::Completed => format!("{target} serves"),
-        Phase::Canceling => format!("the copy is removed from {target}"),
-        Phase::Canceled => format!("{source} serves as before"),
-        Phase::Failed => format!("{source} serves as before"),
+        Phase::CatchingUp => format!("replaying recent changes on {target}"),
+        Phase::Verifying => format!("verifying {target} against {source}"),
+        Phase::CuttingOver => format!("cutting over from {source} to {target}"),
+        Phase::Cleaning => format!("{target} serves the range; cleaning up {source}"),
+        Phase::Completed => format!("{target} serves the range"),
+        Phase::Canceling => format!("removing the copy from {target}"),
+        Phase::Canceled => format!("{source} still serves the range"),
+        Phase::Failed => format!("{source} still serves the range"),
     }
 }
 
@@ -180,7 +180,7 @@ fn judge(status: &TimRepartitionStatus, waiting: Option<&Report>) -> Vec<Judgeme
         flag("CutOver", status.point_of_no_return),
         match waiting {
             Some(report) => Judgement::because("Waiting", "True", report),
-            None => Judgement::no("Waiting", "NotWaiting", "it waits for nothing"),
+            None => Judgement::no("Waiting", "NotWaiting", "not blocked"),
         },
         flag("Ready", phase == Phase::Completed),
         flag("Reconciling", !phase.is_final() && stalled.is_none()),
@@ -194,16 +194,16 @@ fn judge(status: &TimRepartitionStatus, waiting: Option<&Report>) -> Vec<Judgeme
 /// Stable while the phase is: no counters.
 fn phase_message(phase: Phase) -> &'static str {
     match phase {
-        Phase::Pending => "it has not begun",
-        Phase::PreparingTargets => "the target is prepared",
-        Phase::Copying => "rows are copied",
-        Phase::CatchingUp => "changes made meanwhile are copied",
-        Phase::Verifying => "both sides are compared",
-        Phase::CuttingOver => "the source hands over",
-        Phase::Cleaning => "the target serves; the source is cleaned",
-        Phase::Completed => "the target serves",
-        Phase::Canceling => "the copy is removed",
-        Phase::Canceled => "it was cancelled; the source serves as before",
-        Phase::Failed => "it failed; the source serves as before",
+        Phase::Pending => "not started",
+        Phase::PreparingTargets => "preparing the target",
+        Phase::Copying => "copying rows",
+        Phase::CatchingUp => "replaying recent changes",
+        Phase::Verifying => "verifying the copy",
+        Phase::CuttingOver => "cutting over to the target",
+        Phase::Cleaning => "the target serves the range; cleaning up the source",
+        Phase::Completed => "the target serves the range",
+        Phase::Canceling => "removing the copy",
+        Phase::Canceled => "cancelled; the source still serves the range",
+        Phase::Failed => "failed; the source still serves the range",
     }
 }

@@ -137,7 +137,7 @@ fn what_it_waits_for_is_said_and_heals() {
         (
             |o| o.ranges[0].database = "d2".into(),
             "TIM-R101",
-            "\"d2\" holds the range 0 … 524287 already",
+            "\"d2\" already holds the range 0 … 524287",
         ),
         (
             |o| o.refusal = Some(("TIM-R101".into(), "d2 holds rows".into())),
@@ -191,7 +191,7 @@ fn one_runs_at_a_time_the_one_that_has_begun_then_the_oldest() {
             assert_eq!(
                 plan.status.phase_reason,
                 Some(format!(
-                    "waiting: TIM-R103 {name} comes first: one repartition runs at a time"
+                    "waiting: TIM-R103 queued behind {name}: one repartition runs at a time"
                 ))
             );
         }

@@ -125,7 +125,7 @@ impl Authority {
         let first = first_block(bundle)?;
         if parse(&first)?.public_key().subject_public_key.data.as_ref() != pair.public_key_raw() {
             return Err(TrustError::Read(
-                "certificate and key of the authority do not belong together".into(),
+                "the CA certificate does not match its private key".into(),
             ));
         }
         Ok(authority)

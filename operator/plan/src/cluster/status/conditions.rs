@@ -49,8 +49,12 @@ fn ready(picture: &Picture<'_>) -> Judgement {
     }
     match (picture.settled, picture.intent.replicas) {
         (true, 0) => Judgement::yes("Ready", "Stopped", "replicas is 0; data is kept"),
-        (true, wanted) => Judgement::yes("Ready", "AllNodesServe", format!("{wanted} nodes serve")),
-        (false, _) => Judgement::no("Ready", "NotAllNodesServe", "not all wanted nodes serve yet"),
+        (true, wanted) => Judgement::yes("Ready", "AllNodesServe", format!("{wanted} nodes are ready")),
+        (false, _) => Judgement::no(
+            "Ready",
+            "NotAllNodesServe",
+            "waiting for all nodes to become ready",
+        ),
     }
 }
 
@@ -60,7 +64,7 @@ fn available(picture: &Picture<'_>) -> Judgement {
     } else if picture.intent.replicas == 0 {
         Judgement::no("Available", "Stopped", "replicas is 0; data is kept")
     } else {
-        Judgement::no("Available", "NoNodeServes", "no node serves")
+        Judgement::no("Available", "NoNodeServes", "no node is ready")
     }
 }
 
@@ -69,11 +73,15 @@ fn progressing(type_: &'static str, picture: &Picture<'_>) -> Judgement {
         return Judgement::no(
             type_,
             "Paused",
-            "the annotation timcluster.io/pause stops all writes",
+            "reconciliation is paused by the annotation timcluster.io/pause",
         );
     }
     if picture.problems.iter().any(Problem::stays) {
-        return Judgement::no(type_, "Blocked", "nothing goes on until the problem is mended");
+        return Judgement::no(
+            type_,
+            "Blocked",
+            "reconciliation is blocked until the error is fixed",
+        );
     }
     let starting = picture
         .observed
@@ -88,9 +96,9 @@ fn progressing(type_: &'static str, picture: &Picture<'_>) -> Judgement {
         .iter()
         .any(|node| !facts::is_wanted(picture.intent, node));
     if moving || superfluous || picture.intent.deleting {
-        Judgement::yes(type_, "Working", "the cluster is being brought to its spec")
+        Judgement::yes(type_, "Working", "reconciliation is in progress")
     } else {
-        Judgement::no(type_, "Idle", "nothing is under way")
+        Judgement::no(type_, "Idle", "no changes in progress")
     }
 }
 
@@ -112,11 +120,11 @@ fn degraded(picture: &Picture<'_>) -> Judgement {
     });
     match failing {
         Some(node) => {
-            let observed = format!("{} does not serve", node.name);
+            let observed = format!("{} is not ready", node.name);
             let report = Report::new(&tim_catalogue::node::NODE_UNREACHABLE, observed);
             Judgement::because("Degraded", "True", &report)
         }
-        None => Judgement::no("Degraded", "AsExpected", "nothing is wrong"),
+        None => Judgement::no("Degraded", "AsExpected", "no problems detected"),
     }
 }
 
@@ -128,20 +136,16 @@ fn reconciled(picture: &Picture<'_>) -> Judgement {
         return Judgement::unknown(
             "Reconciled",
             "Paused",
-            "the annotation timcluster.io/pause stops all writes",
+            "reconciliation is paused by the annotation timcluster.io/pause",
         );
     }
     if picture.settled && picture.actions.is_empty() {
-        Judgement::yes(
-            "Reconciled",
-            "UpToDate",
-            "objects and nodes are as the spec wants them",
-        )
+        Judgement::yes("Reconciled", "UpToDate", "objects and nodes match the spec")
     } else {
         Judgement::no(
             "Reconciled",
             "Working",
-            "objects and nodes are being brought to the spec",
+            "updating objects and nodes to match the spec",
         )
     }
 }
@@ -156,9 +160,9 @@ fn databases_ready(picture: &Picture<'_>) -> Judgement {
         return Judgement::because(type_, "False", &problem.report);
     }
     if picture.healthy > 0 {
-        Judgement::yes(type_, "Reachable", "all databases answer")
+        Judgement::yes(type_, "Reachable", "all databases are reachable")
     } else {
-        Judgement::unknown(type_, "NotAsked", "no node serves that could tell")
+        Judgement::unknown(type_, "NotAsked", "no node is ready to report database health")
     }
 }
 
@@ -175,7 +179,7 @@ fn certificates_valid(picture: &Picture<'_>) -> Judgement {
             Some(certificate) if certificate.not_after <= picture.observed.now => {
                 let report = Report::new(
                     &tim_catalogue::node::CERTIFICATE_EXPIRED,
-                    format!("the certificate of {name} has ended"),
+                    format!("the certificate of {name} has expired"),
                 );
                 return Judgement::because(type_, "False", &report);
             }
@@ -190,10 +194,10 @@ fn layout_differs(picture: &Picture<'_>) -> Judgement {
     let mut wanted: Vec<&Range> = picture.observed.cluster.spec.partitioning.layout.iter().collect();
     wanted.sort_by_key(|range| range.from);
     let Some(report) = facts::best_map_report(picture.observed) else {
-        return Judgement::unknown(type_, "MapUnknown", "no node has told its partition map");
+        return Judgement::unknown(type_, "MapUnknown", "no node has reported its partition map");
     };
     if wanted.is_empty() {
-        return Judgement::no(type_, "NoLayout", "the spec names no layout");
+        return Judgement::no(type_, "NoLayout", "the spec has no layout");
     }
     let same = wanted.len() == report.ranges.len()
         && wanted
@@ -201,10 +205,10 @@ fn layout_differs(picture: &Picture<'_>) -> Judgement {
             .zip(&report.ranges)
             .all(|(wanted, present)| wanted.from == present.from && wanted.database == present.database);
     if same {
-        return Judgement::no(type_, "Same", "the map is as the layout names it");
+        return Judgement::no(type_, "Same", "the partition map matches the layout");
     }
     let message = format!(
-        "spec: {}; nodes: {}. A layout is read once; TimRepartitions move data",
+        "spec: {}; nodes: {}. The layout applies only at creation; use a TimRepartition to move data",
         wanted
             .iter()
             .map(|range| format!("{}→{}", range.from, range.database))
@@ -230,7 +234,7 @@ fn repartitioning(picture: &Picture<'_>) -> Judgement {
         Some(repartition) => Judgement::yes(
             "Repartitioning",
             "Moving",
-            format!("{} moves data", repartition.name),
+            format!("{} is moving data", repartition.name),
         ),
         None => Judgement::no("Repartitioning", "None", "no data is being moved"),
     }
@@ -241,17 +245,17 @@ fn paused(picture: &Picture<'_>) -> Judgement {
         Judgement::yes(
             "Paused",
             "Annotation",
-            "the annotation timcluster.io/pause stops all writes",
+            "reconciliation is paused by the annotation timcluster.io/pause",
         )
     } else {
-        Judgement::no("Paused", "NotPaused", "writes are not stopped")
+        Judgement::no("Paused", "NotPaused", "reconciliation is not paused")
     }
 }
 
 fn stalled(picture: &Picture<'_>) -> Judgement {
     match picture.problems.iter().find(|problem| problem.stays()) {
         Some(problem) => Judgement::because("Stalled", "True", &problem.report),
-        None => Judgement::no("Stalled", "NotStalled", "nothing waits for somebody to act"),
+        None => Judgement::no("Stalled", "NotStalled", "no action is required"),
     }
 }
 

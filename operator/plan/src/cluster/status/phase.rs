@@ -12,12 +12,12 @@ pub(super) fn of(picture: &Picture<'_>) -> (ClusterPhase, String) {
     let intent = picture.intent;
     let nodes = picture.observed.nodes.len();
     if intent.deleting {
-        return (ClusterPhase::Deleting, format!("{nodes} nodes left"));
+        return (ClusterPhase::Deleting, format!("{nodes} nodes remaining"));
     }
     if intent.paused {
         return (
             ClusterPhase::Paused,
-            "the annotation timcluster.io/pause stops all writes".into(),
+            "reconciliation is paused by the annotation timcluster.io/pause".into(),
         );
     }
     if let Some(problem) = picture.problems.iter().find(|problem| problem.blocks) {
@@ -34,7 +34,7 @@ pub(super) fn of(picture: &Picture<'_>) -> (ClusterPhase, String) {
     match picture.healthy {
         _ if picture.settled && wanted == 0 => (ClusterPhase::Stopped, "replicas is 0; data is kept".into()),
         _ if picture.settled && trouble.is_none() => {
-            (ClusterPhase::Running, format!("{wanted} of {wanted} nodes serve"))
+            (ClusterPhase::Running, format!("{wanted} of {wanted} nodes ready"))
         }
         0 if picture
             .observed
@@ -45,16 +45,16 @@ pub(super) fn of(picture: &Picture<'_>) -> (ClusterPhase, String) {
         {
             (
                 ClusterPhase::Pending,
-                trouble.unwrap_or_else(|| format!("0 of {wanted} nodes serve")),
+                trouble.unwrap_or_else(|| format!("0 of {wanted} nodes ready")),
             )
         }
         0 => (
             ClusterPhase::Unavailable,
-            trouble.unwrap_or_else(|| format!("0 of {wanted} nodes serve")),
+            trouble.unwrap_or_else(|| format!("0 of {wanted} nodes ready")),
         ),
         some => (
             ClusterPhase::Degraded,
-            trouble.unwrap_or_else(|| format!("{some} of {wanted} nodes serve")),
+            trouble.unwrap_or_else(|| format!("{some} of {wanted} nodes ready")),
         ),
     }
 }
@@ -71,7 +71,7 @@ fn under_way(picture: &Picture<'_>) -> Option<(ClusterPhase, String)> {
             .or_else(|| picture.work.focus.as_ref().map(|focus| draining(picture, focus)));
         return Some((
             ClusterPhase::ScalingIn,
-            reason.unwrap_or_else(|| format!("{last} stops")),
+            reason.unwrap_or_else(|| format!("stopping {last}")),
         ));
     }
     if let Some(focus) = &picture.work.focus {
@@ -93,7 +93,7 @@ fn under_way(picture: &Picture<'_>) -> Option<(ClusterPhase, String)> {
         return Some((
             ClusterPhase::Updating,
             format!(
-                "{} of {} nodes are replaced",
+                "{} of {} nodes updated",
                 observed.nodes.len() - stale,
                 intent.replicas
             ),
@@ -115,7 +115,7 @@ fn under_way(picture: &Picture<'_>) -> Option<(ClusterPhase, String)> {
         };
         (
             phase,
-            format!("{} of {} nodes serve", picture.healthy, intent.replicas),
+            format!("{} of {} nodes ready", picture.healthy, intent.replicas),
         )
     })
 }
@@ -126,7 +126,7 @@ fn draining(picture: &Picture<'_>, focus: &Focus) -> String {
         .and_then(|node| node.report.as_ref())
         .map_or(0, |report| report.sessions);
     if focus.empty {
-        format!("{} is drained and stops", focus.node)
+        format!("{} is drained and stopping", focus.node)
     } else {
         format!(
             "draining {} ({left} of {} connections left)",
