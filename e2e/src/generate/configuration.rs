@@ -6,18 +6,20 @@ use tim_config::reference::sections;
 
 pub(super) fn render() -> String {
     let mut page = page_head(
-        "Configuration of a node",
-        "For the people who run nodes. Files are TOML; later sources win: defaults, each `--config` file in order, variables \
-         `TIM_<SECTION>__<KEY>` (`TIM_STORAGE__CONNECTIONS_MAX=4`). In a TimCluster the same keys go below `spec.config.inline`, or as TOML \
-         into the Secrets of `spec.config.secretRefs`. An unknown key is refused with the nearest valid one (`TIM-C101`). \
-         `tim-node --dump-config` prints what is in force, secrets hidden.",
+        "Node configuration",
+        "A node applies its defaults, then each `--config` TOML file in order, then `TIM_<SECTION>__<KEY>` \
+         environment variables such as `TIM_STORAGE__CONNECTIONS_MAX=4`. Later sources override earlier ones. In a \
+         TimCluster, set keys under `spec.config.inline`, or as TOML in the Secrets listed in \
+         `spec.config.secretRefs`.\n\nAn unknown key fails with `TIM-C101` and a suggested correction. An alias \
+         works wherever its key does, but a single source cannot set both. `tim-node --dump-config` prints the \
+         effective configuration with secrets redacted.",
     );
     for section in sections() {
         let _ = writeln!(page, "## `[{}]`\n\n{}\n", section.name, section.description);
-        page.push_str("| key | type | default | what it is for |\n|---|---|---|---|\n");
+        page.push_str("| key | type | default | description |\n|---|---|---|---|\n");
         for key in section.keys {
             let default = if key.path == "accounts.salt" {
-                String::from("the reference engine's")
+                String::from("same as upstream tim")
             } else {
                 format!("`{}`", key.default)
             };

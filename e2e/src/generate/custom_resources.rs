@@ -11,8 +11,8 @@ const DEPTH_MAX: usize = 6;
 pub(super) fn render() -> String {
     let mut page = page_head(
         "Custom resources",
-        "For the people who write TimCluster and TimRepartition. `kubectl explain timcluster.spec` says the same. Unknown fields are refused \
-         by `kubectl apply` and by `tim up`, with the nearest valid one.",
+        "Fields of TimCluster and TimRepartition, also available through `kubectl explain timcluster.spec`. Both \
+         `kubectl apply` and `tim up` reject unknown fields; `tim up` also suggests the closest valid name.",
     );
     for kind in ["TimCluster", "TimRepartition"] {
         let Ok(Some(schema)) = tim_crds::yaml::open_api(kind) else {
@@ -27,7 +27,7 @@ pub(super) fn render() -> String {
         for part in ["spec", "status"] {
             let _ = writeln!(
                 page,
-                "### {part}\n\n| field | type | default | meaning |\n|---|---|---|---|"
+                "### {part}\n\n| field | type | default | description |\n|---|---|---|---|"
             );
             write_fields(&mut page, part, &schema["properties"][part], 0);
             page.push('\n');

@@ -8,10 +8,11 @@ pub(super) fn render() -> String {
     let listeners = NodeConfig::default().listeners;
     let mut page = page_head(
         "Ports",
-        "For the people who write firewall rules. A node opens these and no others; it connects to its peers, its databases, DNS and, \
-         where one is configured, the OTLP endpoint. The operator connects to the API server and to the peer port of its nodes.",
+        "A node listens only on the ports below. It connects to its peers, its databases and DNS and, if \
+         configured, to the OTLP endpoint, webhook endpoints, login callback, JWKS URL and external user database. \
+         The operator connects to the Kubernetes API server and to each node's peer port.",
     );
-    page.push_str("| port | protocol | who connects | encryption |\n|---|---|---|---|\n");
+    page.push_str("| port | protocol | used by | encryption |\n|---|---|---|---|\n");
     let rows = [
         (
             listeners.client.address.port(),
@@ -21,15 +22,15 @@ pub(super) fn render() -> String {
         ),
         (
             listeners.admin.address.port(),
-            "TCP: HTTP (health, readiness, status, metrics; administrators' API)",
-            "kubelet, Prometheus, people, administrators",
-            "TLS when `listeners.admin.tls` is set; else none: keep it inside",
+            "TCP: HTTP (health, readiness, status, metrics, admin API)",
+            "kubelet, Prometheus, administrators",
+            "TLS when `listeners.admin.tls` is set; otherwise plaintext, so keep it private",
         ),
         (
             listeners.server_api.address.port(),
-            "TCP: thrift (server API of tim 2.1), only when `listeners.server_api.enabled` is set",
-            "administrators' programs",
-            "TLS when `listeners.server_api.tls` is set; else none: keep it inside",
+            "TCP: Thrift (tim 2.1 server API), only when `listeners.server_api.enabled` is set",
+            "backend services",
+            "TLS when `listeners.server_api.tls` is set; otherwise plaintext, so keep it private",
         ),
         (
             listeners.peer.port(),
@@ -41,7 +42,7 @@ pub(super) fn render() -> String {
             listeners.peer.port(),
             "UDP: gossip",
             "other nodes",
-            "always sealed with the cluster's key",
+            "always encrypted with the cluster key",
         ),
     ];
     for (port, protocol, who, encryption) in rows {

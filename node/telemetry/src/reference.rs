@@ -6,8 +6,8 @@ use std::fmt::Write;
 /// Markdown with every span, metric and attribute, its unit, kind and stability.
 pub fn reference_markdown() -> String {
     let mut text = format!(
-        "# Telemetry\n\nGenerated from the source (`cargo generate`). Conventions: {SCHEMA_URL}. \
-         Prometheus names follow by the usual translation: dots become underscores, units and `_total` are appended.\n"
+        "# Telemetry\n\nGenerated from the source (`cargo generate`). Semantic conventions: {SCHEMA_URL}. In \
+         Prometheus names, dots become underscores, and the unit and `_total` (for counters) are appended.\n"
     );
     spans(&mut text);
     metrics(&mut text);
@@ -17,7 +17,7 @@ pub fn reference_markdown() -> String {
 
 fn spans(text: &mut String) {
     text.push_str(
-        "\n## Spans\n\n| span | kind | what it measures | attributes | stability |\n|---|---|---|---|---|\n",
+        "\n## Spans\n\n| span | kind | description | attributes | stability |\n|---|---|---|---|---|\n",
     );
     for span in SPANS {
         let _ = writeln!(
@@ -33,7 +33,7 @@ fn spans(text: &mut String) {
 }
 
 fn metrics(text: &mut String) {
-    text.push_str("\n## Metrics\n\n| metric | unit | kind | what it says | attributes | stability |\n|---|---|---|---|---|---|\n");
+    text.push_str("\n## Metrics\n\n| metric | unit | kind | description | attributes | stability |\n|---|---|---|---|---|---|\n");
     for metric in METRICS {
         let kind = match metric.kind {
             MetricKind::Counter => "counter",
@@ -54,7 +54,7 @@ fn metrics(text: &mut String) {
 }
 
 fn attributes(text: &mut String) {
-    text.push_str("\n## Attributes\n\n| attribute | what it says | stability |\n|---|---|---|\n");
+    text.push_str("\n## Attributes\n\n| attribute | description | stability |\n|---|---|---|\n");
     for attribute in ATTRIBUTES {
         let _ = writeln!(
             text,

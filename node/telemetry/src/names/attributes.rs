@@ -5,7 +5,7 @@ use super::{Attribute, Stability};
 /// `error.type`
 pub static ERROR_TYPE: Attribute = Attribute {
     name: "error.type",
-    description: "snake_case name of the cause, as the catalogue of errors has it; absent on success",
+    description: "snake_case error name from the error catalogue; absent on success",
     stability: Stability::Stable,
 };
 
@@ -40,7 +40,7 @@ pub static DB_QUERY_SUMMARY: Attribute = Attribute {
 /// `db.operation.name`
 pub static DB_OPERATION_NAME: Attribute = Attribute {
     name: "db.operation.name",
-    description: "the kind of transaction: `append`, `open`, `cursors`, …",
+    description: "transaction type: `append`, `open`, `cursors`, …",
     stability: Stability::Stable,
 };
 
@@ -96,7 +96,7 @@ pub static MESSAGING_BATCH_MESSAGE_COUNT: Attribute = Attribute {
 /// `messaging.message.body.size`
 pub static MESSAGING_BODY_SIZE: Attribute = Attribute {
     name: "messaging.message.body.size",
-    description: "bytes of the frame",
+    description: "frame size in bytes",
     stability: Stability::Development,
 };
 
@@ -117,14 +117,14 @@ pub static FRAME_TYPE: Attribute = Attribute {
 /// `tim.home.remote`
 pub static HOME_REMOTE: Attribute = Attribute {
     name: "tim.home.remote",
-    description: "whether the home is another node",
+    description: "whether the conversation's home (owner node) is remote",
     stability: Stability::Development,
 };
 
 /// `tim.message.seq`
 pub static MESSAGE_SEQ: Attribute = Attribute {
     name: "tim.message.seq",
-    description: "number in the conversation (opt-in)",
+    description: "sequence number in the conversation (opt-in)",
     stability: Stability::Development,
 };
 
@@ -145,14 +145,14 @@ pub static PARTITION_FROM: Attribute = Attribute {
 /// `tim.database.name`
 pub static DATABASE_NAME: Attribute = Attribute {
     name: "tim.database.name",
-    description: "the database as the partition map names it",
+    description: "database name in the partition map",
     stability: Stability::Development,
 };
 
 /// `tim.presence.shard.count`
 pub static PRESENCE_SHARD_COUNT: Attribute = Attribute {
     name: "tim.presence.shard.count",
-    description: "shards asked in one look-up",
+    description: "shards queried in one lookup",
     stability: Stability::Development,
 };
 
@@ -180,7 +180,7 @@ pub static MEMBER_STATE: Attribute = Attribute {
 /// `tim.queue.name`
 pub static QUEUE_NAME: Attribute = Attribute {
     name: "tim.queue.name",
-    description: "which bounded queue",
+    description: "name of the bounded queue",
     stability: Stability::Development,
 };
 
@@ -194,42 +194,42 @@ pub static LOGIN_OUTCOME: Attribute = Attribute {
 /// `tim.limit.name`
 pub static LIMIT_NAME: Attribute = Attribute {
     name: "tim.limit.name",
-    description: "key of the configuration that sets the limit",
+    description: "configuration key that sets the limit",
     stability: Stability::Development,
 };
 
 /// `tim.password.source`
 pub static PASSWORD_SOURCE: Attribute = Attribute {
     name: "tim.password.source",
-    description: "`node` (this node remembers it), `owners` (another node that holds the account's presence does), `hash` (computed)",
+    description: "`node` (local cache), `owners` (cache on a presence owner of the account), `hash` (computed)",
     stability: Stability::Development,
 };
 
 /// `tim.room.members.wanted`
 pub static ROOM_MEMBERS_WANTED: Attribute = Attribute {
     name: "tim.room.members.wanted",
-    description: "members that a room has by accounts.database.room_members",
+    description: "members returned by accounts.database.room_members",
     stability: Stability::Development,
 };
 
 /// `tim.room.members.admitted`
 pub static ROOM_MEMBERS_ADMITTED: Attribute = Attribute {
     name: "tim.room.members.admitted",
-    description: "accounts that were not in the room and had to be",
+    description: "members added to the room",
     stability: Stability::Development,
 };
 
 /// `tim.room.members.dismissed`
 pub static ROOM_MEMBERS_DISMISSED: Attribute = Attribute {
     name: "tim.room.members.dismissed",
-    description: "accounts that were in the room and must not be",
+    description: "members removed from the room",
     stability: Stability::Development,
 };
 
 /// `tim.admin.operation`
 pub static ADMIN_OPERATION: Attribute = Attribute {
     name: "tim.admin.operation",
-    description: "what an administrator asked for: `register_account`, `block_account`, …",
+    description: "admin operation: `register_account`, `block_account`, …",
     stability: Stability::Development,
 };
 
@@ -250,28 +250,28 @@ pub static ADMIN_OUTCOME: Attribute = Attribute {
 /// `tim.webhook.outcome`
 pub static WEBHOOK_OUTCOME: Attribute = Attribute {
     name: "tim.webhook.outcome",
-    description: "`accepted`, `failed` (a request, which is repeated), `dropped` (an event)",
+    description: "`accepted`, `failed` (the request is retried), `dropped` (the event is discarded)",
     stability: Stability::Development,
 };
 
 /// `tim.certificate.purpose`
 pub static CERTIFICATE_PURPOSE: Attribute = Attribute {
     name: "tim.certificate.purpose",
-    description: "`peer`; `client`, `admin`, `server_api` for certificates that others have issued",
+    description: "`peer`, or `client`, `admin`, `server_api` for externally issued certificates",
     stability: Stability::Development,
 };
 
 /// `tim.session.id`
 pub static SESSION_ID: Attribute = Attribute {
     name: "tim.session.id",
-    description: "random number of a session",
+    description: "random session ID",
     stability: Stability::Development,
 };
 
 /// `tim.cluster.name`
 pub static CLUSTER_NAME: Attribute = Attribute {
     name: "tim.cluster.name",
-    description: "the cluster",
+    description: "cluster name",
     stability: Stability::Development,
 };
 
@@ -285,119 +285,119 @@ pub static RECONCILE_OUTCOME: Attribute = Attribute {
 /// `tim.reconcile.action.count`
 pub static RECONCILE_ACTION_COUNT: Attribute = Attribute {
     name: "tim.reconcile.action.count",
-    description: "actions of one reconcile",
+    description: "actions taken in one reconciliation",
     stability: Stability::Development,
 };
 
 /// `tim.repartition.id`
 pub static REPARTITION_ID: Attribute = Attribute {
     name: "tim.repartition.id",
-    description: "id of the operation",
+    description: "repartition ID",
     stability: Stability::Development,
 };
 
 /// `tim.repartition.phase`
 pub static REPARTITION_PHASE: Attribute = Attribute {
     name: "tim.repartition.phase",
-    description: "phase of the operation",
+    description: "repartition phase",
     stability: Stability::Development,
 };
 
 /// `tim.slot.from`
 pub static SLOT_FROM: Attribute = Attribute {
     name: "tim.slot.from",
-    description: "first slot that moves",
+    description: "start of the moved slot range (inclusive)",
     stability: Stability::Development,
 };
 
 /// `tim.slot.to`
 pub static SLOT_TO: Attribute = Attribute {
     name: "tim.slot.to",
-    description: "first slot that does not move any more",
+    description: "end of the moved slot range (exclusive)",
     stability: Stability::Development,
 };
 
 /// `tim.database.source`
 pub static DATABASE_SOURCE: Attribute = Attribute {
     name: "tim.database.source",
-    description: "where the range comes from",
+    description: "source database",
     stability: Stability::Development,
 };
 
 /// `tim.database.target`
 pub static DATABASE_TARGET: Attribute = Attribute {
     name: "tim.database.target",
-    description: "where the range goes",
+    description: "target database",
     stability: Stability::Development,
 };
 
 /// `service.name`
 pub static SERVICE_NAME: Attribute = Attribute {
     name: "service.name",
-    description: "`tim-node` or `tim-operator`; of every signal",
+    description: "`tim-node` or `tim-operator` (resource attribute)",
     stability: Stability::Stable,
 };
 
 /// `service.namespace`
 pub static SERVICE_NAMESPACE: Attribute = Attribute {
     name: "service.namespace",
-    description: "the cluster's namespace or group; of every signal",
+    description: "namespace or group of the cluster (resource attribute)",
     stability: Stability::Stable,
 };
 
 /// `service.version`
 pub static SERVICE_VERSION: Attribute = Attribute {
     name: "service.version",
-    description: "version of the program; of every signal",
+    description: "binary version (resource attribute)",
     stability: Stability::Stable,
 };
 
 /// `service.instance.id`
 pub static SERVICE_INSTANCE_ID: Attribute = Attribute {
     name: "service.instance.id",
-    description: "the process, a node's name; of every signal",
+    description: "process identity, such as the node name (resource attribute)",
     stability: Stability::Stable,
 };
 
 /// `telemetry.sdk.name`
 pub static TELEMETRY_SDK_NAME: Attribute = Attribute {
     name: "telemetry.sdk.name",
-    description: "the SDK; of every signal",
+    description: "SDK name (resource attribute)",
     stability: Stability::Stable,
 };
 
 /// `telemetry.sdk.language`
 pub static TELEMETRY_SDK_LANGUAGE: Attribute = Attribute {
     name: "telemetry.sdk.language",
-    description: "`rust`; of every signal",
+    description: "`rust` (resource attribute)",
     stability: Stability::Stable,
 };
 
 /// `telemetry.sdk.version`
 pub static TELEMETRY_SDK_VERSION: Attribute = Attribute {
     name: "telemetry.sdk.version",
-    description: "version of the SDK; of every signal",
+    description: "SDK version (resource attribute)",
     stability: Stability::Stable,
 };
 
 /// `k8s.pod.name`
 pub static K8S_POD_NAME: Attribute = Attribute {
     name: "k8s.pod.name",
-    description: "pod of the process, on Kubernetes; of every signal",
+    description: "Kubernetes pod name (resource attribute)",
     stability: Stability::Stable,
 };
 
 /// `k8s.pod.uid`
 pub static K8S_POD_UID: Attribute = Attribute {
     name: "k8s.pod.uid",
-    description: "unique id of that pod; of every signal",
+    description: "Kubernetes pod UID (resource attribute)",
     stability: Stability::Stable,
 };
 
 /// `k8s.node.name`
 pub static K8S_NODE_NAME: Attribute = Attribute {
     name: "k8s.node.name",
-    description: "machine of that pod; of every signal",
+    description: "Kubernetes node that runs the pod (resource attribute)",
     stability: Stability::Stable,
 };
 

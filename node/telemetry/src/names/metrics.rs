@@ -8,7 +8,7 @@ pub static SESSION_COUNT: Metric = Metric {
     name: "tim.session.count",
     unit: "{session}",
     kind: MetricKind::Gauge,
-    description: "sessions that are logged in on this node",
+    description: "authenticated sessions on this node",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -18,7 +18,7 @@ pub static SESSION_LIMIT: Metric = Metric {
     name: "tim.session.limit",
     unit: "{session}",
     kind: MetricKind::Gauge,
-    description: "most connections this node takes",
+    description: "connection limit of this node",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -28,7 +28,7 @@ pub static SESSION_UNREGISTERED_COUNT: Metric = Metric {
     name: "tim.session.unregistered.count",
     unit: "{session}",
     kind: MetricKind::Gauge,
-    description: "sessions that the presence shards do not know yet",
+    description: "sessions not yet registered with their presence shards",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -38,7 +38,7 @@ pub static LOGIN_DURATION: Metric = Metric {
     name: "tim.login.duration",
     unit: "s",
     kind: MetricKind::Histogram,
-    description: "from the login frame to its answer",
+    description: "login latency, from request frame to response",
     attributes: &[&LOGIN_OUTCOME],
     stability: Stability::Development,
 };
@@ -48,7 +48,7 @@ pub static PASSWORD_CHECKED: Metric = Metric {
     name: "tim.password.checked",
     unit: "{password}",
     kind: MetricKind::Counter,
-    description: "passwords of logins and token requests by what decided them: a memory, which only ever says yes, or a hash",
+    description: "password checks for logins and token requests, by source: cache hit (valid passwords only) or computed hash",
     attributes: &[&PASSWORD_SOURCE],
     stability: Stability::Development,
 };
@@ -58,7 +58,7 @@ pub static PASSWORD_REMEMBERED_COUNT: Metric = Metric {
     name: "tim.password.remembered.count",
     unit: "{password}",
     kind: MetricKind::Gauge,
-    description: "verified passwords that this node remembers: its own (`node`), and those of others whose owner it is (`owners`)",
+    description: "cached credentials, verified locally (`node`) or held as presence owner for other nodes (`owners`)",
     attributes: &[&PASSWORD_SOURCE],
     stability: Stability::Development,
 };
@@ -68,7 +68,7 @@ pub static LIMIT_REFUSED: Metric = Metric {
     name: "tim.limit.refused",
     unit: "{refusal}",
     kind: MetricKind::Counter,
-    description: "what clients were refused because a limit is reached",
+    description: "client requests and connections rejected by a limit",
     attributes: &[&LIMIT_NAME],
     stability: Stability::Development,
 };
@@ -78,7 +78,7 @@ pub static STRANGER_YIELDED: Metric = Metric {
     name: "tim.stranger.yielded",
     unit: "{connection}",
     kind: MetricKind::Counter,
-    description: "connections without a login that were closed because a newcomer needed the place",
+    description: "unauthenticated connections evicted to admit new connections",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -88,7 +88,7 @@ pub static ADMIN_REQUESTS: Metric = Metric {
     name: "tim.admin.requests",
     unit: "{request}",
     kind: MetricKind::Counter,
-    description: "calls of administrators that were answered or refused",
+    description: "admin API requests, completed or rejected",
     attributes: &[&ADMIN_OPERATION, &ERROR_TYPE],
     stability: Stability::Development,
 };
@@ -98,7 +98,7 @@ pub static ACCOUNT_DELETED: Metric = Metric {
     name: "tim.account.deleted",
     unit: "{account}",
     kind: MetricKind::Counter,
-    description: "accounts of which nothing is left, by the node that took the last of it away",
+    description: "account deletions completed by this node",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -108,7 +108,7 @@ pub static WEBHOOK_EVENTS: Metric = Metric {
     name: "tim.webhook.events",
     unit: "{event}",
     kind: MetricKind::Counter,
-    description: "events that were handed over outside, or given up for want of room",
+    description: "webhook events delivered, or dropped because the queue was full",
     attributes: &[&WEBHOOK_OUTCOME],
     stability: Stability::Development,
 };
@@ -118,7 +118,7 @@ pub static WEBHOOK_DURATION: Metric = Metric {
     name: "tim.webhook.duration",
     unit: "s",
     kind: MetricKind::Histogram,
-    description: "from a request to a webhook to its answer",
+    description: "webhook request latency",
     attributes: &[&WEBHOOK_OUTCOME],
     stability: Stability::Development,
 };
@@ -128,7 +128,7 @@ pub static WEBHOOK_LAG: Metric = Metric {
     name: "tim.webhook.lag",
     unit: "s",
     kind: MetricKind::Gauge,
-    description: "how long the oldest event that this node has to hand over has waited",
+    description: "age of the oldest webhook event awaiting delivery by this node",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -138,7 +138,7 @@ pub static SESSION_ENDED: Metric = Metric {
     name: "tim.session.ended",
     unit: "{session}",
     kind: MetricKind::Counter,
-    description: "sessions whose client was told to stay away, for a newer login or a block",
+    description: "sessions closed by a newer login or a block, with an instruction not to reconnect",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -148,7 +148,7 @@ pub static MESSAGE_ACK_DURATION: Metric = Metric {
     name: "tim.message.ack.duration",
     unit: "s",
     kind: MetricKind::Histogram,
-    description: "from a message's frame to its echo, durable",
+    description: "send latency, from message frame to durable acknowledgement (echo)",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -158,7 +158,7 @@ pub static MESSAGE_DELIVERY_DURATION: Metric = Metric {
     name: "tim.message.delivery.duration",
     unit: "s",
     kind: MetricKind::Histogram,
-    description: "from arrival at the receiver's node to the confirmation",
+    description: "delivery latency, from arrival at the recipient's node to client confirmation",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -188,7 +188,7 @@ pub static MESSAGE_REJECTED: Metric = Metric {
     name: "tim.message.rejected",
     unit: "{message}",
     kind: MetricKind::Counter,
-    description: "messages refused",
+    description: "messages rejected",
     attributes: &[&ERROR_TYPE],
     stability: Stability::Development,
 };
@@ -198,7 +198,7 @@ pub static MESSAGE_REDELIVERED: Metric = Metric {
     name: "tim.message.redelivered",
     unit: "{message}",
     kind: MetricKind::Counter,
-    description: "deliveries sent again for want of a confirmation",
+    description: "deliveries resent after a confirmation timeout",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -208,7 +208,7 @@ pub static UNDELIVERED_AGE: Metric = Metric {
     name: "tim.undelivered.age",
     unit: "s",
     kind: MetricKind::Gauge,
-    description: "age of the oldest delivery that waits for its confirmation",
+    description: "age of the oldest unconfirmed delivery",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -218,7 +218,7 @@ pub static HOME_COUNT: Metric = Metric {
     name: "tim.home.count",
     unit: "{conversation}",
     kind: MetricKind::Gauge,
-    description: "conversations whose home this node is and which are loaded",
+    description: "loaded conversations owned by this node",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -228,7 +228,7 @@ pub static HOME_CONFLICTS: Metric = Metric {
     name: "tim.home.conflicts",
     unit: "{conflict}",
     kind: MetricKind::Counter,
-    description: "commits that met another version than expected",
+    description: "commits that hit a version conflict",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -238,7 +238,7 @@ pub static QUEUE_LENGTH: Metric = Metric {
     name: "tim.queue.length",
     unit: "{item}",
     kind: MetricKind::Gauge,
-    description: "what waits in a bounded queue",
+    description: "current length of a bounded queue",
     attributes: &[&QUEUE_NAME],
     stability: Stability::Development,
 };
@@ -248,7 +248,7 @@ pub static QUEUE_LIMIT: Metric = Metric {
     name: "tim.queue.limit",
     unit: "{item}",
     kind: MetricKind::Gauge,
-    description: "how much a bounded queue takes",
+    description: "capacity of a bounded queue",
     attributes: &[&QUEUE_NAME],
     stability: Stability::Development,
 };
@@ -258,7 +258,7 @@ pub static STREAM_FRAMES_DROPPED: Metric = Metric {
     name: "tim.stream.frames_dropped",
     unit: "{frame}",
     kind: MetricKind::Counter,
-    description: "frames that are not stored, dropped for a slow receiver, a full queue or want of a relay",
+    description: "non-persistent frames dropped because of a slow receiver, full queue or missing relay",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -268,7 +268,7 @@ pub static STREAM_ROOM_COUNT: Metric = Metric {
     name: "tim.stream.room.count",
     unit: "{room}",
     kind: MetricKind::Gauge,
-    description: "virtual rooms that this node holds, as relay or as backup",
+    description: "virtual rooms that this node hosts as relay or backup",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -278,7 +278,7 @@ pub static STREAM_SUBSCRIPTION_COUNT: Metric = Metric {
     name: "tim.stream.subscription.count",
     unit: "{subscription}",
     kind: MetricKind::Gauge,
-    description: "subscriptions of this node's sessions to virtual rooms",
+    description: "virtual room subscriptions on this node",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -288,7 +288,7 @@ pub static STREAM_FRAMES_PUSHED: Metric = Metric {
     name: "tim.stream.frames_pushed",
     unit: "{frame}",
     kind: MetricKind::Counter,
-    description: "frames that this node's sessions pushed into virtual rooms",
+    description: "frames published to virtual rooms by this node's sessions",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -298,7 +298,7 @@ pub static STREAM_FRAMES_DELIVERED: Metric = Metric {
     name: "tim.stream.frames_delivered",
     unit: "{frame}",
     kind: MetricKind::Counter,
-    description: "frames of virtual rooms given to this node's sessions",
+    description: "virtual room frames delivered to this node's sessions",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -318,7 +318,7 @@ pub static PRESENCE_LOOKUP_DURATION: Metric = Metric {
     name: "tim.presence.lookup.duration",
     unit: "s",
     kind: MetricKind::Histogram,
-    description: "one look-up of all recipients of a batch",
+    description: "presence lookup latency for all recipients of a batch",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -328,7 +328,7 @@ pub static PRESENCE_REPAIR_DURATION: Metric = Metric {
     name: "tim.presence.repair.duration",
     unit: "s",
     kind: MetricKind::Histogram,
-    description: "from a change of the view until all sessions are registered again",
+    description: "time to re-register all sessions after a membership change",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -338,7 +338,7 @@ pub static MEMBER_COUNT: Metric = Metric {
     name: "tim.member.count",
     unit: "{node}",
     kind: MetricKind::Gauge,
-    description: "nodes as this one sees them",
+    description: "cluster members in this node's view",
     attributes: &[&MEMBER_STATE],
     stability: Stability::Development,
 };
@@ -348,7 +348,7 @@ pub static GOSSIP_REJECTED: Metric = Metric {
     name: "tim.gossip.rejected",
     unit: "{datagram}",
     kind: MetricKind::Counter,
-    description: "datagrams refused",
+    description: "gossip datagrams rejected",
     attributes: &[&ERROR_TYPE],
     stability: Stability::Development,
 };
@@ -358,7 +358,7 @@ pub static CONTROL_LEADER: Metric = Metric {
     name: "tim.control.leader",
     unit: "1",
     kind: MetricKind::Gauge,
-    description: "1 on the node that leads the control group",
+    description: "1 if this node is the control group (Raft) leader",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -368,7 +368,7 @@ pub static CONTROL_TERM: Metric = Metric {
     name: "tim.control.term",
     unit: "1",
     kind: MetricKind::Gauge,
-    description: "term of the control group",
+    description: "current Raft term of the control group",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -378,7 +378,7 @@ pub static PARTITION_EPOCH_METRIC: Metric = Metric {
     name: "tim.partition.epoch",
     unit: "1",
     kind: MetricKind::Gauge,
-    description: "epoch of a range as this node holds it",
+    description: "epoch of a range in this node's partition map",
     attributes: &[&PARTITION_FROM, &DATABASE_NAME],
     stability: Stability::Development,
 };
@@ -388,7 +388,7 @@ pub static PARTITION_FENCE_REFUSED: Metric = Metric {
     name: "tim.partition.fence_refused",
     unit: "{refusal}",
     kind: MetricKind::Counter,
-    description: "work that a fence refused because the range has moved or is closing",
+    description: "operations rejected by a fence because the range has moved or is closing",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -398,7 +398,7 @@ pub static RETENTION_REMOVED: Metric = Metric {
     name: "tim.retention.removed",
     unit: "{entry}",
     kind: MetricKind::Counter,
-    description: "entries of conversations that were too old, or too many, and are gone",
+    description: "conversation entries deleted by age or count limits",
     attributes: &[&DATABASE_NAME],
     stability: Stability::Development,
 };
@@ -408,7 +408,7 @@ pub static RETENTION_ENDED: Metric = Metric {
     name: "tim.retention.ended",
     unit: "s",
     kind: MetricKind::Gauge,
-    description: "Unix time at which the last whole look for what is too old has ended, on the node whose turn it was",
+    description: "Unix time of the last completed retention scan, reported by the node that ran it",
     attributes: &[&DATABASE_NAME],
     stability: Stability::Development,
 };
@@ -418,7 +418,7 @@ pub static STORAGE_COMMIT_DURATION: Metric = Metric {
     name: "tim.storage.commit.duration",
     unit: "s",
     kind: MetricKind::Histogram,
-    description: "one group commit at the database",
+    description: "database latency of a group commit",
     attributes: &[&DATABASE_NAME],
     stability: Stability::Development,
 };
@@ -438,7 +438,7 @@ pub static DATABASE_REACHABLE: Metric = Metric {
     name: "tim.database.reachable",
     unit: "1",
     kind: MetricKind::Gauge,
-    description: "1 when the database answers",
+    description: "1 if the database is reachable",
     attributes: &[&DATABASE_NAME],
     stability: Stability::Development,
 };
@@ -468,7 +468,7 @@ pub static REPARTITION_LAG: Metric = Metric {
     name: "tim.repartition.lag",
     unit: "{row}",
     kind: MetricKind::Gauge,
-    description: "changes that wait to be carried over",
+    description: "changes not yet replayed on the target",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -478,7 +478,7 @@ pub static REPARTITION_WRITE_PAUSE: Metric = Metric {
     name: "tim.repartition.write_pause",
     unit: "s",
     kind: MetricKind::Gauge,
-    description: "how long writes waited at the last cut-over",
+    description: "duration of the write pause at the last cutover",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -488,7 +488,7 @@ pub static REPARTITION_VERIFY_MISMATCHES: Metric = Metric {
     name: "tim.repartition.verify_mismatches",
     unit: "{row}",
     kind: MetricKind::Gauge,
-    description: "rows that differed when they were compared",
+    description: "mismatched rows found during verification",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -498,7 +498,7 @@ pub static REPARTITION_PHASE_METRIC: Metric = Metric {
     name: "tim.repartition.phase",
     unit: "1",
     kind: MetricKind::Gauge,
-    description: "number of the present phase; 0: none runs",
+    description: "current repartition phase as a number; 0 when idle",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -508,7 +508,7 @@ pub static CERTIFICATE_NOT_AFTER: Metric = Metric {
     name: "tim.certificate.not_after",
     unit: "s",
     kind: MetricKind::Gauge,
-    description: "Unix time at which the certificate ends",
+    description: "Unix time at which the certificate expires",
     attributes: &[&CERTIFICATE_PURPOSE],
     stability: Stability::Development,
 };
@@ -518,7 +518,7 @@ pub static OPERATOR_RECONCILE_DURATION: Metric = Metric {
     name: "tim.operator.reconcile.duration",
     unit: "s",
     kind: MetricKind::Histogram,
-    description: "one reconcile",
+    description: "duration of a reconciliation",
     attributes: &[&RECONCILE_OUTCOME],
     stability: Stability::Development,
 };
@@ -538,7 +538,7 @@ pub static OPERATOR_BACKOFF_OBJECT_COUNT: Metric = Metric {
     name: "tim.operator.backoff.object.count",
     unit: "{object}",
     kind: MetricKind::Gauge,
-    description: "objects that wait after a failure",
+    description: "objects in backoff after a failed reconciliation",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -548,7 +548,7 @@ pub static OPERATOR_LEADER: Metric = Metric {
     name: "tim.operator.leader",
     unit: "1",
     kind: MetricKind::Gauge,
-    description: "1 on the operator that acts",
+    description: "1 if this operator replica is the leader",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -568,7 +568,7 @@ pub static PROCESS_UPTIME: Metric = Metric {
     name: "process.uptime",
     unit: "s",
     kind: MetricKind::Gauge,
-    description: "time since the start",
+    description: "time since the process started",
     attributes: &[],
     stability: Stability::Development,
 };

@@ -7,7 +7,7 @@ use super::{SpanName, Stability};
 pub static FRAME_MESSAGE: SpanName = SpanName {
     name: "tim.frame message",
     kind: "SERVER",
-    description: "a message from the sender's frame to the acknowledgement; root of its trace",
+    description: "message handling, from the sender's frame to the acknowledgement; root span",
     attributes: &[
         &NETWORK_PROTOCOL_NAME,
         &FRAME_TYPE,
@@ -23,7 +23,7 @@ pub static FRAME_MESSAGE: SpanName = SpanName {
 pub static HOME_APPEND: SpanName = SpanName {
     name: "tim.home append",
     kind: "INTERNAL",
-    description: "from the session's node to the home and back; child of the frame",
+    description: "round trip from the sender's node to the conversation's home (owner node); child of the frame span",
     attributes: &[&HOME_REMOTE, &MESSAGE_SEQ, &ERROR_TYPE],
     stability: Stability::Development,
 };
@@ -32,7 +32,7 @@ pub static HOME_APPEND: SpanName = SpanName {
 pub static HOME_COMMIT: SpanName = SpanName {
     name: "tim.home commit",
     kind: "INTERNAL",
-    description: "one group commit; linked from and to all messages in it",
+    description: "one group commit; linked to and from each message in the batch",
     attributes: &[
         &MESSAGING_BATCH_MESSAGE_COUNT,
         &PARTITION_EPOCH,
@@ -46,7 +46,7 @@ pub static HOME_COMMIT: SpanName = SpanName {
 pub static INSERT_MESSAGE: SpanName = SpanName {
     name: "INSERT tim_message",
     kind: "CLIENT",
-    description: "the transaction of a group commit at the database; child of the commit",
+    description: "database transaction of a group commit; child of the commit span",
     attributes: &[
         &DB_SYSTEM_NAME,
         &DB_OPERATION_BATCH_SIZE,
@@ -60,7 +60,7 @@ pub static INSERT_MESSAGE: SpanName = SpanName {
 pub static PRESENCE_LOOKUP: SpanName = SpanName {
     name: "tim.presence lookup",
     kind: "INTERNAL",
-    description: "where the recipients' sessions are; child of the append",
+    description: "lookup of the recipients' sessions; child of the append span",
     attributes: &[&PRESENCE_SHARD_COUNT, &PRESENCE_FOUND],
     stability: Stability::Development,
 };
@@ -69,7 +69,7 @@ pub static PRESENCE_LOOKUP: SpanName = SpanName {
 pub static DELIVER: SpanName = SpanName {
     name: "tim.deliver",
     kind: "INTERNAL",
-    description: "at the receiver's node, from arrival to its confirmation or time-out; context carried in the peer call",
+    description: "delivery on the recipient's node, from arrival to confirmation or timeout; context is propagated in the peer call",
     attributes: &[&DELIVER_OUTCOME],
     stability: Stability::Development,
 };
@@ -78,7 +78,7 @@ pub static DELIVER: SpanName = SpanName {
 pub static REPARTITION: SpanName = SpanName {
     name: "tim.repartition",
     kind: "INTERNAL",
-    description: "a repartition as a whole",
+    description: "an entire repartition",
     attributes: &[
         &REPARTITION_ID,
         &SLOT_FROM,
@@ -93,7 +93,7 @@ pub static REPARTITION: SpanName = SpanName {
 pub static REPARTITION_STEP: SpanName = SpanName {
     name: "tim.repartition step",
     kind: "INTERNAL",
-    description: "one step of a repartition at a database; a trace of its own",
+    description: "one repartition step on a database; root span",
     attributes: &[&REPARTITION_ID, &REPARTITION_PHASE, &ERROR_TYPE],
     stability: Stability::Development,
 };
@@ -102,7 +102,7 @@ pub static REPARTITION_STEP: SpanName = SpanName {
 pub static RECONCILE: SpanName = SpanName {
     name: "tim.reconcile TimCluster",
     kind: "INTERNAL",
-    description: "one reconcile of the operator; root",
+    description: "one reconciliation by the operator; root span",
     attributes: &[
         &K8S_NAMESPACE_NAME,
         &CLUSTER_NAME,
@@ -117,7 +117,7 @@ pub static RECONCILE: SpanName = SpanName {
 pub static PASSWORD_LOOKUP: SpanName = SpanName {
     name: "tim.password lookup",
     kind: "INTERNAL",
-    description: "whether other nodes remember a password that this one does not; `hash` where none does; root",
+    description: "credential lookup on other nodes after a local cache miss; the source is `hash` if they also miss; root span",
     attributes: &[&PASSWORD_SOURCE],
     stability: Stability::Development,
 };
@@ -126,7 +126,7 @@ pub static PASSWORD_LOOKUP: SpanName = SpanName {
 pub static ROOM_ALIGN: SpanName = SpanName {
     name: "tim.room align",
     kind: "INTERNAL",
-    description: "a room is given the members that a database of the operator's says; root",
+    description: "synchronisation of a room's members with the external user database; root span",
     attributes: &[
         &ROOM_MEMBERS_WANTED,
         &ROOM_MEMBERS_ADMITTED,
@@ -140,7 +140,7 @@ pub static ROOM_ALIGN: SpanName = SpanName {
 pub static ADMIN_CALL: SpanName = SpanName {
     name: "tim.admin call",
     kind: "SERVER",
-    description: "an administrator's call by any of the interfaces, until its work is done; root",
+    description: "an admin request on any interface, until completion; root span",
     attributes: &[&ADMIN_INTERFACE, &ADMIN_OPERATION, &ADMIN_OUTCOME, &ERROR_TYPE],
     stability: Stability::Development,
 };
