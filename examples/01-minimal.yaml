@@ -1,4 +1,4 @@
-# The smallest cluster: one node that keeps everything in one SQLite file on its own volume.
+# A minimal cluster: one node with a SQLite database on its volume.
 apiVersion: timcluster.io/v1alpha1
 kind: TimCluster
 metadata:

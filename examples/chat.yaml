@@ -1,7 +1,7 @@
-# Three nodes and two databases that share the slots evenly: the same file for a laptop and for Kubernetes.
+# Three nodes and two databases, each with half of the slots. Works both locally and on Kubernetes.
 #
-# On a laptop (`cargo tim up`) no Secret is needed: each database is a SQLite file under .tim/chat/data.
-# On Kubernetes the Secrets chat-d0 and chat-d1 hold the DSNs; examples/postgresql.yaml brings both, and a database.
+# Locally (`cargo tim up`), no Secrets are needed: each database is a SQLite file under .tim/chat/data.
+# On Kubernetes, the Secrets chat-d0 and chat-d1 hold the DSNs. examples/postgresql.yaml creates them and the databases.
 apiVersion: timcluster.io/v1alpha1
 kind: TimCluster
 metadata:

@@ -1,8 +1,8 @@
-# A small PostgreSQL with two databases, d0 and d1, and the Secrets chat-d0 and chat-d1 by which examples/chat.yaml finds them.
+# A PostgreSQL server with the databases d0 and d1, and the DSN Secrets chat-d0 and chat-d1 for examples/chat.yaml.
 #
 #   kubectl apply -f examples/postgresql.yaml -f examples/chat.yaml
 #
-# For trying things out: one server, no backups, a password that everybody can read here.
+# For evaluation only: one server, no backups and a publicly known password.
 ---
 apiVersion: v1
 kind: Secret
@@ -12,7 +12,7 @@ metadata:
 stringData:
   password: timcluster
 ---
-# One Secret per database: `spec.databases[].dsnSecretRef` names it and the key.
+# One Secret per database, referenced by `spec.databases[].dsnSecretRef`.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -29,7 +29,7 @@ metadata:
 stringData:
   dsn: postgres://tim:timcluster@postgresql:5432/d1
 ---
-# Run once, when the volume is empty.
+# Runs once, when the volume is empty.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -66,9 +66,9 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      securityContext: # fits namespaces that enforce the Pod Security Standard "restricted"
+      securityContext: # complies with the "restricted" Pod Security Standard
         runAsNonRoot: true
-        runAsUser: 70 # the user "postgres" of the alpine images
+        runAsUser: 70 # the "postgres" user in the Alpine images
         runAsGroup: 70
         fsGroup: 70
         seccompProfile: {type: RuntimeDefault}
@@ -76,19 +76,19 @@ spec:
         - name: postgresql
           image: docker.io/library/postgres:17-alpine
           imagePullPolicy: IfNotPresent
-          args: ["-c", "max_connections=300"] # every node keeps a few connections to every database
+          args: ["-c", "max_connections=300"] # each node has a connection pool per database
           env:
             - {name: POSTGRES_USER, value: tim}
             - name: POSTGRES_PASSWORD
               valueFrom:
                 secretKeyRef: {name: postgresql, key: password}
             - {name: POSTGRES_DB, value: postgres}
-            # A folder in the volume: volumes of some providers are not empty, and the server insists on it.
+            # PostgreSQL requires an empty directory, and some providers put files in the volume root.
             - {name: PGDATA, value: /var/lib/postgresql/data/pgdata}
           ports:
             - {name: postgresql, containerPort: 5432}
           readinessProbe:
-            exec: # by TCP: the server that runs while the databases are made listens on its socket only
+            exec: # uses TCP to skip the temporary initialisation server, which listens only on a Unix socket
               command: [pg_isready, --host, 127.0.0.1, --username, tim, --dbname, d1]
             periodSeconds: 2
             timeoutSeconds: 5

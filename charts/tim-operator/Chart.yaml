@@ -1,6 +1,6 @@
 apiVersion: v2
 name: tim-operator
-description: The operator of TimCluster, an instant-messaging engine of equal nodes.
+description: Kubernetes operator for TimCluster, a self-hosted instant-messaging server.
 type: application
 version: 0.1.0
 appVersion: "0.1.0"

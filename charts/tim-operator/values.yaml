@@ -1,59 +1,59 @@
-# Values of the operator's chart. It installs the operator only: a TimCluster is a file of yours. What has no key here goes through
-# `overlay`, which is merged into the object it names.
+# This chart installs only the operator; create TimCluster resources separately.
+# Use `overlay` to set fields that have no dedicated value.
 
-# -- Values shared by charts, when this one is a dependency of another.
+# -- Values shared with a parent chart.
 global: {}
 
-# -- For parent charts that switch this one on and off by `condition: tim-operator.enabled`; without effect here.
+# -- Lets a parent chart toggle this one with `condition: tim-operator.enabled`. Has no other effect.
 enabled: true
 
 image:
-  # -- Registry to pull from, for mirrors.
+  # -- Image registry, for example a mirror.
   registry: ""
   repository: timcluster/tim-operator
-  # -- Tag; empty: the chart's appVersion.
+  # -- Image tag. Defaults to the chart's appVersion.
   tag: ""
-  # -- Digest (sha256:…); wins over the tag.
+  # -- Image digest (sha256:…). Overrides the tag.
   digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# -- Image of nodes for TimClusters whose spec names none; empty: timcluster/tim-node of the operator's own version.
+# -- Node image for TimClusters without spec.image. Defaults to timcluster/tim-node at the operator's version.
 nodeImage: ""
 
-# -- Replicas of the operator; one acts, the others stand by.
+# -- Number of operator replicas. One is elected leader and the others are standbys.
 replicas: 2
 
 crds:
-  # -- Install the custom resource definitions with the chart. They are kept when it is uninstalled.
+  # -- Install the CRDs. They are kept when the chart is uninstalled.
   install: true
 
 rbac:
   create: true
-  # -- cluster: all namespaces; namespaced: only those of watchNamespaces (or the release's own), with Roles there.
+  # -- `cluster` grants access to all namespaces. `namespaced` creates Roles only in the watched namespaces.
   scope: cluster
 
-# -- Namespaces to look at; empty: all of them (scope cluster), or the release's own (scope namespaced).
+# -- Namespaces to watch. Defaults to all, or to the release namespace if rbac.scope is `namespaced`.
 watchNamespaces: []
 
 serviceAccount:
   create: true
-  # -- Name; empty: made from the release's name.
+  # -- ServiceAccount name. Derived from the release name by default.
   name: ""
   annotations: {}
 
-# -- Clusters worked on at the same time.
+# -- Maximum number of clusters reconciled concurrently.
 concurrency: 16
 
 log:
-  # -- Filter in the form of RUST_LOG.
+  # -- Log filter in RUST_LOG syntax.
   filter: info
 
 telemetry:
-  # -- OTLP/gRPC endpoint for traces, metrics and logs, http://host:4317.
+  # -- OTLP/gRPC endpoint for traces, metrics and logs, such as http://host:4317.
   otlpEndpoint: ""
 
-# -- Requests, and a limit for memory only.
+# -- Resources of the operator container. There is no CPU limit by default.
 resources:
   requests: {cpu: 20m, memory: 48Mi}
   limits: {memory: 256Mi}
@@ -62,7 +62,7 @@ podDisruptionBudget:
   enabled: true
 
 serviceMonitor:
-  # -- Needs the CRDs of the Prometheus Operator.
+  # -- Create a ServiceMonitor. Requires the Prometheus Operator CRDs.
   enabled: false
   labels: {}
 
@@ -73,5 +73,5 @@ tolerations: []
 affinity: {}
 priorityClassName: ""
 
-# -- Merged into the objects: overlay.deployment, overlay.service, overlay.podDisruptionBudget.
+# -- Patches merged into the rendered objects: overlay.deployment, overlay.service, overlay.podDisruptionBudget.
 overlay: {}

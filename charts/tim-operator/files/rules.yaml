@@ -1,5 +1,5 @@
-# What the operator may do with the objects of the clusters it makes, and nothing else. An end-to-end run compares this list with the
-# requests in the API server's audit log, in both directions.
+# Minimum RBAC permissions of the operator. An end-to-end test checks against the API server's audit log that
+# every request is covered and every permission is used.
 clusters:
 - apiGroups: [timcluster.io]
   resources: [timclusters]
@@ -10,7 +10,7 @@ clusters:
 - apiGroups: [timcluster.io]
   resources: [timclusters/status, timrepartitions/status]
   verbs: [patch]
-# For owner references where the API server asks for it (admission plugin OwnerReferencesPermissionEnforcement).
+# Required to set owner references when the OwnerReferencesPermissionEnforcement admission plugin is enabled.
 - apiGroups: [timcluster.io]
   resources: [timclusters/finalizers]
   verbs: [update]
@@ -38,7 +38,7 @@ clusters:
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
-# In the operator's own namespace.
+# Leader election, in the operator's namespace.
 lease:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]

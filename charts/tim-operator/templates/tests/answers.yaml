@@ -1,4 +1,4 @@
-# `helm test`: the operator's own binary asks its Service whether it is ready.
+# `helm test`: checks the operator's health endpoint through its Service.
 apiVersion: v1
 kind: Pod
 metadata:
