@@ -24,6 +24,7 @@ pub struct Accounts {
     pub users: Users,
     /// Allows direct messages between built-in accounts that are not friends (`message_noauth` in upstream tim).
     /// Blocks and room membership are still enforced. Alias: `strangers_may_write`.
+    #[serde(rename = "allow_non_friend_messages", alias = "strangers_may_write")]
     pub strangers_may_write: bool,
     /// External user database.
     pub database: UserDatabase,
@@ -85,6 +86,7 @@ pub struct Passwords {
     pub remembered_max: u32,
     /// Lifetime of a cached credential, in seconds. Renewed while the account has a session on the node that verified
     /// it. Alias: `remembered_seconds`.
+    #[serde(rename = "cache_ttl_seconds", alias = "remembered_seconds")]
     pub remembered_seconds: u64,
 }
 
@@ -174,7 +176,7 @@ impl Accounts {
             0..=10_000_000,
         )?;
         LoadError::in_range(
-            "accounts.passwords.remembered_seconds",
+            "accounts.passwords.cache_ttl_seconds",
             passwords.remembered_seconds,
             1..=86_400,
         )

@@ -2,11 +2,20 @@
 
 use crate::NodeConfig;
 use figment::Figment;
-use figment::providers::{Format, Serialized, Toml};
+use figment::providers::Serialized;
+use figment::value::{Dict, Value};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use tim_catalogue::{Cause, Report, configuration};
+
+/// Renamed keys as (section, alias, current name). Each field also has a serde alias, for callers that
+/// deserialise a single document.
+const ALIASES: [(&str, &str, &str); 3] = [
+    ("accounts", "strangers_may_write", "allow_non_friend_messages"),
+    ("accounts.passwords", "remembered_seconds", "cache_ttl_seconds"),
+    ("accounts.database", "rest_millis", "backoff_millis"),
+];
 
 /// Prefix of the variables that override keys: `TIM_STORAGE__CONNECTIONS_MAX=4`.
 pub fn environment_prefix() -> &'static str {
@@ -77,22 +86,48 @@ pub fn load(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Result
 pub fn merge(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Result<NodeConfig, LoadError> {
     let mut figment = Figment::from(Serialized::defaults(NodeConfig::default()));
     for file in files {
-        figment = figment.merge(Toml::string(&read(file)?));
+        figment = figment.merge(Serialized::defaults(resolve_aliases(read(file)?)));
     }
     figment
-        .merge(Serialized::globals(environment_tree(environment)))
+        .merge(Serialized::globals(resolve_aliases(environment_tree(
+            environment,
+        ))))
         .extract()
         .map_err(|error| explain(&error, files))
 }
 
-fn read(file: &Path) -> Result<String, LoadError> {
+/// Renames aliases in one source, so that it overrides earlier sources whichever name they use.
+/// A source that sets both names is left unchanged and is rejected later as a duplicate field.
+fn resolve_aliases(mut source: Dict) -> Dict {
+    for (path, alias, name) in ALIASES {
+        let Some(section) = path.split('.').try_fold(&mut source, subsection) else {
+            continue;
+        };
+        if section.contains_key(name) {
+            continue;
+        }
+        if let Some(value) = section.remove(alias) {
+            section.insert(name.to_owned(), value);
+        }
+    }
+    source
+}
+
+fn subsection<'a>(parent: &'a mut Dict, name: &str) -> Option<&'a mut Dict> {
+    match parent.get_mut(name) {
+        Some(Value::Dict(_, section)) => Some(section),
+        _ => None,
+    }
+}
+
+fn read(file: &Path) -> Result<Dict, LoadError> {
     let text = std::fs::read_to_string(file).map_err(|error| {
         LoadError::new(
             &configuration::UNREADABLE_FILE,
             format!("{}: {error}", file.display()),
         )
     })?;
-    toml::from_str::<toml::Table>(&text).map_err(|error| {
+    toml::from_str::<Dict>(&text).map_err(|error| {
         let line = error.span().map_or(1, |span| {
             text[..span.start.min(text.len())].lines().count().max(1)
         });
@@ -104,13 +139,12 @@ fn read(file: &Path) -> Result<String, LoadError> {
                 error.message().lines().next().unwrap_or("")
             ),
         )
-    })?;
-    Ok(text)
+    })
 }
 
 /// Turns `TIM_STORAGE__CONNECTIONS_MAX=4` into `storage.connections_max = 4`; names without `__` are not ours.
-fn environment_tree(environment: &BTreeMap<String, String>) -> figment::value::Dict {
-    let mut tree = figment::value::Dict::new();
+fn environment_tree(environment: &BTreeMap<String, String>) -> Dict {
+    let mut tree = Dict::new();
     for (name, value) in environment {
         let Some(path) = name.strip_prefix(environment_prefix()) else {
             continue;
@@ -124,12 +158,12 @@ fn environment_tree(environment: &BTreeMap<String, String>) -> figment::value::D
     tree
 }
 
-fn parse_value(text: &str) -> figment::value::Value {
+fn parse_value(text: &str) -> Value {
     // The parser of figment's own environment provider: numbers, booleans, lists in brackets, else text.
-    text.parse().unwrap_or_else(|_| figment::value::Value::from(text))
+    text.parse().unwrap_or_else(|_| Value::from(text))
 }
 
-fn insert(tree: &mut figment::value::Dict, keys: &[String], value: figment::value::Value) {
+fn insert(tree: &mut Dict, keys: &[String], value: Value) {
     let Some((first, rest)) = keys.split_first() else {
         return;
     };
@@ -138,11 +172,11 @@ fn insert(tree: &mut figment::value::Dict, keys: &[String], value: figment::valu
         return;
     }
     let mut inner = match tree.remove(first) {
-        Some(figment::value::Value::Dict(_, dict)) => dict,
-        _ => figment::value::Dict::new(),
+        Some(Value::Dict(_, dict)) => dict,
+        _ => Dict::new(),
     };
     insert(&mut inner, rest, value);
-    tree.insert(first.clone(), figment::value::Value::from(inner));
+    tree.insert(first.clone(), Value::from(inner));
 }
 
 fn explain(error: &figment::Error, files: &[PathBuf]) -> LoadError {

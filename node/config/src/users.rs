@@ -58,6 +58,7 @@ pub struct UserDatabase {
     /// Cache lifetime for results about a pair of accounts or a room's members, in milliseconds.
     pub remembered_millis: u64,
     /// Time for which queries are suspended after a database failure, in milliseconds. Alias: `rest_millis`.
+    #[serde(rename = "backoff_millis", alias = "rest_millis")]
     pub rest_millis: u64,
 }
 
@@ -141,7 +142,7 @@ impl UserDatabase {
                 self.remembered_millis,
                 0..=600_000,
             ),
-            ("accounts.database.rest_millis", self.rest_millis, 0..=60_000),
+            ("accounts.database.backoff_millis", self.rest_millis, 0..=60_000),
         ] {
             LoadError::in_range(key, value, valid)?;
         }

@@ -392,6 +392,27 @@ mod tests {
     }
 
     #[test]
+    fn renamed_keys_are_accepted_and_rendered_as_written() -> anyhow::Result<()> {
+        for [allow, ttl, backoff] in [
+            ["strangers_may_write", "remembered_seconds", "rest_millis"],
+            ["allow_non_friend_messages", "cache_ttl_seconds", "backoff_millis"],
+        ] {
+            let accounts = json!({allow: true, "passwords": {ttl: 15}, "database": {backoff: 100}});
+            let cluster = cluster(json!({"config": {"inline": {"accounts": accounts}}}))?;
+            let text = render(&cluster, &surroundings())?;
+            // Rewriting a key would restart existing clusters and break older node images.
+            for key in [allow, ttl, backoff] {
+                assert!(text.contains(key), "{text}");
+            }
+            let config: NodeConfig = toml::from_str(&text)?;
+            assert!(config.accounts.strangers_may_write);
+            assert_eq!(config.accounts.passwords.remembered_seconds, 15);
+            assert_eq!(config.accounts.database.rest_millis, 100);
+        }
+        Ok(())
+    }
+
+    #[test]
     fn a_listener_shows_the_certificate_of_its_folder() -> anyhow::Result<()> {
         let cluster = cluster(json!({"listeners": [{"name": "client", "port": 5080, "tls": true}]}))?;
         let mut surroundings = surroundings();
