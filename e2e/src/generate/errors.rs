@@ -7,9 +7,10 @@ use tim_catalogue::{Cause, Class, Severity, all, wire};
 pub(super) fn render() -> String {
     let mut page = page_head(
         "Error codes",
-        "For everybody who has met a code. One code stands for one cause, the same in the terminal, in a condition, an Event, a \
-         log line, an HTTP problem body and a reply to a client. `tim explain CODE` prints the same text offline. \
-         *Heals*: it is tried again by itself; *stays*: somebody has to change something.",
+        "Each code identifies one cause. The same code appears in terminal output, Kubernetes \
+         conditions and Events, logs, HTTP problem responses and replies to clients. `tim explain \
+         CODE` prints the same text offline. A *transient* error is retried and clears once its \
+         cause is gone. An error that *needs action* persists until you fix it.",
     );
     let mut class: Option<Class> = None;
     for cause in all() {
@@ -24,22 +25,22 @@ pub(super) fn render() -> String {
 }
 
 fn write_cause(page: &mut String, cause: &Cause) {
-    let heals = match cause.severity {
-        Severity::Retried => "heals",
-        Severity::Stays => "stays",
+    let severity = match cause.severity {
+        Severity::Retried => "transient",
+        Severity::Stays => "needs action",
     };
     let _ = writeln!(page, "### {} · {}\n", cause.code, cause.reason);
     let _ = writeln!(page, "{} {} {}\n", cause.what, cause.why, cause.meaning);
     let _ = writeln!(
         page,
-        "Try: {}. · {heals} · `error.type` = `{}`\n",
+        "Try: {}. · {severity} · `error.type` = `{}`\n",
         cause.remedy, cause.name
     );
 }
 
 fn write_wire_codes(page: &mut String) {
-    page.push_str("## Codes of the wire protocol\n\n");
-    page.push_str("`TimAck.error.code` in replies to clients; `info` begins with one of the codes above where there is one.\n\n");
+    page.push_str("## Wire protocol codes\n\n");
+    page.push_str("Clients receive these codes in `TimAck.error.code`. If one of the codes above applies, `info` starts with it.\n\n");
     page.push_str("| code | name | meaning |\n|---|---|---|\n");
     for code in wire::ALL {
         let _ = writeln!(page, "| {} | {} | {} |", code.code, code.name, cell(code.meaning));

@@ -2,147 +2,147 @@
 
 use crate::{Cause, Severity};
 
-/// Nobody may call the API.
+/// The admin API has no usable token.
 pub static NOT_CONFIGURED: Cause = Cause {
     code: "TIM-A101",
     name: "admin_not_configured",
     reason: "AdminNotConfigured",
-    what: "Nobody may call the administrators' API.",
-    why: "No token is configured, or the file that holds them cannot be used; none has a default value.",
+    what: "The admin API has no usable token.",
+    why: "No token is configured, or the tokens file is unreadable or invalid. There is no default token.",
     meaning: "Nothing was changed.",
-    remedy: "take the token that was made with the cluster (Secret NAME-administrator, .tim/NAME/keys/administrator.token; pods that are older than the Secret take it once they are replaced: kubectl annotate timcluster NAME timcluster.io/restart=$(date +%s) --overwrite), or put what tim-node admin-token NAME --role ROLE prints into admin.tokens_file",
+    remedy: "use the token created with the cluster (Secret NAME-administrator or .tim/NAME/keys/administrator.token), or add the output of tim-node admin-token NAME --role ROLE to admin.tokens_file; pods older than the Secret need a restart to load it: kubectl annotate timcluster NAME timcluster.io/restart=$(date +%s) --overwrite",
     severity: Severity::Stays,
 };
 
-/// A caller has not said who it is.
+/// Admin API authentication failed.
 pub static NOT_AUTHENTICATED: Cause = Cause {
     code: "TIM-A102",
     name: "not_authenticated",
     reason: "NotAuthenticated",
-    what: "A caller of the administrators' API has not said who it is.",
-    why: "Token or password are missing or wrong.",
+    what: "Admin API authentication failed.",
+    why: "The token or password is missing or wrong.",
     meaning: "Nothing was changed.",
-    remedy: "send the header Authorization: Bearer TOKEN with a token that is configured; in the interfaces of tim, name and password of a console user",
+    remedy: "send the header Authorization: Bearer TOKEN with a configured token; for the tim-compatible interfaces, send a console user's name and password",
     severity: Severity::Stays,
 };
 
-/// A token may not do that.
+/// The token lacks permission for this operation.
 pub static ROLE_TOO_LOW: Cause = Cause {
     code: "TIM-A103",
     name: "role_too_low",
     reason: "RoleTooLow",
-    what: "A token may not do what was asked.",
-    why: "Its role is lower than the one that the message names.",
+    what: "The token lacks permission for this operation.",
+    why: "The operation requires a higher role, which the message names.",
     meaning: "Nothing was changed.",
-    remedy: "use a token of that role",
+    remedy: "use a token with the required role",
     severity: Severity::Stays,
 };
 
-/// A request cannot be understood.
+/// The admin API request is invalid.
 pub static INVALID_REQUEST: Cause = Cause {
     code: "TIM-A104",
     name: "invalid_request",
     reason: "InvalidRequest",
-    what: "A request of an administrator cannot be understood.",
-    why: "The body is not JSON, or a field is missing or outside its valid set.",
+    what: "The admin API request is invalid.",
+    why: "The body is not JSON, or a field is missing or has an invalid value.",
     meaning: "Nothing was changed.",
-    remedy: "correct what the message names; /api/v1/openapi.json describes every request below /api/v1, docs/how-to/administer.md the interfaces of tim",
+    remedy: "correct the request; see /api/v1/openapi.json for /api/v1, and docs/how-to/administer.md for the tim-compatible interfaces",
     severity: Severity::Stays,
 };
 
-/// There is no such account.
+/// The account does not exist.
 pub static NO_SUCH_ACCOUNT: Cause = Cause {
     code: "TIM-A105",
     name: "no_such_account",
     reason: "NoSuchAccount",
-    what: "There is no such account.",
-    why: "The id is misspelt, or is of another cluster.",
+    what: "The account does not exist.",
+    why: "The ID is mistyped or belongs to another cluster.",
     meaning: "Nothing was changed.",
-    remedy: "find the id by GET /api/v1/accounts?name=NAME&domain=DOMAIN",
+    remedy: "look up the ID with GET /api/v1/accounts?name=NAME&domain=DOMAIN",
     severity: Severity::Stays,
 };
 
-/// There is an account of that name.
+/// The account already exists.
 pub static ACCOUNT_EXISTS: Cause = Cause {
     code: "TIM-A106",
     name: "account_exists",
     reason: "AccountExists",
-    what: "There is an account of that name already.",
-    why: "Somebody registered it.",
+    what: "The account already exists.",
+    why: "The name is already registered in this domain.",
     meaning: "Nothing was changed.",
     remedy: "choose another name or domain",
     severity: Severity::Stays,
 };
 
-/// There is nothing under that path.
+/// No admin API route matches the request.
 pub static NO_SUCH_PATH: Cause = Cause {
     code: "TIM-A107",
     name: "no_such_path",
     reason: "NoSuchPath",
-    what: "There is nothing under the path of a request, or not for its method.",
-    why: "Path or method are misspelt, or belong to another version.",
+    what: "No admin API route matches the request.",
+    why: "The path or method is mistyped or belongs to another version.",
     meaning: "Nothing was changed.",
-    remedy: "see /api/v1/openapi.json for what there is",
+    remedy: "see /api/v1/openapi.json for the available routes",
     severity: Severity::Stays,
 };
 
-/// The body is too large.
+/// The admin API request body is too large.
 pub static BODY_TOO_LARGE: Cause = Cause {
     code: "TIM-A108",
     name: "body_too_large",
     reason: "BodyTooLarge",
-    what: "The body of an administrator's request is larger than it may be.",
-    why: "It has more bytes than admin.body_bytes_max.",
+    what: "The admin API request body is too large.",
+    why: "It exceeds admin.body_bytes_max.",
     meaning: "Nothing was changed.",
-    remedy: "send less at once, or raise admin.body_bytes_max",
+    remedy: "split the request, or raise admin.body_bytes_max",
     severity: Severity::Stays,
 };
 
-/// A request has taken too long.
+/// The admin API request timed out.
 pub static TIMED_OUT: Cause = Cause {
     code: "TIM-A109",
     name: "admin_request_timed_out",
     reason: "AdminRequestTimedOut",
-    what: "An administrator's request has taken longer than it may.",
-    why: "A database or another node is slow, or the body of the request did not arrive.",
-    meaning: "It is not known whether it was done; the audit log tells when it ends.",
-    remedy: "look what is there and ask again; admin.request_timeout_millis is the limit",
+    what: "The admin API request timed out.",
+    why: "A database or another node is slow, or the request body did not arrive.",
+    meaning: "The operation may still take effect; the audit log records when it finishes.",
+    remedy: "check the current state before retrying, or raise admin.request_timeout_millis",
     severity: Severity::Retried,
 };
 
-/// No node has a connection of that id.
+/// The connection does not exist.
 pub static NO_SUCH_CONNECTION: Cause = Cause {
     code: "TIM-A110",
     name: "no_such_connection",
     reason: "NoSuchConnection",
-    what: "There is no connection of that id.",
-    why: "The client has left or has logged in anew, which gives it another id.",
+    what: "The connection does not exist.",
+    why: "The client disconnected, or logged in again and received a new connection ID.",
     meaning: "Nothing was sent.",
-    remedy: "use the id that the answer to the newest login names (n2)",
+    remedy: "use the connection ID (n2) from the latest login response",
     severity: Severity::Stays,
 };
 
-/// There is no such room.
+/// The room does not exist.
 pub static NO_SUCH_ROOM: Cause = Cause {
     code: "TIM-A120",
     name: "no_such_room",
     reason: "NoSuchRoom",
-    what: "There is no such room.",
-    why: "The id is misspelt or is of another cluster, or the room has ended.",
+    what: "The room does not exist.",
+    why: "The ID is mistyped or belongs to another cluster, or the room was cancelled.",
     meaning: "Nothing was changed.",
-    remedy: "find the id by GET /api/v1/accounts/ACCOUNT/rooms",
+    remedy: "look up the ID with GET /api/v1/accounts/ACCOUNT/rooms",
     severity: Severity::Stays,
 };
 
-/// The rules of rosters and rooms do not allow it.
+/// A roster or room rule forbids the operation.
 pub static AGAINST_THE_RULES: Cause = Cause {
     code: "TIM-A121",
     name: "against_the_rules",
     reason: "AgainstTheRules",
-    what: "The rules of rosters and rooms do not allow what was asked.",
-    why: "The account in whose name it was asked could not do it either; the message names the rule.",
+    what: "A roster or room rule forbids the operation.",
+    why: "A request made on behalf of an account has that account's permissions. The message names the rule.",
     meaning: "Nothing was changed.",
-    remedy: "look at the room or the roster as it is now, and ask in the name of somebody who may",
+    remedy: "check the current state of the room or roster, and act on behalf of an account that has permission",
     severity: Severity::Stays,
 };
 

@@ -2,123 +2,123 @@
 
 use crate::{Cause, Severity};
 
-/// A command is not known, or not offered by this version.
+/// The command is not supported.
 pub static NOT_SUPPORTED: Cause = Cause {
     code: "TIM-P101",
     name: "command_not_supported",
     reason: "CommandNotSupported",
-    what: "A command is not known, or not offered by this version.",
-    why: "The client sent a command this server does not serve.",
-    meaning: "Nothing happened; the connection stays open.",
-    remedy: "leave the command out",
+    what: "The command is not supported.",
+    why: "The client sent a command that is unknown or not implemented in this version.",
+    meaning: "The command has no effect; the connection stays open.",
+    remedy: "do not send this command",
     severity: Severity::Stays,
 };
 
-/// A command is switched off in this cluster.
+/// The command is disabled in this cluster.
 pub static SWITCHED_OFF: Cause = Cause {
     code: "TIM-P102",
     name: "command_switched_off",
     reason: "CommandSwitchedOff",
-    what: "A command is switched off in this cluster.",
-    why: "Its number is in sessions.commands_off.",
-    meaning: "Nothing happened; the connection stays open.",
-    remedy: "leave the command out, or take its number off the list",
+    what: "The command is disabled in this cluster.",
+    why: "Its number is listed in sessions.commands_off.",
+    meaning: "The command has no effect; the connection stays open.",
+    remedy: "do not send this command, or remove it from sessions.commands_off",
     severity: Severity::Stays,
 };
 
-/// A client does something more often than it may.
+/// The client exceeded a rate limit.
 pub static TOO_FAST: Cause = Cause {
     code: "TIM-P103",
     name: "too_fast",
     reason: "TooFast",
-    what: "A client does something more often than it may.",
-    why: "A rate that is set in limits is used up.",
+    what: "The client exceeded a rate limit.",
+    why: "It sent requests faster than a setting in limits allows.",
     meaning: "Nothing was stored; the connection stays open.",
-    remedy: "send it again after the time that the message names, or raise the limit that it names",
+    remedy: "retry after the given delay, or raise the named limit",
     severity: Severity::Retried,
 };
 
-/// A frame holds a field outside its valid set.
+/// A frame has an invalid field.
 pub static INVALID_FIELD: Cause = Cause {
     code: "TIM-P104",
     name: "invalid_field",
     reason: "InvalidField",
-    what: "A frame holds a field outside its valid set.",
-    why: "The client sent a wrong or missing value.",
+    what: "A frame has an invalid field.",
+    why: "The client omitted a required value or sent an invalid one.",
     meaning: "Nothing was stored; the connection stays open.",
-    remedy: "correct the field that the message names",
+    remedy: "correct the field named in the message",
     severity: Severity::Stays,
 };
 
-/// An account has as many sessions as it may.
+/// The account has reached its session limit.
 pub static TOO_MANY_DEVICES: Cause = Cause {
     code: "TIM-P105",
     name: "too_many_devices",
     reason: "TooManyDevices",
-    what: "An account has as many sessions as it may.",
-    why: "Another device of it logged in a moment ago.",
-    meaning: "The login is refused; the sessions whose clients answer go on.",
-    remedy: "log in again after the time that the message names, or raise the limit that it names",
+    what: "The account has reached its session limit.",
+    why: "Another of its devices has just logged in.",
+    meaning: "The login is rejected. Sessions whose clients still respond stay open.",
+    remedy: "retry the login after the given delay, or raise the named limit",
     severity: Severity::Retried,
 };
 
-/// An account is blocked.
+/// The account is blocked.
 pub static ACCOUNT_BLOCKED: Cause = Cause {
     code: "TIM-P106",
     name: "account_blocked",
     reason: "AccountBlocked",
-    what: "An account is blocked.",
-    why: "Whoever runs the cluster has blocked it until the time that the message names.",
-    meaning: "It cannot log in, and its sessions have ended. What it is sent waits for it.",
-    remedy: "wait, or have the block lifted",
+    what: "The account is blocked.",
+    why: "An administrator blocked it until the time given in the message.",
+    meaning: "Its sessions were closed and it cannot log in. Messages sent to it are stored for later delivery.",
+    remedy: "wait for the block to expire, or ask an administrator to remove it",
     severity: Severity::Stays,
 };
 
-/// A frame or request is larger than it may be.
+/// A frame or request is too large.
 pub static FRAME_TOO_LARGE: Cause = Cause {
     code: "TIM-P107",
     name: "frame_too_large",
     reason: "FrameTooLarge",
-    what: "A frame or request is larger than it may be.",
-    why: "It has more bytes than limits.frame_bytes_max, or, before a login, than limits.login_frame_bytes_max.",
-    meaning: "It was not read; as what follows it cannot be read either, the connection is closed.",
-    remedy: "send smaller frames, or raise the limit that is named",
+    what: "A frame or request is too large.",
+    why: "It exceeds limits.frame_bytes_max or, before login, limits.login_frame_bytes_max.",
+    meaning: "The node does not read it and closes the connection, because the data after it cannot be read either.",
+    remedy: "send smaller frames, or raise the named limit",
     severity: Severity::Stays,
 };
 
-/// A request does not arrive.
+/// The node timed out reading a request.
 pub static REQUEST_TOO_SLOW: Cause = Cause {
     code: "TIM-P108",
     name: "request_too_slow",
     reason: "RequestTooSlow",
-    what: "A request does not arrive.",
-    why: "The client, or the way to it, is too slow or has stopped.",
-    meaning: "Nothing happened; the connection is closed.",
-    remedy: "send it again",
+    what: "The node timed out reading a request.",
+    why: "The client or its network is slow or has stalled.",
+    meaning: "The request has no effect; the connection is closed.",
+    remedy: "retry the request",
     severity: Severity::Retried,
 };
 
-/// An account may not do what it asked for.
+/// The operation is not allowed for this account.
 pub static REFUSED_BY_A_RULE: Cause = Cause {
     code: "TIM-P109",
     name: "refused_by_a_rule",
     reason: "RefusedByARule",
-    what: "An account may not do what it asked for.",
-    why: "A rule of rosters or rooms is in the way; the message names it.",
+    what: "The operation is not allowed for this account.",
+    why: "A roster or room rule forbids it. The message names the rule.",
     meaning: "Nothing was stored; the connection stays open.",
-    remedy: "do first what the message says",
+    remedy: "complete the step given in the message, then retry",
     severity: Severity::Stays,
 };
 
-/// What a request names is not there, or is somebody else's.
+/// The requested object does not exist or belongs to another account.
 pub static NO_SUCH_OBJECT: Cause = Cause {
     code: "TIM-P110",
     name: "no_such_object",
     reason: "NoSuchObject",
-    what: "What a request names is not there, or is somebody else's.",
-    why: "It never was, is gone, or is named by something else than its id.",
+    what: "The requested object does not exist or belongs to another account.",
+    why: "It never existed or was deleted, or the request does not refer to it by ID.",
     meaning: "Nothing was stored; the connection stays open.",
-    remedy: "name it as the message says",
+    remedy: "use the ID described in the message",
     severity: Severity::Stays,
 };
 

@@ -2,51 +2,51 @@
 
 use crate::{Cause, Severity};
 
-/// A DSN has a scheme that is not known.
+/// A DSN has an unknown scheme.
 pub static UNKNOWN_SCHEME: Cause = Cause {
     code: "TIM-S101",
     name: "unknown_database_scheme",
     reason: "UnknownDatabaseScheme",
-    what: "A DSN has a scheme that is not known.",
-    why: "Known are sqlite, postgres, postgresql, mysql and mariadb.",
-    meaning: "Nothing was changed. It will not change by itself.",
+    what: "A DSN has an unknown scheme.",
+    why: "The supported schemes are sqlite, postgres, postgresql, mysql and mariadb.",
+    meaning: "Nothing was changed. The error persists until the DSN is corrected.",
     remedy: "correct the DSN in its Secret",
     severity: Severity::Stays,
 };
 
-/// The Secret that holds a DSN, or its key, does not exist.
+/// A DSN Secret, or the key within it, does not exist.
 pub static SECRET_MISSING: Cause = Cause {
     code: "TIM-S102",
     name: "database_secret_missing",
     reason: "DatabaseSecretMissing",
-    what: "The Secret that holds a DSN, or its key, does not exist.",
-    why: "It was not applied yet, or has another name or key.",
-    meaning: "Nothing is lost; the cluster starts as soon as it is there.",
-    remedy: "apply the Secret with the key that databases[].dsnSecretRef names",
+    what: "A DSN Secret, or the key within it, does not exist.",
+    why: "The Secret has not been applied, or its name or key is different.",
+    meaning: "The cluster starts as soon as the Secret is available. No data is lost.",
+    remedy: "apply the Secret with the name and key given in databases[].dsnSecretRef",
     severity: Severity::Retried,
 };
 
-/// A database does not answer.
+/// A database is unreachable.
 pub static UNREACHABLE: Cause = Cause {
     code: "TIM-S103",
     name: "storage_unavailable",
     reason: "DatabaseUnreachable",
-    what: "A database does not answer.",
-    why: "It is down, the network refuses, or the address is wrong.",
-    meaning: "Messages for its slots wait at the sender, none that was acknowledged is lost; other databases work.",
-    remedy: "check that the database runs and accepts connections from the nodes",
+    what: "A database is unreachable.",
+    why: "It is down, the network is blocking connections, or the address is wrong.",
+    meaning: "Messages for its slots are queued at the sender. No acknowledged message is lost, and other databases are unaffected.",
+    remedy: "check that the database is running and accepts connections from the nodes",
     severity: Severity::Retried,
 };
 
-/// A database refuses the user.
+/// A database denied access.
 pub static ACCESS_DENIED: Cause = Cause {
     code: "TIM-S104",
     name: "database_access_denied",
     reason: "DatabaseAccessDenied",
-    what: "A database refuses the user.",
-    why: "User, password or rights in the DSN are wrong.",
-    meaning: "Nothing was changed; it is tried again.",
-    remedy: "correct user and password in the Secret, or grant the rights",
+    what: "A database denied access.",
+    why: "The user or password in the DSN is wrong, or the user lacks privileges.",
+    meaning: "Nothing was changed. The node keeps retrying.",
+    remedy: "correct the user and password in the Secret, or grant the missing privileges",
     severity: Severity::Retried,
 };
 
@@ -56,81 +56,81 @@ pub static FOREIGN_CLUSTER: Cause = Cause {
     name: "database_of_other_cluster",
     reason: "DatabaseOfOtherCluster",
     what: "A database belongs to another cluster.",
-    why: "It was bound to another clusterId when it was first used.",
-    meaning: "Nothing was changed; it is not used.",
-    remedy: "give the cluster a database of its own, or the clusterId that the database is bound to",
+    why: "It was bound to a different clusterId on first use.",
+    meaning: "The node does not use or modify the database.",
+    remedy: "use a separate database for this cluster, or set clusterId to the one the database is bound to",
     severity: Severity::Stays,
 };
 
-/// A database has a schema of a newer version.
+/// A database schema is too new for this node.
 pub static SCHEMA_TOO_NEW: Cause = Cause {
     code: "TIM-S106",
     name: "database_schema_too_new",
     reason: "DatabaseSchemaTooNew",
-    what: "A database has a schema of a newer version.",
-    why: "A newer node has migrated it.",
-    meaning: "Nothing was changed; this node does not use it.",
-    remedy: "run the version that migrated it, or a newer one",
+    what: "A database schema is too new for this node.",
+    why: "A node running a newer version migrated it.",
+    meaning: "This node does not use or modify the database.",
+    remedy: "upgrade to the version that migrated the schema, or later",
     severity: Severity::Stays,
 };
 
-/// A database has no space left.
+/// A database is out of space.
 pub static DISK_FULL: Cause = Cause {
     code: "TIM-S107",
     name: "database_disk_full",
     reason: "DatabaseDiskFull",
-    what: "A database has no space left.",
+    what: "A database is out of space.",
     why: "The volume or the tablespace is full.",
-    meaning: "Writes are refused, reads go on, nothing acknowledged is lost. It will not change by itself.",
-    remedy: "make room: raise spec.storage.size, or free space on the database server",
+    meaning: "Writes fail until space is available; reads continue. No acknowledged message is lost.",
+    remedy: "raise spec.storage.size, or free space on the database server",
     severity: Severity::Retried,
 };
 
-/// A database was sealed with another storage key.
+/// A database is encrypted with a different storage key.
 pub static WRONG_STORAGE_KEY: Cause = Cause {
     code: "TIM-S108",
     name: "wrong_storage_key",
     reason: "WrongStorageKey",
-    what: "A database was sealed with another storage key.",
+    what: "A database is encrypted with a different storage key.",
     why: "The storage key Secret was replaced, or belongs to another cluster.",
-    meaning: "Nothing was changed; nothing can be read without the right key.",
+    meaning: "Nothing was changed. The data is unreadable without the original key.",
     remedy: "restore the Secret that holds the storage key",
     severity: Severity::Stays,
 };
 
-/// A database did not answer in time.
+/// A database request timed out.
 pub static TIMEOUT: Cause = Cause {
     code: "TIM-S109",
     name: "storage_timeout",
     reason: "DatabaseTimeout",
-    what: "A database did not answer in time.",
-    why: "It is overloaded, or a lock is held.",
-    meaning: "The outcome is settled before anything is said to the sender.",
-    remedy: "look at the load of the database",
+    what: "A database request timed out.",
+    why: "The database is overloaded, or the request is waiting for a lock.",
+    meaning: "The node determines whether the write committed before it responds to the sender.",
+    remedy: "check the database's load and locks",
     severity: Severity::Retried,
 };
 
-/// A DSN cannot be understood.
+/// A DSN is invalid.
 pub static MALFORMED_DSN: Cause = Cause {
     code: "TIM-S110",
     name: "database_dsn_malformed",
     reason: "DatabaseDsnMalformed",
-    what: "A DSN cannot be understood.",
-    why: "Its scheme is known, but file, host, port or database name is missing or wrong.",
-    meaning: "Nothing was changed. It will not change by itself.",
-    remedy: "write sqlite:PATH, postgres://USER:PASSWORD@HOST:PORT/DATABASE or mysql://USER:PASSWORD@HOST:PORT/DATABASE",
+    what: "A DSN is invalid.",
+    why: "The scheme is supported, but the file, host, port or database name is missing or malformed.",
+    meaning: "Nothing was changed. The error persists until the DSN is corrected.",
+    remedy: "use sqlite:PATH, postgres://USER:PASSWORD@HOST:PORT/DATABASE or mysql://USER:PASSWORD@HOST:PORT/DATABASE",
     severity: Severity::Stays,
 };
 
-/// The partition map names a database that the configuration does not have.
+/// The partition map refers to a database that is not configured.
 pub static UNKNOWN_DATABASE: Cause = Cause {
     code: "TIM-S111",
     name: "database_not_configured",
     reason: "DatabaseNotConfigured",
-    what: "The partition map names a database that the configuration does not have.",
-    why: "Its entry or its Secret was removed, or has not arrived at this node yet.",
-    meaning: "Messages for its slots wait at the sender, none that was acknowledged is lost.",
-    remedy: "declare the database and its DSN again",
+    what: "The partition map refers to a database that is not configured.",
+    why: "Its entry or Secret was removed, or has not reached this node yet.",
+    meaning: "Messages for its slots are queued at the sender. No acknowledged message is lost.",
+    remedy: "add the database and its DSN back to the configuration",
     severity: Severity::Retried,
 };
 
@@ -140,81 +140,81 @@ pub static COMMIT_IN_DOUBT: Cause = Cause {
     name: "database_commit_in_doubt",
     reason: "DatabaseCommitInDoubt",
     what: "The outcome of a commit is unknown.",
-    why: "The connection to the database broke while it committed.",
-    meaning: "Messages are looked for before anything is said to their senders; none is lost or doubled.",
-    remedy: "check the database and the network to it if this repeats",
+    why: "The database connection was lost during the commit.",
+    meaning: "The node checks which messages were stored before it responds to their senders. None are lost or duplicated.",
+    remedy: "if this recurs, check the database and the network",
     severity: Severity::Retried,
 };
 
-/// Two DSNs lead to one database.
+/// Two DSNs point to the same database.
 pub static DATABASE_TWICE: Cause = Cause {
     code: "TIM-S113",
     name: "database_used_twice",
     reason: "DatabaseUsedTwice",
-    what: "Two DSNs lead to one database.",
-    why: "A database is bound to the name it was first used under, and the specification gives it another.",
-    meaning: "Nothing was changed; it is not used under the second name.",
-    remedy: "give each entry of databases a database of its own",
+    what: "Two DSNs point to the same database.",
+    why: "A database is bound to its name on first use, and the spec now lists it under a different name.",
+    meaning: "Nothing was changed. The database is not used under the second name.",
+    remedy: "use a separate database for each entry in databases",
     severity: Severity::Stays,
 };
 
-/// A row of a database is damaged.
+/// A database row is corrupt.
 pub static DAMAGED_ROW: Cause = Cause {
     code: "TIM-S114",
     name: "database_row_damaged",
     reason: "DatabaseRowDamaged",
-    what: "A row of a database is damaged.",
-    why: "Its seal does not open with the storage key, or it stands where it does not belong.",
+    what: "A database row is corrupt.",
+    why: "It cannot be decrypted with the storage key, or it is stored in the wrong place.",
     meaning: "The row is not used; nothing was changed.",
-    remedy: "restore the database from a backup, or find out who else writes to it",
+    remedy: "restore the database from a backup, or check whether another application writes to it",
     severity: Severity::Stays,
 };
 
-/// The fence of a range does not agree with a node's map.
+/// A slot range's fence (its ownership record in the database) does not match a node's partition map.
 pub static FENCE_REFUSED: Cause = Cause {
     code: "TIM-S115",
     name: "fence_refused",
     reason: "FenceRefused",
-    what: "The fence of a range does not agree with a node's map.",
-    why: "The range was moved, or is about to be; the node has an older map.",
-    meaning: "Nothing was changed; the node takes the newer map and tries again.",
-    remedy: "nothing, unless it lasts; then look at the running repartition",
+    what: "A slot range's fence (its ownership record in the database) does not match a node's partition map.",
+    why: "The range has moved or is about to move, and the node's map is stale.",
+    meaning: "Nothing was changed. The node loads the newer map and retries.",
+    remedy: "if this persists, check the running repartition",
     severity: Severity::Retried,
 };
 
-/// A database refused a statement.
+/// A database rejected a statement.
 pub static ENGINE: Cause = Cause {
     code: "TIM-S116",
     name: "database_error",
     reason: "DatabaseError",
-    what: "A database refused a statement.",
-    why: "The reason is in the log of the node and of the database.",
-    meaning: "The transaction was rolled back; nothing acknowledged is lost. It is tried again.",
-    remedy: "look at the log of the database",
+    what: "A database rejected a statement.",
+    why: "The node log and the database log give the reason.",
+    meaning: "The transaction was rolled back and will be retried. No acknowledged message is lost.",
+    remedy: "check the database log",
     severity: Severity::Retried,
 };
 
-/// Something is larger than the store takes.
+/// A value is too large to store.
 pub static TOO_LARGE: Cause = Cause {
     code: "TIM-S117",
     name: "row_too_large",
     reason: "RowTooLarge",
-    what: "Something is larger than the store takes.",
-    why: "A message's body or a profile is over the limit that every engine can hold.",
+    what: "A value is too large to store.",
+    why: "A message body or profile exceeds the size that all supported database engines can store.",
     meaning: "Nothing was changed.",
-    remedy: "send large contents as a reference",
+    remedy: "store large content elsewhere and send a link",
     severity: Severity::Stays,
 };
 
-/// Accounts have their ids by another rule.
+/// The account ID settings do not match the accounts in a database.
 pub static OTHER_ACCOUNT_IDS: Cause = Cause {
     code: "TIM-S118",
     name: "other_account_ids",
     reason: "OtherAccountIds",
-    what: "The accounts in a database have their ids by another rule than the node has now.",
-    why: "accounts.ids, accounts.salt, accounts.seed or accounts.mask_seed was changed after the first account was made.",
-    meaning: "Nothing was changed; the node does not use the database, since nobody would find the own account by the new rule.",
-    remedy: "set the key back to what it was; a new rule needs empty databases",
+    what: "The account ID settings do not match the accounts in a database.",
+    why: "accounts.ids, accounts.salt, accounts.seed or accounts.mask_seed was changed after the first account was created.",
+    meaning: "The node does not use or modify the database, because login names would no longer resolve to their accounts.",
+    remedy: "restore the previous value; changing these settings requires empty databases",
     severity: Severity::Stays,
 };
 

@@ -21,7 +21,7 @@ pub static ALL: &[WireCode] = &[
     WireCode {
         code: 4101,
         name: "HASEXIST",
-        meaning: "The account, friend or member exists already.",
+        meaning: "The account, friend or member already exists.",
     },
     WireCode {
         code: 4102,
@@ -31,27 +31,27 @@ pub static ALL: &[WireCode] = &[
     WireCode {
         code: 4103,
         name: "EXPIREOP",
-        meaning: "The operation has been overtaken by another one.",
+        meaning: "The operation was superseded by another.",
     },
     WireCode {
         code: 4104,
         name: "PARAMS",
-        meaning: "A field of the frame is missing, wrong, or the command is not offered.",
+        meaning: "A field is missing or invalid, or the command is not supported.",
     },
     WireCode {
         code: 4105,
         name: "PERM_DENIED",
-        meaning: "Not allowed: wrong login, not friends, not a member, or not the owner.",
+        meaning: "Permission denied: wrong credentials, not friends, not a member, or not the owner.",
     },
     WireCode {
         code: 4106,
         name: "ACCOUNT",
-        meaning: "The account or room id is malformed or does not exist.",
+        meaning: "The account or room ID is malformed or does not exist.",
     },
     WireCode {
         code: 4107,
         name: "INTERFACE",
-        meaning: "The operation is not offered with this user system.",
+        meaning: "The configured user system does not support the operation.",
     },
     WireCode {
         code: 4108,
@@ -61,12 +61,12 @@ pub static ALL: &[WireCode] = &[
     WireCode {
         code: 4109,
         name: "NOEXIST",
-        meaning: "There is nothing to act on.",
+        meaning: "The target of the operation does not exist.",
     },
     WireCode {
         code: 4110,
         name: "BLOCK",
-        meaning: "The other side has blocked the caller.",
+        meaning: "The other account or the room has blocked the caller.",
     },
     WireCode {
         code: 4111,
@@ -81,51 +81,51 @@ pub static ALL: &[WireCode] = &[
     WireCode {
         code: 4113,
         name: "FORMAT",
-        meaning: "The JSON of the frame cannot be read.",
+        meaning: "The frame contains invalid JSON.",
     },
     WireCode {
         code: 4114,
         name: "BIGDATA",
-        meaning: "A big-data frame is not as long as it says, or names no target.",
+        meaning: "A big-data frame does not match its declared length, or has no target.",
     },
     WireCode {
         code: 4115,
         name: "TOKEN",
-        meaning: "The login token is unknown, used, or has run out.",
+        meaning: "The login token is unknown, already used or expired.",
     },
     WireCode {
         code: 4116,
         name: "PING",
-        meaning: "Too many pings without an answer.",
+        meaning: "Too many unanswered pings.",
     },
     WireCode {
         code: 4117,
         name: "REPEAT",
-        meaning: "The operation has been done already.",
+        meaning: "The operation was already performed.",
     },
     WireCode {
         code: 5101,
         name: "UNDEFINED",
-        meaning: "An unexpected failure; the node's log has the cause.",
+        meaning: "Unexpected error; see the node log for the cause.",
     },
     WireCode {
         code: 5102,
         name: "BLOCKHANDLE",
-        meaning: "The operation is blocked just now.",
+        meaning: "The operation is temporarily blocked.",
     },
     WireCode {
         code: 5103,
         name: "DATABASE",
-        meaning: "The database did not take the operation; nothing was stored.",
+        meaning: "The database operation failed; nothing was stored.",
     },
     WireCode {
         code: 5104,
         name: "OVERLOAD",
-        meaning: "The node is at one of its limits; try again later.",
+        meaning: "The node has reached a capacity limit; retry later.",
     },
     WireCode {
         code: 5105,
         name: "OVERHZ",
-        meaning: "More frames than the client may send in a second.",
+        meaning: "The client exceeded its rate limit (frames per second).",
     },
 ];
