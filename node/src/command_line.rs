@@ -21,11 +21,11 @@ const EXIT_FAILED: u8 = 1;
 /// A wait ran out.
 const EXIT_TIMEOUT: u8 = 4;
 
-/// A node of a TimCluster.
+/// A TimCluster node.
 #[derive(Debug, Parser)]
 #[command(name = "tim-node", version, about, arg_required_else_help = true)]
 struct CommandLine {
-    /// Print the effective configuration, secrets hidden, and exit.
+    /// Print the effective configuration with secrets redacted, and exit.
     #[arg(long)]
     dump_config: bool,
     #[command(flatten)]
@@ -34,40 +34,40 @@ struct CommandLine {
     command: Option<Command>,
 }
 
-/// Where the configuration comes from: these files in order, then the variables `TIM_SECTION__KEY`.
+/// Configuration sources: these files in order, then `TIM_SECTION__KEY` environment variables.
 #[derive(Debug, Args)]
 struct Source {
-    /// A TOML file; may be given several times, later ones win.
+    /// TOML configuration file. Repeatable; later files override earlier ones.
     #[arg(long, global = true, value_name = "FILE")]
     config: Vec<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run the node until it is told to stop.
+    /// Run the node until it is stopped.
     Run,
-    /// Ask the node on this machine to hand over its users and leave.
+    /// Drain the local node: move its clients to other nodes and leave the cluster.
     Drain {
-        /// Return when nothing is left on it.
+        /// Wait for the drain to finish.
         #[arg(long)]
         wait: bool,
-        /// Longest wait, in seconds; the node closes what is left then.
+        /// Drain timeout in seconds, after which the node closes its remaining connections.
         #[arg(long, default_value_t = 300)]
         timeout: u64,
     },
-    /// Make a token for the administrators' API: prints it once, and the lines for admin.tokens_file.
+    /// Create an admin API token. Prints the token once, followed by its entry for admin.tokens_file.
     AdminToken {
-        /// Whose it is; the audit log names it.
+        /// Token name, recorded in the audit log.
         #[arg(value_parser = administrator_name)]
         name: String,
-        /// What it may do.
+        /// Role to grant.
         #[arg(long, value_enum)]
         role: RoleArgument,
     },
-    /// Make a console user of the HTTP admin API of tim 2.0: reads the password from the first line of the input, and
-    /// prints the lines for admin.tokens_file.
+    /// Create a console user for the tim 2.0 HTTP admin API. Reads the password from the first line of
+    /// standard input and prints the entry for admin.tokens_file.
     AdminPassword {
-        /// As in the header `username`.
+        /// User name, as sent in the `username` header.
         #[arg(value_parser = administrator_name)]
         name: String,
     },
@@ -76,11 +76,11 @@ enum Command {
 /// The roles, as they are typed.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum RoleArgument {
-    /// Look: profiles, blocks, who is online.
+    /// View profiles, blocks and online accounts.
     Read,
-    /// Also block, end sessions, change profiles, make and remove virtual rooms.
+    /// As read, plus block accounts, close sessions, update profiles and manage virtual rooms.
     Operate,
-    /// Also register, set passwords, make login tokens.
+    /// As operate, plus register accounts, set passwords and create login tokens.
     Admin,
 }
 
@@ -97,7 +97,7 @@ impl From<RoleArgument> for Role {
 fn administrator_name(name: &str) -> Result<String, String> {
     match tim_config::is_administrator_name(name) {
         true => Ok(name.to_owned()),
-        false => Err("a name has 1 to 64 letters, digits, '-', '_', '.' and '@'".to_owned()),
+        false => Err("must be 1 to 64 characters: letters, digits, '-', '_', '.' or '@'".to_owned()),
     }
 }
 
@@ -129,7 +129,7 @@ pub fn main() -> ExitCode {
         },
         Some(Command::Drain { wait, timeout }) => drain(&config, wait, Duration::from_secs(timeout)),
         Some(Command::AdminToken { .. } | Command::AdminPassword { .. }) | None => say(
-            &Report::new(&causes::USAGE, "nothing to do").with_remedy("tim-node run --config FILE"),
+            &Report::new(&causes::USAGE, "no subcommand given").with_remedy("tim-node run --config FILE"),
             EXIT_USAGE,
         ),
     }
@@ -169,10 +169,10 @@ fn admin_token(name: &str, role: Role) -> ExitCode {
     let made = crate::admin::new_token(name, role);
     // The secret apart from what may be kept: the lines can go straight into the file.
     eprintln!(
-        "The token of {name}; it is shown this once and kept nowhere:\n{}\n",
+        "Token for {name} (shown only once and not stored):\n{}\n",
         made.token
     );
-    eprintln!("For admin.tokens_file, or with [[admin.tokens]] for the node's configuration:");
+    eprintln!("Add this to admin.tokens_file, or to the node configuration as [[admin.tokens]]:");
     print!("{}", made.lines);
     ExitCode::SUCCESS
 }
@@ -207,9 +207,12 @@ fn drain(config: &NodeConfig, wait: bool, limit: Duration) -> ExitCode {
         Ok(false) => {
             let report = Report::new(
                 &causes::WAIT_RAN_OUT,
-                format!("the drain is under way after {} s", limit.as_secs()),
+                format!("the drain is still in progress after {} s", limit.as_secs()),
             );
-            say(&report.with_remedy("wait again"), EXIT_TIMEOUT)
+            say(
+                &report.with_remedy("run tim-node drain --wait again"),
+                EXIT_TIMEOUT,
+            )
         }
         Err(error) => say(&reported(error), EXIT_FAILED),
     }
