@@ -42,7 +42,7 @@ async fn in_time(
     let millis = state.access.config().request_timeout_millis;
     let served = tokio::time::timeout(Duration::from_millis(millis), Box::pin(serve)).await;
     served.unwrap_or_else(|_| {
-        let observed = format!("the request has taken more than {millis} ms");
+        let observed = format!("the request timed out after {millis} ms");
         Err(Problem::new(
             StatusCode::GATEWAY_TIMEOUT,
             &causes::TIMED_OUT,
@@ -52,7 +52,7 @@ async fn in_time(
 }
 
 fn too_many() -> Problem {
-    let observed = "as many requests are served as admin.requests_max allows";
+    let observed = "too many concurrent requests (admin.requests_max)";
     Problem::new(
         StatusCode::SERVICE_UNAVAILABLE,
         &node_causes::OVERLOADED,
@@ -64,7 +64,7 @@ fn too_many() -> Problem {
 pub(super) async fn body(body: Body, state: &AdminState) -> Result<Bytes, Problem> {
     let most = state.access.config().body_bytes_max as usize;
     axum::body::to_bytes(body, most).await.map_err(|_| {
-        let observed = format!("the body has more than {most} bytes, or broke off");
+        let observed = format!("the body exceeds {most} bytes or is truncated");
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, &causes::BODY_TOO_LARGE, observed)
     })
 }

@@ -19,22 +19,22 @@ pub(super) struct Problem {
     wire: Option<ErrorCode>,
 }
 
-/// What is wrong and what to do.
+/// An error, with its cause and remedy.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = Problem)]
 pub(super) struct Document<'problem> {
     /// The HTTP status.
     status: u16,
-    /// Our code; `tim explain CODE` and docs/reference/errors.md tell more.
+    /// Error code. See `tim explain CODE` or docs/reference/errors.md.
     code: &'problem str,
-    /// What has happened, in general.
+    /// Summary of the error type.
     title: &'problem str,
-    /// What was observed.
+    /// Details of this occurrence.
     detail: &'problem str,
-    /// The field or parameter that is wrong, if it is one.
+    /// The invalid field or parameter, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     field: Option<&'problem str>,
-    /// What to do.
+    /// Suggested fix.
     remedy: &'problem str,
 }
 
@@ -67,12 +67,12 @@ impl Problem {
     }
 
     pub(super) fn no_such_account() -> Self {
-        let observed = "there is no account of that id or name";
+        let observed = "no account has this ID or name";
         Self::new(StatusCode::NOT_FOUND, &causes::NO_SUCH_ACCOUNT, observed)
     }
 
     pub(super) fn no_such_room() -> Self {
-        let observed = "there is no room of that id, or it has ended";
+        let observed = "the room does not exist or was cancelled";
         Self::new(StatusCode::NOT_FOUND, &causes::NO_SUCH_ROOM, observed)
     }
 
@@ -128,13 +128,13 @@ impl From<Refusal> for Problem {
             return problem.with_wire(refusal.code);
         }
         if refusal.error_type == causes::NO_SUCH_ROOM.name {
-            let observed = "there is no room of that id";
+            let observed = "no room has this ID";
             let problem = Self::new(StatusCode::NOT_FOUND, &causes::NO_SUCH_ROOM, observed);
             return problem.with_wire(refusal.code);
         }
         match refusal.code {
             ErrorCode::HasExist => {
-                let observed = "an account of that name and domain exists";
+                let observed = "an account with this name and domain already exists";
                 return Self::new(StatusCode::CONFLICT, &causes::ACCOUNT_EXISTS, observed);
             }
             ErrorCode::Account => return Self::no_such_account(),

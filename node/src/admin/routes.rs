@@ -78,7 +78,7 @@ async fn page(State(state): State<AdminState>) -> Response {
         Some(node) => pages::admin(node).into_response(),
         None => (
             StatusCode::SERVICE_UNAVAILABLE,
-            "A TimCluster node that is starting; see /readyz.\n",
+            "This TimCluster node is starting; see /readyz.\n",
         )
             .into_response(),
     }
@@ -126,7 +126,7 @@ async fn drain(
     if !arrival.remote.ip().is_loopback() {
         return (
             StatusCode::FORBIDDEN,
-            "A drain is asked for from this machine, or over the peer port.\n",
+            "Drain requests are accepted only from the local machine or on the peer port.\n",
         )
             .into_response();
     }

@@ -55,7 +55,7 @@ const TOO_SLOW: u16 = 1013;
 /// Takes a connection, if the cluster offers this at all and there is room.
 pub(super) async fn upgrade(State(state): State<AdminState>, request: Request) -> Response {
     if !state.access.config().tim_2_1_websocket {
-        let observed = "the WebSocket of tim 2.1 is switched off (admin.tim_2_1_websocket)";
+        let observed = "the tim 2.1 admin WebSocket is disabled (admin.tim_2_1_websocket)";
         return Problem::new(StatusCode::NOT_FOUND, &NO_SUCH_PATH, observed).into_response();
     }
     match Box::pin(try_upgrade(state, request)).await {
@@ -70,7 +70,7 @@ async fn try_upgrade(state: AdminState, request: Request) -> Result<Response, Pr
     let from = address(&parts)?;
     let Ok(place) = Arc::clone(&state.access.sockets).try_acquire_owned() else {
         node.metrics.limit_reached("admin.websockets_max");
-        let observed = "as many connections are open as admin.websockets_max allows";
+        let observed = "too many open connections (admin.websockets_max)";
         return Err(Problem::new(
             StatusCode::SERVICE_UNAVAILABLE,
             &OVERLOADED,
@@ -184,8 +184,8 @@ impl Talk {
 
     async fn handle(&mut self, socket: &mut WebSocket, happened: Happened) -> Result<(), End> {
         match happened {
-            Happened::TooLate => Err(End(Some((POLICY, "nobody has said who it is in time")))),
-            Happened::News(None) => Err(End(Some((TOO_SLOW, "news were missed")))),
+            Happened::TooLate => Err(End(Some((POLICY, "authentication timed out")))),
+            Happened::News(None) => Err(End(Some((TOO_SLOW, "presence events were dropped")))),
             Happened::News(Some(news)) => send(socket, told(&news)).await,
             Happened::Posted(inputs) => {
                 for input in inputs {
@@ -218,7 +218,7 @@ impl Talk {
                 let ack = Box::pin(self.authenticate(bean)).await;
                 send(socket, socket_answer(&ack)).await
             }
-            _ if self.name.is_none() => Err(End(Some((POLICY, "the first frame has to say who it is")))),
+            _ if self.name.is_none() => Err(End(Some((POLICY, "the first frame must authenticate")))),
             SocketFrame::Subscribe(bean) if bean.sub_type == Some(ONLINE) => {
                 let observed = Observed::begin(Interface::WebSocket, "watch_online");
                 self.watcher.get_or_insert_with(|| Watcher::new(&self.node));
@@ -352,6 +352,6 @@ async fn send(socket: &mut WebSocket, frame: Bytes) -> Result<(), End> {
     match tokio::time::timeout(SEND_LIMIT, socket.send(Message::Binary(frame))).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(_)) => Err(End(None)),
-        Err(_) => Err(End(Some((TOO_SLOW, "frames are not taken")))),
+        Err(_) => Err(End(Some((TOO_SLOW, "the client is not reading frames")))),
     }
 }

@@ -90,7 +90,7 @@ pub(in crate::admin) fn started(state: &AdminState) -> Result<Arc<Node>, Problem
 pub(in crate::admin) fn address(parts: &Parts) -> Result<IpAddr, Problem> {
     let arrival = parts.extensions.get::<Arrival>();
     arrival.map(|arrival| arrival.remote.ip()).ok_or_else(|| {
-        let observed = "where the request comes from is not known";
+        let observed = "the request's source address is unknown";
         Problem::new(StatusCode::UNAUTHORIZED, &causes::NOT_AUTHENTICATED, observed)
     })
 }
@@ -100,7 +100,7 @@ fn is_enough<N: Needs>(name: &str, role: Role) -> Result<(), Problem> {
         return Ok(());
     }
     let observed = format!(
-        "the token {name} has the role {}; {} is needed",
+        "token {name} has role {}; {} is required",
         role.as_str(),
         N::ROLE.as_str()
     );
@@ -172,7 +172,7 @@ impl<N> Caller<N> {
             outcome
         });
         done.await.unwrap_or_else(|_| {
-            let observed = "the call has broken off";
+            let observed = "the call was aborted";
             Err(Problem::new(
                 StatusCode::INTERNAL_SERVER_ERROR,
                 &causes::TIMED_OUT,

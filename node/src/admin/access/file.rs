@@ -63,7 +63,7 @@ fn first_token(path: &Path) -> Result<Option<Token>, Report> {
     let is_token = token.bytes().all(|byte| byte.is_ascii_graphic());
     if !is_token || !FIRST_TOKEN_LENGTH.contains(&token.len()) {
         let (least, most) = (FIRST_TOKEN_LENGTH.start(), FIRST_TOKEN_LENGTH.end());
-        let reason = format!("a token is one word of {least} to {most} ASCII characters");
+        let reason = format!("a token must be {least} to {most} ASCII characters without spaces");
         return Err(unreadable(path, key, &reason));
     }
     Ok(Some(Token {
@@ -102,7 +102,7 @@ impl Access {
             };
             if known != **self.known.load() {
                 let (tokens, users) = (known.tokens.len(), known.users.len());
-                tracing::info!(tokens, users, "administrators have changed");
+                tracing::info!(tokens, users, "admin credentials reloaded");
                 self.known.store(Arc::new(known));
             }
         }

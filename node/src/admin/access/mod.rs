@@ -148,7 +148,7 @@ impl Known {
     fn unconfigured(&self) -> Problem {
         let why = match &self.trouble {
             None => "no token is configured".to_owned(),
-            Some(report) => format!("no token can be used: {}", report.observed()),
+            Some(report) => format!("no usable token: {}", report.observed()),
         };
         Problem::new(StatusCode::FORBIDDEN, &causes::NOT_CONFIGURED, why)
     }
@@ -197,7 +197,7 @@ impl Access {
             return Ok(caller);
         }
         self.failures.take(from, &node.metrics)?;
-        Err(wrong("the token is not one of those that are configured"))
+        Err(wrong("unknown token"))
     }
 
     /// Whether the right token gets in now. A random one does however many wrong ones come from its address: many callers
@@ -250,7 +250,7 @@ impl Access {
         if !is_wrong {
             let _ = self.failures.take(from, &node.metrics);
         }
-        Err(wrong("username or password are wrong"))
+        Err(wrong("wrong username or password"))
     }
 }
 

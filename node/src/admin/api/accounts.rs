@@ -20,7 +20,7 @@ pub(super) struct Registration {
     name: String,
     /// Password, 1 to 256 bytes.
     password: String,
-    /// Namespace of the name; clients log in with the same one.
+    /// Namespace of the login name. Clients must log in with the same domain.
     domain: Option<String>,
 }
 
@@ -30,14 +30,14 @@ pub(super) struct Registration {
 pub(super) struct Named {
     /// Login name.
     name: String,
-    /// Namespace of the name.
+    /// Namespace of the login name.
     domain: Option<String>,
 }
 
 /// An account.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Account {
-    /// Its id.
+    /// Account ID.
     account: String,
 }
 
@@ -48,7 +48,7 @@ pub(super) struct Password {
     password: String,
 }
 
-/// A profile. Of a change, fields that are given replace those that are there, and absent ones stay.
+/// An account profile. An update replaces the fields it includes and leaves the rest unchanged.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Profile {
@@ -58,35 +58,35 @@ pub(super) struct Profile {
     /// Nickname.
     #[serde(skip_serializing_if = "Option::is_none")]
     nickname: Option<String>,
-    /// Birthday, as applications write it.
+    /// Birthday, in an application-defined format.
     #[serde(skip_serializing_if = "Option::is_none")]
     birthday: Option<String>,
-    /// Gender, as applications number it.
+    /// Application-defined gender code.
     #[serde(skip_serializing_if = "Option::is_none")]
     gender: Option<i8>,
-    /// Picture.
+    /// Cover image.
     #[serde(skip_serializing_if = "Option::is_none")]
     cover: Option<String>,
     /// Region.
     #[serde(skip_serializing_if = "Option::is_none")]
     area: Option<String>,
-    /// Pictures.
+    /// Photos.
     #[serde(skip_serializing_if = "Option::is_none")]
     photos: Option<Vec<String>>,
-    /// For applications.
+    /// Application-defined key-value pairs.
     #[serde(skip_serializing_if = "Option::is_none")]
     extend: Option<BTreeMap<String, String>>,
 }
 
-/// A login token: good for one login.
+/// A single-use login token.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct LoginToken {
-    /// For clients of the 2.1 generation.
+    /// Token for tim 2.1 clients.
     token: String,
-    /// The same token for clients of the 2.0 generation.
+    /// The same token in numeric form, for tim 2.0 clients.
     number: i64,
-    /// Until when it is good.
+    /// Expiry time, in Unix milliseconds.
     expires_unix_millis: i64,
 }
 
@@ -121,9 +121,9 @@ impl From<TimUserBean> for Profile {
     }
 }
 
-/// Makes an account.
+/// Creates an account.
 #[utoipa::path(post, path = "/api/v1/accounts", tag = "accounts", security(("token" = ["admin"])), request_body = Registration,
-    operation_id = "registerAccount", responses((status = 201, description = "The id of the new account.", body = Account), OrProblem))]
+    operation_id = "registerAccount", responses((status = 201, description = "The ID of the new account.", body = Account), OrProblem))]
 pub(super) async fn register(
     caller: Caller<Admin>,
     Body(given): Body<Registration>,
@@ -137,9 +137,9 @@ pub(super) async fn register(
     Ok((StatusCode::CREATED, Json(Account { account })))
 }
 
-/// The id of the account with a name.
+/// Looks up an account ID by login name.
 #[utoipa::path(get, path = "/api/v1/accounts", tag = "accounts", security(("token" = ["read"])), params(Named),
-    operation_id = "findAccount", responses((status = 200, description = "Its id.", body = Account), OrProblem))]
+    operation_id = "findAccount", responses((status = 200, description = "Account ID.", body = Account), OrProblem))]
 pub(super) async fn find(
     caller: Caller<Read>,
     Params(named): Params<Named>,
@@ -153,9 +153,9 @@ pub(super) async fn find(
     Ok(Json(Account { account }))
 }
 
-/// Sets the password of an account, whatever it was. Sessions go on; end them apart.
+/// Resets an account's password. Existing sessions stay open; close them with a separate call.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/password", tag = "accounts", security(("token" = ["admin"])),
-    operation_id = "setPassword", params(("account" = String, Path, description = "Id of the account.")), request_body = Password,
+    operation_id = "setPassword", params(("account" = String, Path, description = "Account ID.")), request_body = Password,
     responses((status = 204, description = "The password is set."), OrProblem))]
 pub(super) async fn set_password(
     caller: Caller<Admin>,
@@ -168,10 +168,10 @@ pub(super) async fn set_password(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// The profile of an account.
+/// Returns an account's profile.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/profile", tag = "accounts", security(("token" = ["read"])),
-    operation_id = "readProfile", params(("account" = String, Path, description = "Id of the account.")),
-    responses((status = 200, description = "What it says of itself.", body = Profile), OrProblem))]
+    operation_id = "readProfile", params(("account" = String, Path, description = "Account ID.")),
+    responses((status = 200, description = "The profile.", body = Profile), OrProblem))]
 pub(super) async fn profile(
     caller: Caller<Read>,
     Path(account): Path<String>,
@@ -182,10 +182,10 @@ pub(super) async fn profile(
     Ok(Json(profile.into()))
 }
 
-/// Changes the profile of an account.
+/// Updates an account's profile.
 #[utoipa::path(patch, path = "/api/v1/accounts/{account}/profile", tag = "accounts", security(("token" = ["operate"])),
-    operation_id = "changeProfile", params(("account" = String, Path, description = "Id of the account.")), request_body = Profile,
-    responses((status = 200, description = "The whole profile, as it is now.", body = Profile), OrProblem))]
+    operation_id = "changeProfile", params(("account" = String, Path, description = "Account ID.")), request_body = Profile,
+    responses((status = 200, description = "The complete updated profile.", body = Profile), OrProblem))]
 pub(super) async fn change_profile(
     caller: Caller<Operate>,
     Path(account): Path<String>,
@@ -197,10 +197,10 @@ pub(super) async fn change_profile(
     Ok(Json(profile.into()))
 }
 
-/// Makes a token with which one client can log in once, on any node, as the account.
+/// Creates a single-use login token for an account, valid on any node.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/tokens", tag = "accounts", security(("token" = ["admin"])),
-    operation_id = "makeLoginToken", params(("account" = String, Path, description = "Id of the account.")),
-    responses((status = 201, description = "The token; it is told only here.", body = LoginToken), OrProblem))]
+    operation_id = "makeLoginToken", params(("account" = String, Path, description = "Account ID.")),
+    responses((status = 201, description = "The token. It cannot be retrieved later.", body = LoginToken), OrProblem))]
 pub(super) async fn make_token(
     caller: Caller<Admin>,
     Path(account): Path<String>,

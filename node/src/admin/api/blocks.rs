@@ -15,13 +15,13 @@ use utoipa::{IntoParams, ToSchema};
 const PAGE_DEFAULT: u32 = 100;
 const PAGE_MAX: u32 = 1_000;
 
-/// How long an account is blocked: one of the two.
+/// Duration of a block. Set exactly one field.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct BlockUntil {
-    /// Until this second of Unix time.
+    /// Expiry time, in Unix seconds.
     until_unix_seconds: Option<i64>,
-    /// For so many seconds from now.
+    /// Duration from now, in seconds.
     seconds: Option<u32>,
 }
 
@@ -29,37 +29,37 @@ pub(super) struct BlockUntil {
 #[derive(Debug, Deserialize, IntoParams, ToSchema)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Page {
-    /// How many at most: 1 to 1000, 100 when absent.
+    /// Page size, 1 to 1000. Default: 100.
     limit: Option<u32>,
-    /// What the page before said as `next`; absent for the first page.
+    /// The `next` value of the previous page. Omit for the first page.
     cursor: Option<String>,
 }
 
-/// A block that is in force.
+/// An active block.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Block {
-    /// Id of the account.
+    /// Account ID.
     account: String,
-    /// Until when.
+    /// Expiry time, in Unix milliseconds.
     until_unix_millis: i64,
 }
 
-/// A part of the list of blocks.
+/// A page of blocks.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Blocks {
     /// Ordered by account.
     blocks: Vec<Block>,
-    /// Cursor of the next page; absent on the last one.
+    /// Cursor for the next page. Omitted on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
 }
 
-/// Which nodes know of a change.
+/// Result of notifying the nodes of a change.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ToldNodes {
-    /// Nodes that could not be told at once; they find out by themselves within a minute.
+    /// Nodes that could not be notified. They pick up the change within a minute.
     untold_nodes: Vec<String>,
 }
 
@@ -85,7 +85,7 @@ impl BlockUntil {
             (None, Some(seconds)) => operations::block_end("seconds", now + i64::from(seconds)),
             _ => Err(Problem::field(
                 "untilUnixSeconds",
-                "exactly one of untilUnixSeconds and seconds is needed",
+                "exactly one of untilUnixSeconds and seconds is required",
             )),
         }
     }
@@ -96,9 +96,9 @@ pub(super) fn names(nodes: &[NodeName]) -> Vec<String> {
     nodes.iter().map(|name| name.as_str().to_owned()).collect()
 }
 
-/// Blocks an account: it cannot log in, and its sessions end on every node.
+/// Blocks an account from logging in and closes its sessions on all nodes.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/block", tag = "blocks", security(("token" = ["operate"])),
-    operation_id = "blockAccount", params(("account" = String, Path, description = "Id of the account.")), request_body = BlockUntil,
+    operation_id = "blockAccount", params(("account" = String, Path, description = "Account ID.")), request_body = BlockUntil,
     responses((status = 200, description = "The account is blocked.", body = ToldNodes), OrProblem))]
 pub(super) async fn block(
     caller: Caller<Operate>,
@@ -112,9 +112,9 @@ pub(super) async fn block(
     Ok(Json(ToldNodes { untold_nodes }))
 }
 
-/// Lifts the block of an account, if it has one.
+/// Unblocks an account. Has no effect if the account is not blocked.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/block", tag = "blocks", security(("token" = ["operate"])),
-    operation_id = "unblockAccount", params(("account" = String, Path, description = "Id of the account.")),
+    operation_id = "unblockAccount", params(("account" = String, Path, description = "Account ID.")),
     responses((status = 200, description = "The account is not blocked.", body = ToldNodes), OrProblem))]
 pub(super) async fn unblock(
     caller: Caller<Operate>,
@@ -127,7 +127,7 @@ pub(super) async fn unblock(
     Ok(Json(ToldNodes { untold_nodes }))
 }
 
-/// Who is blocked, page by page.
+/// Lists blocked accounts.
 #[utoipa::path(get, path = "/api/v1/blocks", tag = "blocks", security(("token" = ["read"])), params(Page),
     operation_id = "listBlocks", responses((status = 200, description = "A page of blocks.", body = Blocks), OrProblem))]
 pub(super) async fn list(caller: Caller<Read>, Params(page): Params<Page>) -> Result<Json<Blocks>, Problem> {

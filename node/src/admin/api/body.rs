@@ -60,7 +60,7 @@ fn unreadable(rejection: &PathRejection) -> Problem {
     {
         return Problem::field(key, "is not UTF-8");
     }
-    invalid(&format!("the path cannot be read: {rejection}"))
+    invalid(&format!("invalid path: {rejection}"))
 }
 
 fn invalid(observed: &str) -> Problem {
@@ -104,7 +104,7 @@ fn read<T: DeserializeOwned + PartialSchema>(bytes: &[u8]) -> Result<T, Problem>
 
 fn params<T: DeserializeOwned + PartialSchema>(query: &str) -> Result<T, Problem> {
     let pairs: Vec<(String, String)> = serde_urlencoded::from_str(query)
-        .map_err(|error| invalid(&format!("the parameters cannot be read: {error}")))?;
+        .map_err(|error| invalid(&format!("invalid query parameters: {error}")))?;
     check_names::<T>(pairs.iter().map(|(name, _)| name.as_str()))?;
     let pairs =
         serde::de::value::MapDeserializer::new(pairs.into_iter().map(|(name, value)| (name, Param(value))));

@@ -17,7 +17,7 @@ use tim_core::id::AccountId;
 use tim_store::Deletion as Task;
 use utoipa::{IntoParams, ToSchema};
 
-/// What becomes of the messages that the account has sent.
+/// How to handle the messages that the account sent.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Messages {
@@ -50,37 +50,37 @@ impl From<SentMessages> for Messages {
 #[derive(Debug, Deserialize, IntoParams, ToSchema)]
 #[into_params(parameter_in = Query)]
 pub(super) struct How {
-    /// `erase` (when absent) or `keep`.
+    /// `erase` (default) or `keep`.
     #[param(inline)]
     messages: Option<Messages>,
 }
 
-/// A deletion that has begun and is not done.
+/// An account deletion in progress.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Deletion {
-    /// Id of the account.
+    /// Account ID.
     account: String,
-    /// Since when.
+    /// Start time, in Unix milliseconds.
     begun_unix_millis: i64,
-    /// What becomes of what it has sent.
+    /// How the account's sent messages are handled.
     messages: Messages,
 }
 
-/// What was begun, and who was told.
+/// Result of starting an account deletion.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Begun {
-    /// The deletion; the nodes go on with it by themselves.
+    /// The deletion, which continues in the background.
     deletion: Deletion,
-    /// Nodes that could not be told at once; they find out by themselves within a minute.
+    /// Nodes that could not be notified. They pick up the change within a minute.
     untold_nodes: Vec<String>,
 }
 
-/// The deletions that are not done.
+/// Account deletions in progress.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Deletions {
-    /// Ordered by account, at most 1000 of each database.
+    /// Ordered by account, at most 1000 per database.
     deletions: Vec<Deletion>,
 }
 
@@ -101,11 +101,13 @@ async fn begin(node: Arc<Node>, account: AccountId, sent: SentMessages) -> Resul
         .ok_or_else(Problem::no_such_account)
 }
 
-/// Deletes an account for good: nobody logs in as it any more and its sessions end at once; what it has stored is erased
-/// by the nodes afterwards, whichever of them live. May be asked for again. Nobody gets the id again.
+/// Permanently deletes an account.
+///
+/// Logins are disabled and sessions are closed immediately. The running nodes then erase the account's data
+/// in the background. The call is idempotent, and the account ID is never reused.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}", tag = "accounts", security(("token" = ["admin"])),
-    operation_id = "deleteAccount", params(("account" = String, Path, description = "Id of the account."), How),
-    responses((status = 202, description = "The deletion has begun.", body = Begun), OrProblem))]
+    operation_id = "deleteAccount", params(("account" = String, Path, description = "Account ID."), How),
+    responses((status = 202, description = "The deletion has started.", body = Begun), OrProblem))]
 pub(super) async fn delete(
     caller: Caller<Admin>,
     Path(account): Path<String>,
@@ -122,9 +124,9 @@ pub(super) async fn delete(
     Ok((StatusCode::ACCEPTED, Json(told)))
 }
 
-/// The deletions that have begun and are not done.
+/// Lists account deletions in progress.
 #[utoipa::path(get, path = "/api/v1/deletions", tag = "accounts", security(("token" = ["read"])),
-    operation_id = "listDeletions", responses((status = 200, description = "All that go on.", body = Deletions), OrProblem))]
+    operation_id = "listDeletions", responses((status = 200, description = "The deletions in progress.", body = Deletions), OrProblem))]
 pub(super) async fn list(caller: Caller<Read>) -> Result<Json<Deletions>, Problem> {
     let node = Arc::clone(&caller.node);
     let work = async move { Box::pin(deletion::list(&node)).await.map_err(Problem::database) };

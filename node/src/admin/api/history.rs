@@ -25,11 +25,12 @@ const NANOS_PER_MILLI: u64 = 1_000_000;
 #[into_params(parameter_in = Query)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Part {
-    /// How many messages at most: 1 to 100, 50 when absent.
+    /// Page size, 1 to 100. Default: 50.
     limit: Option<u32>,
-    /// Number of the newest message that is wanted; what the page before said as `next`. The newest there is when absent.
+    /// Sequence number of the newest message to return, usually the `next` value of the previous page.
+    /// Default: the latest message.
     newest: Option<String>,
-    /// Nothing newer than this, in Unix milliseconds; passed over when `newest` is given.
+    /// Excludes messages after this time, in Unix milliseconds. Ignored if `newest` is set.
     until_unix_millis: Option<String>,
 }
 
@@ -37,36 +38,36 @@ pub(super) struct Part {
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Message {
-    /// Its number in the conversation.
+    /// Sequence number within the conversation.
     number: i64,
-    /// Who sent it.
+    /// Account ID of the sender.
     #[serde(skip_serializing_if = "Option::is_none")]
     from: Option<String>,
-    /// When it was stored.
+    /// Time the message was stored, in Unix milliseconds.
     unix_millis: i64,
-    /// What it does: 1 for a message, more for applications' own.
+    /// Operation type: 1 for an ordinary message; higher values are application-defined.
     operation: i8,
-    /// Its text.
+    /// Message text.
     #[serde(skip_serializing_if = "Option::is_none")]
     text: Option<String>,
-    /// Its bytes, in base64.
+    /// Binary payload, base64-encoded.
     #[serde(skip_serializing_if = "Option::is_none")]
     data: Option<String>,
-    /// Kind of the data, for applications.
+    /// Application-defined payload type.
     #[serde(skip_serializing_if = "Option::is_none")]
     data_type: Option<i16>,
-    /// For applications.
+    /// Application-defined key-value pairs.
     #[serde(skip_serializing_if = "Option::is_none")]
     extend: Option<BTreeMap<String, String>>,
 }
 
-/// A part of a history.
+/// A page of message history.
 #[derive(Serialize, ToSchema)]
 pub(super) struct History {
     /// Newest first.
     messages: Vec<Message>,
-    /// What `newest` has to be for the page before. That one may be empty: the oldest entries of a conversation can be
-    /// notices, which are not shown. Absent on an empty page, and behind the very first entry.
+    /// Pass as `newest` to get the next (older) page. That page may be empty, because the oldest entries can
+    /// be notices, which are not returned. Omitted on an empty page and at the start of the conversation.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
 }
@@ -77,7 +78,7 @@ impl Part {
             let text = text.as_deref().unwrap_or("0");
             let number: u64 = text
                 .parse()
-                .map_err(|_| Problem::field(field, "a whole number is needed"))?;
+                .map_err(|_| Problem::field(field, "must be an integer"))?;
             Ok::<u64, Problem>(number)
         };
         let newest = number("newest", &self.newest)?;
@@ -118,9 +119,9 @@ fn page(messages: Vec<TimMessage>) -> Json<History> {
     Json(History { messages, next })
 }
 
-/// What two accounts have said to each other, newest first.
+/// Lists the messages between two accounts, newest first.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/history/{peer}", tag = "history", security(("token" = ["admin"])),
-    operation_id = "readHistory", params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other."), Part),
+    operation_id = "readHistory", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), Part),
     responses((status = 200, description = "A page of messages.", body = History), OrProblem))]
 pub(super) async fn of_accounts(
     caller: Caller<Admin>,
@@ -144,9 +145,9 @@ pub(super) async fn of_accounts(
     Ok(page(caller.change("read_history", concerned, work).await?))
 }
 
-/// What was said in a room, newest first.
+/// Lists the messages in a room, newest first.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}/history", tag = "history", security(("token" = ["admin"])),
-    operation_id = "readRoomHistory", params(("room" = String, Path, description = "Id of the room."), Part),
+    operation_id = "readRoomHistory", params(("room" = String, Path, description = "Room ID."), Part),
     responses((status = 200, description = "A page of messages.", body = History), OrProblem))]
 pub(super) async fn of_room(
     caller: Caller<Admin>,

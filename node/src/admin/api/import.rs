@@ -21,47 +21,49 @@ use utoipa::ToSchema;
 /// Most lines of one call.
 const LINES_MAX: usize = 10_000;
 
-/// One line.
+/// One account to import.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct Line {
-    /// Id of the account; or its name and domain.
+    /// Account ID. Alternatively, set `name` and `domain`.
     account: Option<String>,
-    /// Login name, where the id is not given.
+    /// Login name, used if `account` is omitted.
     name: Option<String>,
-    /// Namespace of the name.
+    /// Namespace of the login name.
     domain: Option<String>,
-    /// argon2id in PHC form, or bcrypt as the reference engine stores it.
+    /// An argon2id hash in PHC format, or a bcrypt hash as stored by upstream tim.
     password_hash: String,
-    /// The profile, if it has one.
+    /// Optional profile.
     profile: Option<Profile>,
 }
 
-/// A line that was not taken.
+/// A rejected line.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Refused {
-    /// Its number, from 1.
+    /// Line number, starting at 1.
     line: usize,
-    /// What is wrong with it.
+    /// Reason for the rejection.
     reason: String,
 }
 
-/// What became of the lines.
+/// Result of an import.
 #[derive(Debug, Default, Serialize, ToSchema)]
 pub(super) struct Imported {
-    /// Accounts that were made.
+    /// Number of accounts created.
     created: usize,
-    /// Accounts that were there, or were deleted; they are as they were.
+    /// Number of accounts skipped because they already exist or were deleted.
     existing: usize,
-    /// Lines that were not taken; the others were.
+    /// Rejected lines. All other lines were processed.
     refused: Vec<Refused>,
 }
 
-/// Makes accounts of lines of JSON, one account each. May be repeated: accounts that are there stay as they are. A hash of
-/// the reference engine is replaced by one of ours at the first login.
+/// Imports accounts from JSON Lines.
+///
+/// The call is idempotent: existing accounts are left unchanged. Password hashes from upstream tim are
+/// replaced with argon2id hashes at first login.
 #[utoipa::path(post, path = "/api/v1/accounts/import", tag = "accounts", security(("token" = ["admin"])),
-    operation_id = "importAccounts", request_body(content = Line, content_type = "application/x-ndjson", description = "A line per account, at most 10000."),
-    responses((status = 200, description = "What became of the lines.", body = Imported), OrProblem))]
+    operation_id = "importAccounts", request_body(content = Line, content_type = "application/x-ndjson", description = "One account per line, at most 10000 lines."),
+    responses((status = 200, description = "The import result.", body = Imported), OrProblem))]
 pub(super) async fn import(
     caller: Caller<Admin>,
     State(state): State<AdminState>,
@@ -129,7 +131,7 @@ fn account_of(node: &Node, line: &Line) -> Result<AccountId, Problem> {
         Problem::invalid(
             &causes::INVALID_REQUEST,
             "account",
-            "neither an id nor a name that can have one",
+            "an account ID or a valid login name is required",
         )
     })
 }

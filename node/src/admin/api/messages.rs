@@ -17,53 +17,52 @@ use tim_core::id::AccountId;
 use tim_wire::TimMessage;
 use utoipa::ToSchema;
 
-/// A message from the system.
+/// A system message.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct SystemMessage {
-    /// Ids of the accounts that are told, 1 to 1000; each is told once.
+    /// Recipient account IDs, 1 to 1000. Duplicates are ignored.
     accounts: Vec<String>,
-    /// What it says.
+    /// Message text.
     text: Option<String>,
-    /// Bytes, in base64.
+    /// Binary payload, base64-encoded.
     data: Option<String>,
-    /// What it means: 1 (when absent) or, by agreement of applications, 31 to 127.
+    /// Operation type: 1 (default), or an application-defined value from 31 to 127.
     operation: Option<i8>,
-    /// Kind of the data, for applications.
+    /// Application-defined payload type.
     data_type: Option<i16>,
-    /// How it is shown, for applications.
+    /// Application-defined display type.
     show: Option<i16>,
-    /// For applications.
+    /// Application-defined key-value pairs.
     extend: Option<BTreeMap<String, String>>,
-    /// An id of the caller's own other than 0: an account that has the message already is not told again, however often
-    /// the call is repeated.
+    /// Non-zero idempotency key. Retrying with the same ID does not duplicate the message for any recipient.
     id: Option<i64>,
 }
 
-/// Who has been told.
+/// Result of sending a system message.
 #[derive(Serialize, ToSchema)]
 pub(super) struct ToldAccounts {
-    /// How many accounts have the message, or get it when they come.
+    /// Number of accounts that received the message or will receive it when they connect.
     told: usize,
-    /// Who has not, and why; to be repeated with the same id.
+    /// Failed recipients and their errors. Retry with the same `id`.
     untold: Vec<Untold>,
 }
 
-/// An account that has not been told.
+/// A recipient that the message could not be sent to.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Untold {
-    /// Its id.
+    /// Account ID.
     account: String,
-    /// Our code; `tim explain CODE` tells more.
+    /// Error code. Run `tim explain CODE` for details.
     code: String,
-    /// What is wrong.
+    /// Error message.
     detail: String,
 }
 
-/// A message in the name of a connection.
+/// A message to send on behalf of a connection.
 #[derive(Deserialize, ToSchema)]
 pub(super) struct Frame {
-    /// The frame as a client sends it, with its first byte (90, 92 or 93, plus 128 for JSON), in base64.
+    /// The base64-encoded client frame, including its command byte (90, 92 or 93, plus 128 for JSON).
     frame: String,
 }
 
@@ -76,7 +75,7 @@ impl SystemMessage {
     fn message(self) -> Result<TimMessage, Problem> {
         let data = self.data.map(|data| bytes("data", &data)).transpose()?;
         if self.text.is_none() && data.is_none() {
-            return Err(Problem::field("text", "text or data is needed"));
+            return Err(Problem::field("text", "text or data is required"));
         }
         let operation = system_messages::checked_operation(self.operation.unwrap_or_default());
         let message = TimMessage {
@@ -102,11 +101,12 @@ fn untold((account, problem): (AccountId, Problem)) -> Untold {
     }
 }
 
-/// Tells accounts something in the name of the system: their devices get it at once, or when they come. It is in nobody's
-/// history.
+/// Sends a system message to accounts.
+///
+/// Devices receive it immediately, or when they next connect. It does not appear in message history.
 #[utoipa::path(post, path = "/api/v1/system-messages", tag = "messages", security(("token" = ["operate"])),
     operation_id = "sendSystemMessage", request_body = SystemMessage,
-    responses((status = 200, description = "Who has been told, and who has not.", body = ToldAccounts), OrProblem))]
+    responses((status = 200, description = "The number of successful recipients, and any failures.", body = ToldAccounts), OrProblem))]
 pub(super) async fn tell(
     caller: Caller<Operate>,
     Body(given): Body<SystemMessage>,
@@ -122,12 +122,14 @@ pub(super) async fn tell(
     }))
 }
 
-/// Sends a message in the name of a connection, as if its client had sent it: under the account's rights and rates. The
-/// connection gets the answers.
+/// Sends a message on behalf of a connection.
+///
+/// The account's permissions and rate limits apply as if its client had sent the message. Responses go to the
+/// connection.
 #[utoipa::path(post, path = "/api/v1/connections/{connection}/messages", tag = "messages", security(("token" = ["admin"])),
-    operation_id = "sendAsConnection", params(("connection" = String, Path, description = "Id of the connection, as the answer to its login names it (`n2`).")),
+    operation_id = "sendAsConnection", params(("connection" = String, Path, description = "Connection ID (`n2` in the login response).")),
     request_body = Frame,
-    responses((status = 202, description = "The connection has taken the message; what becomes of it, its client is told."), OrProblem))]
+    responses((status = 202, description = "The connection accepted the message. Its client receives the result."), OrProblem))]
 pub(super) async fn send_as(
     caller: Caller<Admin>,
     Path(connection): Path<String>,

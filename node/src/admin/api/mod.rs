@@ -41,9 +41,11 @@ use utoipa::{IntoResponses, Modify, OpenApi};
 #[derive(Debug, OpenApi)]
 #[openapi(
     info(
-        title = "TimCluster administration",
-        description = "Accounts, rosters, rooms, history, blocks, sessions, system messages and virtual rooms of a TimCluster; any node answers for the whole cluster. \
-            Each operation needs a token of the role named under its security, or a higher one: read, operate, admin.",
+        title = "TimCluster admin API",
+        description = "Manages accounts, rosters, rooms, history, blocks, sessions, system messages and virtual \
+         rooms. Any node serves requests for the whole cluster. Each operation requires a token \
+         with at least the role in its security requirement. From lowest to highest, the roles are \
+         read, operate and admin.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
     paths(
@@ -101,7 +103,7 @@ impl Modify for Token {
     fn modify(&self, api: &mut utoipa::openapi::OpenApi) {
         let bearer = HttpBuilder::new()
             .scheme(HttpAuthScheme::Bearer)
-            .description(Some("A token that `tim-node admin-token` has printed."));
+            .description(Some("A token created with `tim-node admin-token`."));
         let components = api.components.get_or_insert_default();
         components.add_security_scheme("token", SecurityScheme::Http(bearer.build()));
     }
@@ -114,7 +116,7 @@ impl IntoResponses for OrProblem {
     fn responses() -> BTreeMap<String, RefOr<utoipa::openapi::Response>> {
         let document = Content::new(Some(Ref::from_schema_name("Problem")));
         let response = ResponseBuilder::new()
-            .description("What is wrong, and what to do.")
+            .description("An error, with its cause and remedy.")
             .content("application/problem+json", document);
         BTreeMap::from([("default".to_owned(), response.build().into())])
     }
@@ -206,12 +208,12 @@ async fn described() -> Response {
 }
 
 async fn nothing() -> Problem {
-    let observed = "there is nothing under this path";
+    let observed = "no route matches this path";
     Problem::new(StatusCode::NOT_FOUND, &causes::NO_SUCH_PATH, observed)
 }
 
 async fn no_such_method() -> Problem {
-    let observed = "this path has no such method";
+    let observed = "method not allowed for this path";
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, &causes::NO_SUCH_PATH, observed)
 }
 

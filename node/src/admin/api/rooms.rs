@@ -20,20 +20,20 @@ use utoipa::{IntoParams, ToSchema};
 /// A new room.
 #[derive(Deserialize, ToSchema)]
 pub(super) struct NewRoom {
-    /// Id of the account that founds it, and is its first member.
+    /// Account ID of the founder, who becomes the first member.
     founder: String,
-    /// What it is about.
+    /// Room topic.
     topic: String,
-    /// Whether accounts have to be let in; else everybody may join.
+    /// Whether joining requires approval. If false, any account can join.
     private: Option<bool>,
-    /// Domain of the founder, where it has one.
+    /// The founder's domain, if any.
     domain: Option<String>,
 }
 
-/// The id of a room.
+/// A room ID.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct RoomId {
-    /// For members, messages and this API.
+    /// Identifies the room in the client protocol and in this API.
     room: String,
 }
 
@@ -41,56 +41,57 @@ pub(super) struct RoomId {
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Room {
-    /// Its id.
+    /// Room ID.
     room: String,
-    /// Whose it is; absent where its members are said by `accounts.database`.
+    /// Account ID of the owner. Omitted if membership comes from `accounts.database`.
     #[serde(skip_serializing_if = "Option::is_none")]
     founder: Option<String>,
-    /// Who may let accounts in and keep them out.
+    /// Accounts that can admit and ban members.
     managers: Vec<String>,
-    /// Whether accounts have to be let in.
+    /// Whether joining requires approval.
     private: bool,
-    /// How many are in it.
+    /// Number of members.
     members: u32,
-    /// How many may be in it (`limits.room_members_max`).
+    /// Maximum number of members (`limits.room_members_max`).
     members_max: u32,
-    /// When it was made.
+    /// Creation time, in Unix milliseconds.
     created_unix_millis: i64,
-    /// What it is about.
+    /// Room topic.
     #[serde(skip_serializing_if = "Option::is_none")]
     topic: Option<String>,
-    /// Picture.
+    /// Cover image.
     #[serde(skip_serializing_if = "Option::is_none")]
     cover: Option<String>,
     /// Label.
     #[serde(skip_serializing_if = "Option::is_none")]
     label: Option<String>,
-    /// Kind, as applications number it.
+    /// Application-defined room type.
     #[serde(skip_serializing_if = "Option::is_none")]
     kind: Option<i64>,
-    /// For applications.
+    /// Application-defined key-value pairs.
     #[serde(skip_serializing_if = "Option::is_none")]
     extend: Option<BTreeMap<String, String>>,
 }
 
-/// A change of a room: fields that are given replace those that are there, and absent ones stay.
+/// A room update. It replaces the fields it includes and leaves the rest unchanged.
 #[derive(Deserialize, ToSchema)]
 pub(super) struct RoomChange {
-    /// In whose name: a manager may change all but founder and managers; the founder when absent.
+    /// Account to act as. Default: the founder. A manager can change every field except `founder` and
+    /// `managers`.
     by: Option<String>,
-    /// Hands the room over to this member.
+    /// Transfers ownership to this member.
     founder: Option<String>,
-    /// All managers there shall be; members, at most 256.
+    /// Replaces the list of managers. At most 256, all of whom must be members.
     managers: Option<Vec<String>>,
-    /// What it is about.
+    /// Room topic.
     topic: Option<String>,
-    /// Picture.
+    /// Cover image.
     cover: Option<String>,
     /// Label.
     label: Option<String>,
-    /// Kind, as applications number it.
+    /// Application-defined room type.
     kind: Option<i64>,
-    /// For applications.
+    /// Application-defined key-value pairs.
     extend: Option<BTreeMap<String, String>>,
 }
 
@@ -98,18 +99,18 @@ pub(super) struct RoomChange {
 #[derive(Debug, Deserialize, IntoParams, ToSchema)]
 #[into_params(parameter_in = Query)]
 pub(super) struct By {
-    /// Id of the founder, a manager or, in an open room, a member; the founder when absent.
+    /// Account to act as: the founder (default), a manager or, in an open room, any member.
     by: Option<String>,
-    /// A few words for whoever is told.
+    /// Short text to include in the notification.
     text: Option<String>,
 }
 
-/// A part of a list of accounts.
+/// A page of accounts.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Accounts {
-    /// Ids, in their order.
+    /// The IDs on this page.
     accounts: Vec<String>,
-    /// Cursor of the next page; absent on the last one.
+    /// Cursor for the next page. Omitted on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
 }
@@ -148,15 +149,15 @@ impl RoomChange {
     }
 }
 
-/// Founds a room.
+/// Creates a room.
 #[utoipa::path(post, path = "/api/v1/rooms", tag = "rooms", security(("token" = ["operate"])), request_body = NewRoom,
-    operation_id = "createRoom", responses((status = 201, description = "The id of the new room.", body = RoomId), OrProblem))]
+    operation_id = "createRoom", responses((status = 201, description = "The ID of the new room.", body = RoomId), OrProblem))]
 pub(super) async fn create(
     caller: Caller<Operate>,
     Body(given): Body<NewRoom>,
 ) -> Result<(StatusCode, Json<RoomId>), Problem> {
     if given.topic.is_empty() {
-        return Err(Problem::field("topic", "a text is needed"));
+        return Err(Problem::field("topic", "a string is required"));
     }
     let founder = rooms::actor("founder", &given.founder, given.domain)?;
     let account = founder.account.clone();
@@ -170,10 +171,10 @@ pub(super) async fn create(
     Ok((StatusCode::CREATED, Json(RoomId { room })))
 }
 
-/// A room that has not ended.
+/// Returns a room, unless it was cancelled.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}", tag = "rooms", security(("token" = ["read"])),
-    operation_id = "findRoom", params(("room" = String, Path, description = "Id of the room.")),
-    responses((status = 200, description = "What is known of it.", body = Room), OrProblem))]
+    operation_id = "findRoom", params(("room" = String, Path, description = "Room ID.")),
+    responses((status = 200, description = "The room.", body = Room), OrProblem))]
 pub(super) async fn find(caller: Caller<Read>, Path(room): Path<String>) -> Result<Json<Room>, Problem> {
     let node = &caller.node;
     let room = rooms::room_id(node, "room", &room)?;
@@ -196,10 +197,10 @@ pub(super) async fn find(caller: Caller<Read>, Path(room): Path<String>) -> Resu
     }))
 }
 
-/// Changes what is said about a room, who manages it, or whose it is.
+/// Updates a room's details, managers or owner.
 #[utoipa::path(patch, path = "/api/v1/rooms/{room}", tag = "rooms", security(("token" = ["operate"])),
-    operation_id = "changeRoom", params(("room" = String, Path, description = "Id of the room.")), request_body = RoomChange,
-    responses((status = 204, description = "The room is changed."), OrProblem))]
+    operation_id = "changeRoom", params(("room" = String, Path, description = "Room ID.")), request_body = RoomChange,
+    responses((status = 204, description = "The room was updated."), OrProblem))]
 pub(super) async fn change(
     caller: Caller<Operate>,
     Path(room): Path<String>,
@@ -213,18 +214,18 @@ pub(super) async fn change(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Ends a room in which nobody is but the founder.
+/// Cancels a room. The founder must be its only member.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}", tag = "rooms", security(("token" = ["operate"])),
-    operation_id = "endRoom", params(("room" = String, Path, description = "Id of the room.")),
-    responses((status = 204, description = "The room has ended."), OrProblem))]
+    operation_id = "endRoom", params(("room" = String, Path, description = "Room ID.")),
+    responses((status = 204, description = "The room was cancelled."), OrProblem))]
 pub(super) async fn cancel(caller: Caller<Operate>, Path(room): Path<String>) -> Result<StatusCode, Problem> {
     let by = By { by: None, text: None };
     ask(&caller, ("cancel_room", request::CANCEL_ROOM), (room, None), by).await
 }
 
-/// Who is in a room, page by page.
+/// Lists a room's members.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}/members", tag = "rooms", security(("token" = ["read"])),
-    operation_id = "listRoomMembers", params(("room" = String, Path, description = "Id of the room."), Page),
+    operation_id = "listRoomMembers", params(("room" = String, Path, description = "Room ID."), Page),
     responses((status = 200, description = "A page of members.", body = Accounts), OrProblem))]
 pub(super) async fn members(
     caller: Caller<Read>,
@@ -236,9 +237,9 @@ pub(super) async fn members(
     accounts(&caller.read("list_room_members", work).await?, page)
 }
 
-/// Whom a room keeps out, page by page.
+/// Lists the accounts banned from a room.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}/banned", tag = "rooms", security(("token" = ["read"])),
-    operation_id = "listRoomBans", params(("room" = String, Path, description = "Id of the room."), Page),
+    operation_id = "listRoomBans", params(("room" = String, Path, description = "Room ID."), Page),
     responses((status = 200, description = "A page of accounts.", body = Accounts), OrProblem))]
 pub(super) async fn banned(
     caller: Caller<Read>,
@@ -250,9 +251,9 @@ pub(super) async fn banned(
     accounts(&caller.read("list_room_bans", work).await?, page)
 }
 
-/// Takes an account into a room, whether it has applied or not. A ban of the room is lifted by it.
+/// Adds an account to a room, with or without a join request, and lifts any ban on it.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms", security(("token" = ["operate"])),
-    operation_id = "pullIntoRoom", params(("room" = String, Path, description = "Id of the room."), ("account" = String, Path, description = "Id of the account."), By),
+    operation_id = "pullIntoRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
     responses((status = 204, description = "The account is a member."), OrProblem))]
 pub(super) async fn pull(
     caller: Caller<Operate>,
@@ -263,10 +264,10 @@ pub(super) async fn pull(
     ask(&caller, what, (room, Some(account)), by).await
 }
 
-/// Removes a member from a room; it may come back.
+/// Removes a member from a room. The account can rejoin.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms", security(("token" = ["operate"])),
-    operation_id = "kickFromRoom", params(("room" = String, Path, description = "Id of the room."), ("account" = String, Path, description = "Id of the account."), By),
-    responses((status = 204, description = "The account is no member."), OrProblem))]
+    operation_id = "kickFromRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
+    responses((status = 204, description = "The account is no longer a member."), OrProblem))]
 pub(super) async fn kick(
     caller: Caller<Operate>,
     Path((room, account)): Path<(String, String)>,
@@ -276,10 +277,10 @@ pub(super) async fn kick(
     ask(&caller, what, (room, Some(account)), by).await
 }
 
-/// Turns down the application of an account to a private room.
+/// Rejects a request to join a private room.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}/applications/{account}", tag = "rooms", security(("token" = ["operate"])),
-    operation_id = "rejectApplication", params(("room" = String, Path, description = "Id of the room."), ("account" = String, Path, description = "Id of the account."), By),
-    responses((status = 204, description = "The application is turned down."), OrProblem))]
+    operation_id = "rejectApplication", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
+    responses((status = 204, description = "The join request was rejected."), OrProblem))]
 pub(super) async fn reject(
     caller: Caller<Operate>,
     Path((room, account)): Path<(String, String)>,
@@ -289,10 +290,10 @@ pub(super) async fn reject(
     ask(&caller, what, (room, Some(account)), by).await
 }
 
-/// Removes an account from a room and keeps it out.
+/// Removes an account from a room and bans it.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/banned/{account}", tag = "rooms", security(("token" = ["operate"])),
-    operation_id = "banFromRoom", params(("room" = String, Path, description = "Id of the room."), ("account" = String, Path, description = "Id of the account."), By),
-    responses((status = 204, description = "The account is kept out."), OrProblem))]
+    operation_id = "banFromRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
+    responses((status = 204, description = "The account is banned."), OrProblem))]
 pub(super) async fn ban(
     caller: Caller<Operate>,
     Path((room, account)): Path<(String, String)>,

@@ -20,26 +20,26 @@ use utoipa::{IntoParams, ToSchema};
 #[derive(Debug, Deserialize, IntoParams, ToSchema)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Words {
-    /// A few words for whoever is told.
+    /// Short text to include in the notification.
     text: Option<String>,
 }
 
-/// A part of a list of accounts.
+/// A page of accounts.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Roster {
-    /// Ids, in their order.
+    /// The IDs on this page.
     accounts: Vec<String>,
-    /// Cursor of the next page; absent on the last one.
+    /// Cursor for the next page. Omitted on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
 }
 
-/// A part of a list of rooms.
+/// A page of rooms.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Rooms {
-    /// Ids, in their order.
+    /// The IDs on this page.
     rooms: Vec<String>,
-    /// Cursor of the next page; absent on the last one.
+    /// Cursor for the next page. Omitted on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
 }
@@ -55,9 +55,9 @@ async fn listed(
     page_of(caller.read(operation, work).await?, page)
 }
 
-/// The friends of an account, page by page.
+/// Lists an account's friends.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/roster", tag = "rosters", security(("token" = ["read"])),
-    operation_id = "listRoster", params(("account" = String, Path, description = "Id of the account."), Page),
+    operation_id = "listRoster", params(("account" = String, Path, description = "Account ID."), Page),
     responses((status = 200, description = "A page of friends.", body = Roster), OrProblem))]
 pub(super) async fn friends(
     caller: Caller<Read>,
@@ -68,9 +68,9 @@ pub(super) async fn friends(
     Ok(Json(Roster { accounts, next }))
 }
 
-/// Whom an account has blocked, page by page.
+/// Lists the accounts that an account has blocked.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/blocked-accounts", tag = "rosters", security(("token" = ["read"])),
-    operation_id = "listBlockedAccounts", params(("account" = String, Path, description = "Id of the account."), Page),
+    operation_id = "listBlockedAccounts", params(("account" = String, Path, description = "Account ID."), Page),
     responses((status = 200, description = "A page of accounts.", body = Roster), OrProblem))]
 pub(super) async fn blocked(
     caller: Caller<Read>,
@@ -82,9 +82,9 @@ pub(super) async fn blocked(
     Ok(Json(Roster { accounts, next }))
 }
 
-/// The rooms that an account is in, page by page.
+/// Lists the rooms that an account belongs to.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms", tag = "rosters", security(("token" = ["read"])),
-    operation_id = "listRoomsOfAccount", params(("account" = String, Path, description = "Id of the account."), Page),
+    operation_id = "listRoomsOfAccount", params(("account" = String, Path, description = "Account ID."), Page),
     responses((status = 200, description = "A page of rooms.", body = Rooms), OrProblem))]
 pub(super) async fn rooms_of(
     caller: Caller<Read>,
@@ -95,9 +95,9 @@ pub(super) async fn rooms_of(
     Ok(Json(Rooms { rooms, next }))
 }
 
-/// The rooms that an account has blocked, page by page.
+/// Lists the rooms that an account has blocked.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/blocked-rooms", tag = "rosters", security(("token" = ["read"])),
-    operation_id = "listBlockedRooms", params(("account" = String, Path, description = "Id of the account."), Page),
+    operation_id = "listBlockedRooms", params(("account" = String, Path, description = "Account ID."), Page),
     responses((status = 200, description = "A page of rooms.", body = Rooms), OrProblem))]
 pub(super) async fn blocked_rooms(
     caller: Caller<Read>,
@@ -123,10 +123,10 @@ async fn with_peer(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Asks another account to be a friend, or says yes to it.
+/// Sends or accepts a friend request.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters", security(("token" = ["operate"])),
-    operation_id = "addToRoster", params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other."), Words),
-    responses((status = 204, description = "The other is asked, or a friend now."), OrProblem))]
+    operation_id = "addToRoster", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), Words),
+    responses((status = 204, description = "The friend request was sent or accepted."), OrProblem))]
 pub(super) async fn add(
     caller: Caller<Operate>,
     Path(both): Path<(String, String)>,
@@ -136,10 +136,10 @@ pub(super) async fn add(
     with_peer(&caller, what, both, words.text).await
 }
 
-/// Ends a friendship, on both sides.
+/// Removes a friendship from both rosters.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters", security(("token" = ["operate"])),
-    operation_id = "removeFromRoster", params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other.")),
-    responses((status = 204, description = "They are not friends."), OrProblem))]
+    operation_id = "removeFromRoster", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
+    responses((status = 204, description = "The accounts are no longer friends."), OrProblem))]
 pub(super) async fn remove(
     caller: Caller<Operate>,
     Path(both): Path<(String, String)>,
@@ -148,10 +148,10 @@ pub(super) async fn remove(
     with_peer(&caller, what, both, None).await
 }
 
-/// Blocks another account for an account; a friendship ends.
+/// Blocks another account on behalf of an account, and removes any friendship between them.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/blocked-accounts/{peer}", tag = "rosters", security(("token" = ["operate"])),
-    operation_id = "blockPeer", params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other.")),
-    responses((status = 204, description = "The other is blocked."), OrProblem))]
+    operation_id = "blockPeer", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
+    responses((status = 204, description = "The other account is blocked."), OrProblem))]
 pub(super) async fn block(
     caller: Caller<Operate>,
     Path(both): Path<(String, String)>,
@@ -160,10 +160,10 @@ pub(super) async fn block(
     with_peer(&caller, what, both, None).await
 }
 
-/// Lifts what an account has blocked.
+/// Unblocks another account on behalf of an account.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/blocked-accounts/{peer}", tag = "rosters", security(("token" = ["operate"])),
-    operation_id = "unblockPeer", params(("account" = String, Path, description = "Id of the account."), ("peer" = String, Path, description = "Id of the other.")),
-    responses((status = 204, description = "The other is not blocked."), OrProblem))]
+    operation_id = "unblockPeer", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
+    responses((status = 204, description = "The other account is not blocked."), OrProblem))]
 pub(super) async fn unblock(
     caller: Caller<Operate>,
     Path(both): Path<(String, String)>,
@@ -189,10 +189,11 @@ async fn with_room(
     in_room(caller, what, actor, about).await
 }
 
-/// Has an account join an open room, or apply to a private one. What it has blocked of the room ends with it.
+/// Joins an open room, or requests to join a private one, on behalf of an account. Also removes the account's
+/// block on the room.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}", tag = "rosters", security(("token" = ["operate"])),
-    operation_id = "joinRoom", params(("account" = String, Path, description = "Id of the account."), ("room" = String, Path, description = "Id of the room."), Words),
-    responses((status = 204, description = "The account is in the room, or has applied."), OrProblem))]
+    operation_id = "joinRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), Words),
+    responses((status = 204, description = "The account joined the room or requested to join."), OrProblem))]
 pub(super) async fn join(
     caller: Caller<Operate>,
     Path(both): Path<(String, String)>,
@@ -201,9 +202,9 @@ pub(super) async fn join(
     with_room(&caller, ("join_room", request::ADD_ROOM), both, words.text).await
 }
 
-/// Has an account leave a room.
+/// Leaves a room on behalf of an account.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/rooms/{room}", tag = "rosters", security(("token" = ["operate"])),
-    operation_id = "leaveRoom", params(("account" = String, Path, description = "Id of the account."), ("room" = String, Path, description = "Id of the room.")),
+    operation_id = "leaveRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
     responses((status = 204, description = "The account has left."), OrProblem))]
 pub(super) async fn leave(
     caller: Caller<Operate>,
@@ -212,10 +213,11 @@ pub(super) async fn leave(
     with_room(&caller, ("leave_room", request::LEAVE_ROOM), both, None).await
 }
 
-/// Has an account leave a room, so that nobody can take it in again; to join ends that.
+/// Leaves and blocks a room on behalf of an account. The account cannot be added again until it joins by
+/// itself.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/blocked-rooms/{room}", tag = "rosters", security(("token" = ["operate"])),
-    operation_id = "blockRoom", params(("account" = String, Path, description = "Id of the account."), ("room" = String, Path, description = "Id of the room.")),
-    responses((status = 204, description = "The account has left, and cannot be taken in."), OrProblem))]
+    operation_id = "blockRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
+    responses((status = 204, description = "The account has left and blocked the room."), OrProblem))]
 pub(super) async fn block_room(
     caller: Caller<Operate>,
     Path(both): Path<(String, String)>,

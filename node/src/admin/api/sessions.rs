@@ -13,13 +13,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-/// Whether an account is online.
+/// An account's online status.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Sessions {
-    /// Whether it has a session.
+    /// Whether the account has at least one session.
     online: bool,
-    /// Its sessions.
+    /// The account's sessions.
     sessions: Vec<Session>,
 }
 
@@ -27,44 +27,45 @@ pub(super) struct Sessions {
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Session {
-    /// The node that it is connected to.
+    /// Node that holds the connection.
     node: String,
-    /// Class of the device (`termtyp`).
+    /// Device class (`termtyp`).
     device_class: i8,
-    /// When it logged in; of logins at nearly the same moment each counts a little later than the one before.
+    /// Login time, in Unix milliseconds. Near-simultaneous logins are given slightly increasing times.
     logged_in_unix_millis: u64,
 }
 
-/// An account that is online.
+/// An online account.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Online {
-    /// Its id.
+    /// Account ID.
     account: String,
-    /// The classes (`termtyp`) of its devices by the node that they are connected to.
+    /// Device classes (`termtyp`) of the account's sessions, grouped by node.
     device_classes: BTreeMap<String, Vec<i8>>,
 }
 
-/// A part of the list of who is online.
+/// A page of online accounts.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct WhoIsOnline {
-    /// In an order of the cluster's own, each account once.
+    /// Each account appears once, in an unspecified order.
     accounts: Vec<Online>,
-    /// Cursor of the next page, which is empty if all who were to come have gone meanwhile; absent on the last one.
+    /// Cursor for the next page. Omitted on the last page. The next page is empty if all remaining accounts
+    /// have gone offline.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
-    /// Nodes that have not answered; who is connected to them is missing.
+    /// Nodes that did not respond. Their sessions are not listed.
     missing_nodes: Vec<String>,
 }
 
-/// What became of a forced logout.
+/// Result of a forced logout.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Ended {
-    /// Sessions that were told to stay away.
+    /// Number of sessions logged out.
     sessions: u64,
-    /// Nodes that have not answered; sessions there may go on.
+    /// Nodes that did not respond. Their sessions may still be open.
     missing_nodes: Vec<String>,
 }
 
@@ -79,10 +80,10 @@ fn shown((account, devices): (tim_core::id::AccountId, Devices)) -> Online {
     }
 }
 
-/// Whether an account is online, and where.
+/// Returns an account's online status and sessions.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/sessions", tag = "sessions", security(("token" = ["read"])),
-    operation_id = "listSessions", params(("account" = String, Path, description = "Id of the account.")),
-    responses((status = 200, description = "Its sessions on all nodes.", body = Sessions), OrProblem))]
+    operation_id = "listSessions", params(("account" = String, Path, description = "Account ID.")),
+    responses((status = 200, description = "The account's sessions on all nodes.", body = Sessions), OrProblem))]
 pub(super) async fn of_account(
     caller: Caller<Read>,
     Path(account): Path<String>,
@@ -104,10 +105,12 @@ pub(super) async fn of_account(
     }))
 }
 
-/// Ends the sessions of an account on every node. Its clients are told to stay away (ack 20); it may log in again.
+/// Closes an account's sessions on all nodes.
+///
+/// Clients are instructed not to reconnect automatically (ack 20). The account can still log in.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/sessions", tag = "sessions", security(("token" = ["operate"])),
-    operation_id = "endSessions", params(("account" = String, Path, description = "Id of the account.")),
-    responses((status = 200, description = "How many sessions were ended.", body = Ended), OrProblem))]
+    operation_id = "endSessions", params(("account" = String, Path, description = "Account ID.")),
+    responses((status = 200, description = "The number of sessions closed.", body = Ended), OrProblem))]
 pub(super) async fn end(
     caller: Caller<Operate>,
     Path(account): Path<String>,
@@ -121,7 +124,7 @@ pub(super) async fn end(
     }))
 }
 
-/// Who is online in the whole cluster, page by page.
+/// Lists online accounts across the cluster.
 #[utoipa::path(get, path = "/api/v1/sessions", tag = "sessions", security(("token" = ["read"])), params(Page),
     operation_id = "listOnline", responses((status = 200, description = "A page of accounts.", body = WhoIsOnline), OrProblem))]
 pub(super) async fn list(

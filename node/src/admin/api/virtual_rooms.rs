@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
 
-/// Whose room it is.
+/// The owner of a virtual room.
 #[derive(Debug, Deserialize, IntoParams, ToSchema)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Owner {
-    /// Id of the account that owns it.
+    /// Account ID of the owner.
     owner: String,
 }
 
@@ -23,15 +23,15 @@ pub(super) struct Owner {
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct VirtualRoom {
-    /// Its id, for subscribers and pushers.
+    /// Virtual room ID, used to subscribe and publish.
     virtual_room: String,
 }
 
-/// Makes a virtual room for an account. One that nobody pushes into for a while ends
-/// (`sessions.virtual_room_idle_seconds`).
+/// Creates a virtual room for an account. It expires when nothing is published to it for
+/// `sessions.virtual_room_idle_seconds`.
 #[utoipa::path(post, path = "/api/v1/virtual-rooms", tag = "virtual rooms", security(("token" = ["operate"])),
     operation_id = "createVirtualRoom", request_body = Owner,
-    responses((status = 201, description = "The id of the new room.", body = VirtualRoom), OrProblem))]
+    responses((status = 201, description = "The ID of the new room.", body = VirtualRoom), OrProblem))]
 pub(super) async fn create(
     caller: Caller<Operate>,
     Body(given): Body<Owner>,
@@ -45,10 +45,10 @@ pub(super) async fn create(
     Ok((StatusCode::CREATED, Json(VirtualRoom { virtual_room })))
 }
 
-/// Removes a virtual room of an account. One that is not there, or belongs to another account, is passed over.
+/// Deletes an account's virtual room. Has no effect if the room does not exist or belongs to another account.
 #[utoipa::path(delete, path = "/api/v1/virtual-rooms/{room}", tag = "virtual rooms", security(("token" = ["operate"])),
-    operation_id = "removeVirtualRoom", params(("room" = String, Path, description = "Id of the virtual room."), Owner),
-    responses((status = 204, description = "The account has no such room."), OrProblem))]
+    operation_id = "removeVirtualRoom", params(("room" = String, Path, description = "Virtual room ID."), Owner),
+    responses((status = 204, description = "The virtual room was deleted, or the account did not own it."), OrProblem))]
 pub(super) async fn remove(
     caller: Caller<Operate>,
     Path(room): Path<String>,

@@ -27,7 +27,7 @@ const BLOCK_UNTIL_MAX: i64 = 253_402_300_799;
 
 /// An account id as a path or a field holds it.
 pub(super) fn account(field: &str, text: &str) -> Result<AccountId, Problem> {
-    AccountId::new(text).map_err(|error| Problem::field(field, &format!("not an account id: {error}")))
+    AccountId::new(text).map_err(|error| Problem::field(field, &format!("invalid account ID: {error}")))
 }
 
 /// The id that a name and domain have, if they can have one.
@@ -118,7 +118,7 @@ pub(super) fn block_end(field: &str, until_seconds: i64) -> Result<i64, Problem>
     Err(Problem::field(
         field,
         &format!(
-            "the block would end at {until_seconds} (Unix seconds); valid: later than now, {now}, and at most {BLOCK_UNTIL_MAX}"
+            "the block would expire at {until_seconds} (Unix seconds); must be later than now ({now}) and at most {BLOCK_UNTIL_MAX}"
         ),
     ))
 }
@@ -161,7 +161,7 @@ pub(super) async fn sessions(node: &Node, account: &AccountId) -> Result<Vec<Ses
     let found = node.look_up(account).await;
     if found.is_empty() && !node.is_absent(account).await {
         let observed =
-            "the node that knows where the account is does not answer, or has just begun to learn it";
+            "the node that tracks this account's presence is not responding or is still loading it";
         let status = StatusCode::SERVICE_UNAVAILABLE;
         return Err(Problem::new(status, &node_causes::NODE_UNREACHABLE, observed));
     }
@@ -211,7 +211,7 @@ pub(super) async fn remove_virtual_room(
 
 pub(super) fn virtual_room(field: &str, text: &str) -> Result<VirtualRoomId, Problem> {
     VirtualRoomId::new(text)
-        .map_err(|error| Problem::field(field, &format!("not the id of a virtual room: {error}")))
+        .map_err(|error| Problem::field(field, &format!("invalid virtual room ID: {error}")))
 }
 
 async fn connection_free_stream(
@@ -235,13 +235,12 @@ fn done(outcome: Outcome) -> Result<(), Problem> {
     match outcome {
         Outcome::Done => Ok(()),
         Outcome::TooMany => overloaded(
-            "as many virtual rooms as limits.virtual_rooms_max or limits.virtual_rooms_per_owner_max allow",
+            "too many virtual rooms (limits.virtual_rooms_max or limits.virtual_rooms_per_owner_max)",
         ),
-        Outcome::Unavailable => overloaded("no node that holds the virtual room has answered"),
-        Outcome::Denied | Outcome::NoSuchRoom => Err(Problem::field(
-            "room",
-            "there is no such virtual room of that owner",
-        )),
+        Outcome::Unavailable => overloaded("no node hosting the virtual room responded"),
+        Outcome::Denied | Outcome::NoSuchRoom => {
+            Err(Problem::field("room", "virtual room not found for this owner"))
+        }
     }
 }
 
@@ -264,7 +263,7 @@ pub(super) fn targets(field: &str, names: &[String]) -> Result<Vec<AccountId>, P
 pub(super) fn any_targets(field: &str, names: &[String]) -> Result<Vec<AccountId>, Problem> {
     let accounts = accounts_among(names);
     if accounts.is_empty() {
-        return Err(Problem::field(field, "names no account; at least one is needed"));
+        return Err(Problem::field(field, "at least one account is required"));
     }
     Ok(accounts)
 }
@@ -287,12 +286,12 @@ pub(super) async fn send_as(node: Arc<Node>, session: SessionId, frame: Bytes) -
     match Box::pin(online::send_as(&node, session, frame)).await {
         SentAs::Taken => Ok(()),
         SentAs::NoSuchSession => {
-            let observed = "no node has a connection of that id";
+            let observed = "connection not found on any node";
             let status = StatusCode::NOT_FOUND;
             Err(Problem::new(status, &causes::NO_SUCH_CONNECTION, observed))
         }
         SentAs::Unknown => {
-            let observed = "a node that may have the connection does not answer";
+            let observed = "a node that may hold the connection is not responding";
             let status = StatusCode::SERVICE_UNAVAILABLE;
             Err(Problem::new(status, &node_causes::NODE_UNREACHABLE, observed))
         }
@@ -307,7 +306,7 @@ pub(super) async fn send_for(node: Arc<Node>, actor: Actor, message: TimMessage)
 /// The id of a connection, as its login was told (`n2`), or as the number that this text stands for.
 pub(super) fn connection(field: &str, text: &str) -> Result<SessionId, Problem> {
     let id: Option<ConnectionId> = text.parse().ok();
-    let observed = "not the id of a connection, as the answer to its login names it (n2)";
+    let observed = "invalid connection ID; use n2 from the login response";
     id.map(|id| SessionId(id.0))
         .ok_or_else(|| Problem::field(field, observed))
 }
@@ -321,7 +320,7 @@ pub(super) fn message_frame(field: &str, bytes: Bytes) -> Result<Bytes, Problem>
         Some(Command::Message | Command::RevokeMessage | Command::BurnMessage) => Ok(bytes),
         _ => Err(Problem::field(
             field,
-            "not a frame of a message; its first byte is the command 90, 92 or 93, plus 128 for JSON",
+            "not a message frame; the first byte must be command 90, 92 or 93, plus 128 for JSON",
         )),
     }
 }

@@ -23,7 +23,8 @@ const OPEN: i64 = 2;
 
 /// A room's id as a path or a field holds it.
 pub(in crate::admin) fn room_id(node: &Node, field: &str, text: &str) -> Result<RoomId, Problem> {
-    in_name_of::room_id(node, field, text).map_err(|_| Problem::field(field, "not a room id of this cluster"))
+    in_name_of::room_id(node, field, text)
+        .map_err(|_| Problem::field(field, "not a valid room ID for this cluster"))
 }
 
 /// Who asks, by the fields of a call.

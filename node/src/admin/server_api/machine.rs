@@ -106,7 +106,7 @@ impl Machine {
         if message.kind != MessageKind::Call {
             let exception = message.exception(
                 ApplicationErrorKind::InvalidMessageType,
-                "only calls are answered",
+                "only call messages are supported",
             );
             return Step::WriteAndClose(exception.to_bytes());
         }
@@ -117,12 +117,12 @@ impl Machine {
                 return Step::WriteAndClose(message.reply(&AdmAck::from(ack)).to_bytes());
             }
             Ok(None) => {
-                let told = format!("there is no method {}", message.name);
+                let told = format!("unknown method {}", message.name);
                 let exception = message.exception(ApplicationErrorKind::UnknownMethod, told);
                 return Step::Write(exception.to_bytes());
             }
             Err(error) => {
-                let told = format!("the arguments cannot be read: {error}");
+                let told = format!("cannot decode the arguments: {error}");
                 let exception = message.exception(ApplicationErrorKind::ProtocolError, told);
                 return Step::WriteAndClose(exception.to_bytes());
             }
@@ -165,7 +165,7 @@ pub(super) fn refused(message: &Message, call: &Call, code: ErrorCode, text: &st
 }
 
 const UNAUTHENTICATED: &str =
-    "the first call of a connection has to be Auth, with a console user and its password";
+    "the first call on a connection must be Auth, with a console user's name and password";
 
 #[cfg(test)]
 mod tests {

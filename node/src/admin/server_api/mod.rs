@@ -127,7 +127,7 @@ async fn authenticate(door: &Door, bean: AuthBean, from: IpAddr) -> Result<Strin
 /// Does what is asked, if there is a place for it, and for as long as it may take.
 async fn done(door: &Door, caller: String, message: Message, call: Call) -> bytes::Bytes {
     let Ok(_place) = door.access.places.try_acquire() else {
-        let observed = "as many requests are served as admin.requests_max allows";
+        let observed = "too many concurrent requests (admin.requests_max)";
         let status = axum::http::StatusCode::SERVICE_UNAVAILABLE;
         let problem = Problem::new(status, &OVERLOADED, observed);
         return methods::refused(&message, &call, &problem);
@@ -140,7 +140,7 @@ async fn done(door: &Door, caller: String, message: Message, call: Call) -> byte
         Box::pin(methods::answer(&caller, &message, call)),
     );
     answered.await.unwrap_or_else(|_| {
-        let observed = format!("the call has taken more than {millis} ms");
+        let observed = format!("the call timed out after {millis} ms");
         let status = axum::http::StatusCode::GATEWAY_TIMEOUT;
         methods::refused(&message, &asked, &Problem::new(status, &TIMED_OUT, observed))
     })

@@ -169,8 +169,7 @@ async fn switched_on(State(state): State<AdminState>, request: Request, next: mi
     if state.access.config().tim_2_0_api {
         return next.run(request).await;
     }
-    let observed =
-        "the HTTP admin API of tim 2.0 is switched off (admin.tim_2_0_api); /api/v1 offers the same and more";
+    let observed = "the tim 2.0 HTTP admin API is disabled (admin.tim_2_0_api); use /api/v1, which covers all its operations";
     let cause = &tim_catalogue::administration::NO_SUCH_PATH;
     Problem::new(StatusCode::NOT_FOUND, cause, observed).into_response()
 }
