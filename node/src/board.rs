@@ -148,7 +148,7 @@ impl Board {
     /// Takes a trouble down.
     pub(crate) fn clear(&self, place: &Place) {
         if let Some(trouble) = self.troubles.lock().remove(place) {
-            tracing::info!(code = trouble.report.cause().code, place = %place, "healed: {}", trouble.report.cause().what);
+            tracing::info!(code = trouble.report.cause().code, place = %place, "resolved: {}", trouble.report.cause().what);
         }
     }
 

@@ -233,7 +233,7 @@ impl Shell {
             crate::clock::wall_ms().saturating_add(i64::try_from(config.deadline_ms).unwrap_or(i64::MAX));
         self.progress.leadership_handed_over = false;
         self.progress.membership_left = false;
-        tracing::info!(tim.drain.id = asked.drain_id, "drain asked for");
+        tracing::info!(tim.drain.id = asked.drain_id, "drain requested");
     }
 
     fn show(&mut self, shown: &watch::Sender<Progress>) {
@@ -283,7 +283,7 @@ impl Shell {
         node.takes_logins.store(false, Ordering::Relaxed);
         self.tell(async move {
             node.takes_logins.store(false, Ordering::Relaxed);
-            let report = Report::new(&causes::DRAINING, "asked to leave");
+            let report = Report::new(&causes::DRAINING, "drain requested");
             node.board.raise(Place::Drain, BoardEffect::NotReady, report);
             let _ = node.membership.set_state(MemberState::Draining).await;
             tokio::spawn(async move {
@@ -367,7 +367,7 @@ async fn hand_over(node: &Node, leave: bool, sender: &mpsc::Sender<DrainInput>) 
                 let _ = sender.send(DrainInput::MembershipLeft).await;
                 return;
             }
-            Err(error) => tracing::warn!(%error, "the control group is not left yet"),
+            Err(error) => tracing::warn!(%error, "cannot leave the control group yet"),
         }
         tokio::time::sleep(LEAVE_RETRY).await;
     }

@@ -32,7 +32,7 @@ pub(crate) async fn ask(config: &NodeConfig, wait: bool, limit: Duration) -> any
         let left = deadline.saturating_duration_since(Instant::now());
         let done = tokio::time::timeout(ANSWER_LIMIT, once(port, tls.as_ref(), &id, left))
             .await
-            .context("the node has not answered in time")??;
+            .context("timed out waiting for the node")??;
         if done || !wait {
             return Ok(true);
         }
@@ -80,7 +80,7 @@ async fn once(port: u16, own: Option<&OwnNode>, id: &str, left: Duration) -> any
         None => exchange(stream, address, id, left).await,
         Some(own) => {
             let stream = own.tls.connect(own.name.clone(), stream).await;
-            let stream = stream.with_context(|| format!("agree on TLS with the admin port, {address}"))?;
+            let stream = stream.with_context(|| format!("negotiate TLS with the admin port, {address}"))?;
             Box::pin(exchange(stream, address, id, left)).await
         }
     }
@@ -105,7 +105,9 @@ async fn exchange(
         return Err(error.into());
     }
     let answer = String::from_utf8_lossy(&answer);
-    let (head, body) = answer.split_once("\r\n\r\n").context("read the node's answer")?;
+    let (head, body) = answer
+        .split_once("\r\n\r\n")
+        .context("read the node's response")?;
     if !head.starts_with("HTTP/1.1 200") {
         bail!("the node refused: {}", body.trim());
     }

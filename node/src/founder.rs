@@ -45,7 +45,7 @@ impl Founder for DatabaseFounder {
             Some(expected) => first.replace_bootstrap(expected, &claim).await.map_err(failed)?,
         };
         held.map(|bootstrap| bootstrap.raft_id)
-            .ok_or_else(|| FounderError("the row that names the group is gone".to_owned()))
+            .ok_or_else(|| FounderError("the control group's bootstrap row is missing".to_owned()))
     }
 
     async fn map(&self) -> Result<PartitionMap, FounderError> {

@@ -82,7 +82,7 @@ fn why_not_further(progress: &Progress, told: Option<String>) -> Option<Report> 
         (_, Some(reason)) => Some(Report::new(&causes::STEP_REFUSED, reason)),
         (Phase::CatchingUp, None) if progress.cutovers > 0 => {
             let limit = limits.max_pause_ms;
-            let observed = format!("the last cut-over would have paused writes for more than {limit} ms");
+            let observed = format!("the last cutover would have paused writes for more than {limit} ms");
             Some(Report::new(&causes::PAUSE_EXCEEDED, observed))
         }
         _ => None,
@@ -387,7 +387,7 @@ fn blocked(told: Result<Vec<NodeName>, BlockError>) -> Result<api::BlockAccountR
             cause: None,
             untold_nodes: untold.iter().map(|name| name.as_str().to_owned()).collect(),
         }),
-        Err(BlockError::NoSuchAccount) => Err(Status::not_found("account: there is none of that id")),
+        Err(BlockError::NoSuchAccount) => Err(Status::not_found("account: no account has this ID")),
         Err(BlockError::Users(refusal)) => Err(Status::unavailable(refusal.info())),
         Err(BlockError::Database(report)) => Ok(api::BlockAccountReply {
             done: false,

@@ -151,7 +151,7 @@ async fn hear_own(node: Arc<Node>) {
             // Nobody may listen any more.
             Ok(news) => drop(node.online_news.all.send(news)),
             Err(broadcast::error::RecvError::Lagged(missed)) => {
-                tracing::warn!(missed, "news of who comes and goes were lost");
+                tracing::warn!(missed, "presence events were dropped");
             }
             Err(broadcast::error::RecvError::Closed) => return,
         }

@@ -49,7 +49,7 @@ impl Outgoing {
     /// The body behind an address, if it has at most so many bytes.
     pub(crate) async fn get(&self, url: &str, bytes_max: usize) -> Result<Bytes, String> {
         let request = Request::get(url).body(Full::default());
-        let request = request.map_err(|error| format!("the request cannot be made: {error}"))?;
+        let request = request.map_err(|error| format!("cannot build the request: {error}"))?;
         self.body(request, bytes_max).await
     }
 
@@ -70,7 +70,7 @@ impl Outgoing {
         bytes_max: usize,
     ) -> Result<Bytes, String> {
         if !answer.status().is_success() {
-            return Err(format!("answered {}", answer.status().as_u16()));
+            return Err(format!("returned {}", answer.status().as_u16()));
         }
         let body = Limited::new(answer.into_body(), bytes_max).collect();
         let body = self.within_limit(async { body.await.map_err(|error| error.to_string()) });
@@ -78,7 +78,7 @@ impl Outgoing {
     }
 
     async fn within_limit<T>(&self, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-        let late = |_| Err(format!("no answer within {} ms", self.timeout.as_millis()));
+        let late = |_| Err(format!("no response within {} ms", self.timeout.as_millis()));
         tokio::time::timeout(self.timeout, work)
             .await
             .unwrap_or_else(late)

@@ -19,7 +19,7 @@ pub(crate) fn client(node: &Node) -> Html<String> {
         "ws"
     };
     let chat = if node.config.listeners.chat_page {
-        "<p><a href=\"/chat\">Chat in this browser</a>: register, talk to somebody, watch a live stream.</p>"
+        "<p><a href=\"/chat\">Chat in this browser</a>: register, send messages or watch a live stream.</p>"
     } else {
         ""
     };
@@ -43,12 +43,11 @@ pub(crate) fn admin(node: &Node) -> Html<String> {
     page(
         "A TimCluster node: administration",
         &format!(
-            "<p>This is node <code>{}</code> of cluster <code>{}</code>, TimCluster {}.</p><ul>\
-             <li><a href=\"/status\">/status</a> what it is doing, as JSON</li>\
-             <li><a href=\"/readyz\">/readyz</a> whether it takes clients, and why not</li>\
-             <li><a href=\"/healthz\">/healthz</a> whether the process lives</li>\
-             <li><a href=\"/metrics\">/metrics</a> metrics for Prometheus</li></ul>\
-             <p>Clients connect to port {}.</p>",
+            "<p>This is node <code>{}</code> of cluster <code>{}</code>, TimCluster \
+             {}.</p><ul><li><a href=\"/status\">/status</a> node status as JSON</li><li><a \
+             href=\"/readyz\">/readyz</a> readiness, with reasons if not ready</li><li><a \
+             href=\"/healthz\">/healthz</a> liveness</li><li><a href=\"/metrics\">/metrics</a> \
+             Prometheus metrics</li></ul><p>Clients connect to port {}.</p>",
             node.name,
             node.config.node.cluster_id,
             env!("CARGO_PKG_VERSION"),

@@ -69,7 +69,7 @@ fn telemetry(config: &NodeConfig) -> anyhow::Result<Telemetry> {
         trace_ratio: config.telemetry.trace_ratio,
         ..Settings::new("tim-node", env!("CARGO_PKG_VERSION"))
     };
-    tim_telemetry::start(&settings).context("set telemetry up")
+    tim_telemetry::start(&settings).context("set up telemetry")
 }
 
 async fn run(config: NodeConfig, source: ConfigSource) -> anyhow::Result<()> {
@@ -198,7 +198,7 @@ async fn go(
     tracing::error!(
         code = UNEXPECTED.code,
         fault,
-        "a part of the node has ended, the process stops"
+        "a critical task exited; shutting down"
     );
     anyhow::bail!("{fault}")
 }
@@ -223,7 +223,7 @@ async fn leave(node: &Arc<Node>, signals: &mut Signals) {
     };
     tokio::select! {
         _ = tokio::time::timeout(LEAVE_LIMIT, drained) => {}
-        () = signals.end() => tracing::warn!("told to end at once"),
+        () = signals.end() => tracing::warn!("immediate shutdown requested"),
     }
     let _ = tokio::time::timeout(END_LIMIT, node.control.stop()).await;
     let _ = tokio::time::timeout(Duration::from_secs(1), node.membership.leave()).await;

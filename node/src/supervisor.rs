@@ -57,7 +57,7 @@ impl Supervisor {
     /// Waits until a task has ended, which none should; says which.
     pub(crate) async fn watch(&mut self) -> String {
         match self.tasks.join_next().await {
-            Some(Ok(name)) => format!("the task {name} has ended"),
+            Some(Ok(name)) => format!("task {name} exited"),
             Some(Err(error)) => format!("a task has failed: {error}"),
             None => std::future::pending().await,
         }

@@ -90,9 +90,7 @@ async fn tell_one(node: &Node, account: &AccountId, message: TimMessage) -> Resu
             Ok(())
         }
         Some(Outcome::Refused(refusal)) => Err(Refusal::judged(refusal)),
-        Some(Outcome::Busy) | None => Err(Refusal::overloaded(
-            "too many messages of administrators have no outcome yet",
-        )),
+        Some(Outcome::Busy) | None => Err(Refusal::overloaded("too many pending system messages")),
     }
 }
 

@@ -81,15 +81,15 @@ pub(crate) async fn membership_events(
         node.engine.post(Input::GiveUp);
         let observed = match &event {
             MembershipEvent::UnknownKey => continue,
-            MembershipEvent::DeclaredDead => "the others held this node for dead".to_owned(),
-            MembershipEvent::LateTick(late) => format!("stopped for {} ms", late.as_millis()),
+            MembershipEvent::DeclaredDead => "peers marked this node as failed".to_owned(),
+            MembershipEvent::LateTick(late) => format!("stalled for {} ms", late.as_millis()),
         };
         let report = Report::new(&causes::DECLARED_DEAD, observed);
         node.board.raise(Place::Peers, Effect::Told, report);
         match node.membership.rejoin().await {
             Ok(generation) => handshaker.set_generation(generation),
             Err(error) => {
-                tracing::warn!(%error, "membership has ended");
+                tracing::warn!(%error, "the membership service stopped");
                 return;
             }
         }
@@ -134,7 +134,7 @@ pub(crate) async fn environment(node: Arc<Node>) {
             let seconds = jump.unsigned_abs() / 1_000_000_000;
             let report = Report::new(
                 &causes::CLOCK_JUMP,
-                format!("the clock went {direction} by {seconds} s"),
+                format!("the clock jumped {direction} by {seconds} s"),
             );
             node.board.raise(Place::Clock, Effect::Told, report);
             jumped_at = Some(now);
@@ -168,12 +168,12 @@ async fn cluster_secret(node: &Node, apart: bool, led: bool) -> bool {
         let (effect, observed) = if wrong {
             (
                 Effect::NotReady,
-                "others gossip under a key that is not in this node's ring, and nobody under one that is",
+                "all received gossip is encrypted with a key that is not in this node's key ring",
             )
         } else {
             (
                 Effect::Told,
-                "somebody gossips under a key that is not in this cluster's ring",
+                "received gossip encrypted with a key that is not in this cluster's key ring",
             )
         };
         let report = Report::new(&causes::WRONG_CLUSTER_SECRET, observed);
@@ -199,7 +199,7 @@ fn expired(node: &Node) -> Option<Report> {
     let status = node.trust.status();
     status.expired.then(|| {
         let observed = format!(
-            "the certificate of {} has ended; links that stand stay, new ones fail",
+            "the certificate of {} has expired; existing peer connections stay open, new ones fail",
             status.identity
         );
         Report::new(&causes::CERTIFICATE_EXPIRED, observed)

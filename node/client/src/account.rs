@@ -38,7 +38,7 @@ pub async fn register(
     let (ack, address) = request(server, Command::Register, credentials, encoding).await?;
     ack.n.ok_or(AccountError::NotTim {
         address,
-        reason: "no account id in its answer".to_owned(),
+        reason: "the response has no account ID".to_owned(),
     })
 }
 
@@ -99,7 +99,7 @@ async fn request(
                 let answered = timeout(limit, post(transport, address, server, frame)).await;
                 let body = answered.map_err(|_| AccountError::Broken {
                     address: address.clone(),
-                    reason: format!("no answer within {} s", limit.as_secs_f32()),
+                    reason: format!("no response within {} s", limit.as_secs_f32()),
                 })??;
                 let ack = read_ack(address, body, encoding)?;
                 return if ack.ok {
@@ -173,9 +173,9 @@ fn read_ack(address: &Address, body: Bytes, encoding: Encoding) -> Result<TimAck
         address: address.clone(),
         reason,
     };
-    let frame = ServerFrame::parse(body).map_err(|_| not_tim("an empty answer".to_owned()))?;
+    let frame = ServerFrame::parse(body).map_err(|_| not_tim("empty response".to_owned()))?;
     if frame.command() != Some(Command::Ack) {
-        return Err(not_tim(format!("an answer of type {}", frame.number)));
+        return Err(not_tim(format!("unexpected response type {}", frame.number)));
     }
     TimAck::decode_payload(&frame.payload, encoding).map_err(|error| not_tim(error.to_string()))
 }

@@ -76,7 +76,7 @@ impl fmt::Display for Address {
 
 /// A text that is not an address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("\"{text}\" is not an address of a server; known forms: ws://host:port, wss://host:port, host:port")]
+#[error("invalid server address \"{text}\"; expected ws://host:port, wss://host:port or host:port")]
 pub struct AddressError {
     text: String,
 }
@@ -156,7 +156,7 @@ mod tests {
             "ws://a:",
         ] {
             let error = text.parse::<Address>().unwrap_err().to_string();
-            assert!(error.contains("known forms"), "{error}");
+            assert!(error.contains("expected ws://host:port"), "{error}");
         }
     }
 }

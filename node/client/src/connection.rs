@@ -36,7 +36,7 @@ pub(crate) async fn open(options: &Options, address: &Address) -> Result<(Socket
         .await
         .map_err(|_| ConnectError::Timeout {
             address: address.clone(),
-            step: "answer to the login",
+            step: "login response",
             limit,
         })??;
     if !ack.ok {

@@ -69,7 +69,7 @@ pub enum ConnectError {
     #[error("no address was given")]
     NoAddress,
     /// A `wss` address without anybody to trust. Retrying does not help.
-    #[error("{address} needs TLS, and no trusted certificates were given")]
+    #[error("{address} requires TLS, but no trusted certificates are configured")]
     NoTrust {
         /// The address.
         address: Address,
@@ -135,7 +135,7 @@ pub enum AccountError {
         reason: String,
     },
     /// What answers there is not a tim server. Retrying does not help.
-    #[error("{address} does not answer as a tim server: {reason}")]
+    #[error("{address} did not respond as a tim server: {reason}")]
     NotTim {
         /// The address.
         address: Address,
@@ -157,13 +157,13 @@ pub enum SendError {
     #[error("not connected")]
     Disconnected,
     /// No outcome in time: it may or may not have been stored.
-    #[error("no outcome within the time limit")]
+    #[error("timed out waiting for an acknowledgement")]
     Timeout,
     /// The client was closed before an outcome: it may or may not have been stored.
     #[error("the client is closed")]
     Closed,
     /// Larger than frames may be; nothing was sent.
-    #[error("{length} bytes are more than the {limit} a frame may have")]
+    #[error("a frame of {length} bytes exceeds the limit of {limit}")]
     TooLarge {
         /// Its length.
         length: usize,
@@ -195,7 +195,7 @@ pub enum RequestError {
     #[error("not connected")]
     Disconnected,
     /// No answer in time.
-    #[error("no answer within the time limit")]
+    #[error("timed out waiting for a response")]
     Timeout,
     /// The client is closed.
     #[error("the client is closed")]

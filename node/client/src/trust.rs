@@ -10,10 +10,10 @@ use rustls_pki_types::pem::PemObject as _;
 #[derive(Debug, thiserror::Error)]
 pub enum TrustError {
     /// There is no certificate in the text.
-    #[error("no certificate in PEM form")]
+    #[error("no PEM certificate found")]
     Empty,
     /// The text is not PEM.
-    #[error("not certificates in PEM form: {0}")]
+    #[error("invalid PEM certificates: {0}")]
     Pem(#[from] rustls_pki_types::pem::Error),
     /// A certificate is not one.
     #[error("a certificate cannot be used: {0}")]

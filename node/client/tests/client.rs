@@ -167,7 +167,7 @@ async fn the_answer_to_a_registration_has_a_limit_of_its_own() {
     else {
         panic!("answered by nobody")
     };
-    assert!(reason.contains("no answer within 0.05 s"), "{reason}");
+    assert!(reason.contains("no response within 0.05 s"), "{reason}");
 }
 
 #[tokio::test]
@@ -553,7 +553,7 @@ async fn pings_and_leaves_a_silent_server() {
     let Some(Event::Closed(CloseReason::Lost(reason))) = events.next().await else {
         panic!()
     };
-    assert!(reason.contains("silent"), "{reason}");
+    assert!(reason.contains("stopped responding"), "{reason}");
 }
 
 #[tokio::test]

@@ -102,7 +102,7 @@ async fn without_trust_nothing_is_even_tried() {
 fn text_without_a_certificate_is_no_trust() {
     let server = || Server::at(["wss://localhost:1".parse().unwrap()]);
     let refused = |pem: &str| server().trusting(pem.as_bytes()).unwrap_err().to_string();
-    assert_eq!(refused("nothing"), "no certificate in PEM form");
+    assert_eq!(refused("nothing"), "no PEM certificate found");
     assert!(
         refused("-----BEGIN CERTIFICATE-----\nAA==\n-----END CERTIFICATE-----\n").contains("cannot be used")
     );

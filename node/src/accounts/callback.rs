@@ -57,8 +57,9 @@ impl Callback {
     /// Nobody has answered, or too many are asked about.
     async fn ask(&self, auth: &TimAuth) -> Result<bool, Refusal> {
         let place = self.places.try_acquire();
-        let _place = place
-            .map_err(|_| Refusal::overloaded("accounts.callback.requests_max logins wait for an answer"))?;
+        let _place = place.map_err(|_| {
+            Refusal::overloaded("too many pending login callbacks (accounts.callback.requests_max)")
+        })?;
         match self.answer(auth).await {
             Ok(answer) => {
                 self.board.clear(&Place::LoginCallback);
@@ -78,7 +79,7 @@ impl Callback {
         let request = Request::post(&self.url)
             .header("content-type", "application/json")
             .body(Full::new(auth.encode_payload(Encoding::Json)));
-        let request = request.map_err(|error| format!("the request cannot be made: {error}"))?;
+        let request = request.map_err(|error| format!("cannot build the request: {error}"))?;
         let answer = self.outgoing.send(request).await?;
         if NO.contains(&answer.status().as_u16()) {
             return Ok(None);

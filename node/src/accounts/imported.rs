@@ -71,7 +71,9 @@ impl Accounts {
     ) -> Result<Created, Refusal> {
         self.users.refuse_changes()?;
         if !node.ids.is_valid(account.as_str()) {
-            return Err(super::parameters("account: not an account id of this cluster"));
+            return Err(super::parameters(
+                "account: not a valid account ID for this cluster",
+            ));
         }
         let stored = stored(password_hash).await;
         let password_hash = stored.map_err(|error| super::parameters(&format!("passwordHash: {error}")))?;

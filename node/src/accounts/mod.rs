@@ -65,7 +65,7 @@ fn parameters(detail: &str) -> Refusal {
 impl From<HashError> for Refusal {
     fn from(error: HashError) -> Self {
         match error {
-            HashError::Busy => Self::overloaded("too many logins wait for a password worker"),
+            HashError::Busy => Self::overloaded("too many logins are waiting for a password worker"),
             HashError::Malformed => Self::plain(ErrorCode::Database, "damaged_credential"),
         }
     }

@@ -37,7 +37,7 @@ impl Accounts {
         self.users.refuse_changes()?;
         if new.is_empty() || new.len() > CREDENTIAL_BYTES_MAX {
             return Err(parameters(&format!(
-                "auth.pwd: {} bytes; 1 to {CREDENTIAL_BYTES_MAX} are needed",
+                "auth.pwd: {} bytes; must be 1 to {CREDENTIAL_BYTES_MAX}",
                 new.len()
             )));
         }
@@ -68,7 +68,7 @@ impl Accounts {
         self.users.refuse_changes()?;
         if new.is_empty() || new.len() > CREDENTIAL_BYTES_MAX {
             return Err(parameters(&format!(
-                "request.reqStr2: {} bytes; a password has 1 to {CREDENTIAL_BYTES_MAX}",
+                "request.reqStr2: {} bytes; a password must be 1 to {CREDENTIAL_BYTES_MAX}",
                 new.len()
             )));
         }

@@ -24,10 +24,10 @@ const MEMORY_KEPT: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum HashError {
     /// As many wait as may.
-    #[error("too many logins wait for a password worker")]
+    #[error("too many logins are waiting for a password worker")]
     Busy,
     /// The stored form is not one of ours, or argon2 refused its parameters.
-    #[error("the stored credential is not understood")]
+    #[error("the stored credential has an unknown format")]
     Malformed,
 }
 
@@ -181,7 +181,7 @@ pub(crate) fn hash_once(password: &str) -> anyhow::Result<String> {
     let length = password.len();
     anyhow::ensure!(
         (1..=super::CREDENTIAL_BYTES_MAX).contains(&length),
-        "the first line of the input has {length} bytes; a password has 1 to {}",
+        "the first line of standard input is {length} bytes; a password must be 1 to {} bytes",
         super::CREDENTIAL_BYTES_MAX
     );
     let config = Passwords::default();

@@ -30,7 +30,7 @@ pub(crate) async fn http_request(node: &Node, body: Bytes, from: IpAddr) -> Byte
         }
         Ok(ClientRequest::Token(auth)) => node.accounts.token(node, &auth, from).await,
         Ok(_) => return Bytes::new(),
-        Err(error) => Err(parameters(&format!("the request cannot be read: {error}"))),
+        Err(error) => Err(parameters(&format!("cannot decode the request: {error}"))),
     };
     let ack = outcome.unwrap_or_else(|refusal| refusal.ack(command.tim_type()));
     encode(&ack, frame.encoding)

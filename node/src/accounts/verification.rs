@@ -134,7 +134,7 @@ pub(super) fn credentials<'a>(node: &Node, auth: &'a TimAuth) -> Result<(Account
     for (field, value) in [("auth.name", name), ("auth.pwd", password)] {
         if value.is_empty() || value.len() > CREDENTIAL_BYTES_MAX {
             return Err(parameters(&format!(
-                "{field}: {} bytes; 1 to {CREDENTIAL_BYTES_MAX} are needed",
+                "{field}: {} bytes; must be 1 to {CREDENTIAL_BYTES_MAX}",
                 value.len()
             )));
         }
@@ -149,7 +149,7 @@ pub(super) fn credentials<'a>(node: &Node, auth: &'a TimAuth) -> Result<(Account
     match AccountId::new(id) {
         Ok(id) if valid => Ok((id, password)),
         _ => Err(parameters(
-            "auth.name: is the account's id here, of 1 to 64 bytes without '|' and without the byte 131",
+            "auth.name: used as the account ID, so it must be 1 to 64 bytes without '|' or byte 131",
         )),
     }
 }

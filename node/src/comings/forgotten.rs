@@ -75,7 +75,7 @@ async fn tell(node: &Node, absent: Vec<AccountId>) {
     }
     tracing::info!(
         count = absent.len(),
-        "accounts that nobody knew of are told to be gone"
+        "reporting accounts without a known session as offline"
     );
     // What fails is found again.
     let _ = record(node, absent.clone(), false).await;

@@ -12,7 +12,8 @@ use tim_wire::frame::{BigData, BigDataAssembler, BigDataPiece};
 use tim_wire::{Command, ErrorCode};
 
 /// What is wrong where the end of the target is not found.
-const NO_TARGET: &str = "frame.target: none can be read; 95 ends it with '|', 96 and 97 with the byte 131";
+const NO_TARGET: &str =
+    "frame.target: missing or invalid; terminate it with '|' in command 95, or byte 131 in 96 and 97";
 
 /// Takes a message that is a frame, or the beginning of one.
 pub(super) fn begin(connection: &mut Connection, frame: Bytes) {
@@ -70,7 +71,7 @@ pub(crate) fn assembled(connection: &mut Connection, given: BigDataPiece) {
 pub(crate) fn piece(connection: &mut Connection, piece: BigDataPiece) {
     match piece {
         BigDataPiece::Complete(big_data) => complete(connection, big_data),
-        BigDataPiece::TooLong => refuse(connection, "frame: longer than its length says".to_owned()),
+        BigDataPiece::TooLong => refuse(connection, "frame: longer than its declared length".to_owned()),
         BigDataPiece::NoTarget => refuse(connection, NO_TARGET.to_owned()),
         BigDataPiece::First { .. } | BigDataPiece::TooLarge { .. } | BigDataPiece::Ignored => {}
     }
@@ -78,7 +79,10 @@ pub(crate) fn piece(connection: &mut Connection, piece: BigDataPiece) {
 
 /// Nothing more has come of a frame for so long: what comes next is taken for frames of their own again.
 pub(crate) fn given_up(connection: &mut Connection, after: Duration) {
-    let detail = format!("frame: no further piece of it came within {} s", after.as_secs());
+    let detail = format!(
+        "frame: the next fragment did not arrive within {} s",
+        after.as_secs()
+    );
     refuse(connection, detail);
 }
 

@@ -16,7 +16,7 @@ use tim_wire::{Command, ErrorCode, IdScheme, TimMessage, TimReq};
 /// Takes a request.
 pub(super) fn begin(connection: &mut Connection, request: TimReq) {
     let Some(rtype) = request.rtype else {
-        let detail = "request.rtype: missing; an operation is needed".to_owned();
+        let detail = "request.rtype: missing; an operation is required".to_owned();
         return Refusal::field(ErrorCode::Parameters, detail)
             .answer(connection, Command::Business.tim_type());
     };
@@ -59,14 +59,14 @@ pub(super) fn check(ids: &IdScheme, actor: &Actor, rtype: i32, request: TimReq) 
         business::BLOCK_ROSTER => Operation::BlockAccount,
         other => {
             return Err(Refusal::operation_not_supported(&format!(
-                "operation {other} of command 41 is not offered by this version"
+                "operation {other} of command 41 is not supported by this version"
             )));
         }
     };
     let to = message::account(ids, request.node.as_deref(), "request.node")?;
     let text = match (operation, request.req_str) {
         (Operation::AddFriend, None) => {
-            let detail = "request.reqStr: missing; a text is needed, it may be empty".to_owned();
+            let detail = "request.reqStr: missing; a string is required (it may be empty)".to_owned();
             return Err(Refusal::field(ErrorCode::Parameters, detail));
         }
         (Operation::AddFriend, Some(text)) => text,

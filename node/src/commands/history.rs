@@ -61,7 +61,7 @@ pub(super) fn begin(connection: &mut Connection, request: TimReq) {
         refusal.answer(connection, Command::PullMessages.tim_type());
     };
     let (Some(newest), Some(limit)) = (request.req_int, request.req_int2) else {
-        let detail = "request.reqInt, request.reqInt2: both are needed, 0 is fine".to_owned();
+        let detail = "request.reqInt, request.reqInt2: both are required (0 is allowed)".to_owned();
         return refuse(connection, Refusal::field(ErrorCode::Parameters, detail));
     };
     let node = request.node.as_deref();
@@ -71,7 +71,7 @@ pub(super) fn begin(connection: &mut Connection, request: TimReq) {
             message::room(&connection.node.ids, node, "request.node", ErrorCode::Parameters).map(Of::Room)
         }
         _ => {
-            let detail = "request.rtype: valid: 1 (with an account), 2 (of a room)".to_owned();
+            let detail = "request.rtype: valid: 1 (direct messages), 2 (room messages)".to_owned();
             Err(Refusal::field(ErrorCode::Parameters, detail))
         }
     };
@@ -106,7 +106,7 @@ fn written(entries: &[Entry], account: &AccountId, form: frames::Form) -> Vec<By
         .filter_map(|entry| {
             frames::listed(entry, account, false, form)
                 .inspect_err(|error| {
-                    tracing::warn!(seq = entry.seq.0, %error, "a stored message is left out of history");
+                    tracing::warn!(seq = entry.seq.0, %error, "omitting an unreadable stored message from history");
                 })
                 .ok()
         })

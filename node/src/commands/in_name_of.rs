@@ -262,9 +262,7 @@ async fn submit(node: &Node, actor: &Actor, draft: Draft) -> Result<(), Refusal>
             }
             | Outcome::Refused(refusal),
         ) => Err(judged(operation, refusal)),
-        Some(Outcome::Busy) | None => Err(Refusal::overloaded(
-            "too many operations of administrators have no outcome yet",
-        )),
+        Some(Outcome::Busy) | None => Err(Refusal::overloaded("too many pending admin operations")),
     }
 }
 

@@ -51,7 +51,7 @@ pub(super) trait Subject: 'static {
 pub(super) fn ask<S: Subject>(connection: &mut Connection, nodes: TimNodes) -> Result<(), Refusal> {
     let asked = nodes.nodelist.unwrap_or_default();
     if asked.is_empty() {
-        let detail = "nodes.nodelist: empty; at least one id is needed".to_owned();
+        let detail = "nodes.nodelist: empty; at least one ID is required".to_owned();
         return Err(Refusal::field(ErrorCode::Parameters, detail));
     }
     let mut ids: Vec<S::Id> = asked.into_iter().filter_map(S::id).collect();

@@ -25,7 +25,7 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
         Err(error) => {
             let refusal = Refusal::field(
                 ErrorCode::Parameters,
-                format!("the login cannot be read: {error}"),
+                format!("cannot decode the login request: {error}"),
             );
             return refused(connection, refusal, encoding, begun);
         }

@@ -202,7 +202,7 @@ pub(super) fn room(
         _ => Err(Refusal::field(
             code,
             format!(
-                "{field}: not a room id of this cluster; it is the n that command 41 with rtype 8 answers"
+                "{field}: not a valid room ID for this cluster; use n from the response to command 41 with rtype 8"
             ),
         )),
     }
@@ -266,7 +266,7 @@ fn way(message: &TimMessage) -> Result<Way, Refusal> {
         operation::BURN => Way::Stored(Operation::Burn(target(message)?)),
         operation::APPLICATION_FIRST.. => Way::Stored(Operation::Application),
         operation::BUSINESS => {
-            let detail = "message.odType: 4; notices come from the server alone".to_owned();
+            let detail = "message.odType: 4; only the server can send notices".to_owned();
             return Err(Refusal::field(ErrorCode::Parameters, detail));
         }
         other => {
@@ -280,7 +280,7 @@ fn way(message: &TimMessage) -> Result<Way, Refusal> {
 pub(super) fn target(message: &TimMessage) -> Result<Seq, Refusal> {
     let number = message.mid.and_then(|mid| u64::try_from(mid).ok());
     number.filter(|number| *number > 0).map(Seq).ok_or_else(|| {
-        let detail = "message.mid: missing; the number of the message to take back or burn is needed";
+        let detail = "message.mid: missing; the number of the message to revoke or burn is required";
         Refusal::field(ErrorCode::Parameters, detail.to_owned())
     })
 }
@@ -289,7 +289,7 @@ pub(super) fn target(message: &TimMessage) -> Result<Seq, Refusal> {
 pub(super) fn account(ids: &IdScheme, node: Option<&str>, field: &str) -> Result<AccountId, Refusal> {
     let node = node.unwrap_or_default();
     if node.is_empty() {
-        let detail = format!("{field}: empty; an account id of 1 to 64 characters is needed");
+        let detail = format!("{field}: empty; an account ID of 1 to 64 characters is required");
         return Err(Refusal::field(ErrorCode::Parameters, detail));
     }
     let valid = ids.is_valid(node);
@@ -298,7 +298,7 @@ pub(super) fn account(ids: &IdScheme, node: Option<&str>, field: &str) -> Result
         _ => Err(Refusal::field(
             ErrorCode::Account,
             format!(
-                "{field}: not an account id of this cluster; it is the n that registering and logging in answer, and no name"
+                "{field}: not a valid account ID for this cluster; use n from the registration or login response, not the login name"
             ),
         )),
     }
@@ -383,7 +383,7 @@ pub(super) fn no_room(node: &Node) -> Refusal {
     const KEY: &str = "limits.submitted_bytes_per_node_max";
     node.metrics.limit_reached(KEY);
     let most = node.config.limits.submitted_bytes_per_node_max;
-    Refusal::overloaded(&format!("{KEY} is {most}, which wait already"))
+    Refusal::overloaded(&format!("{KEY} is {most}, and the write queue is full"))
 }
 
 /// Gives what was sealed to its lane and remembers what to answer.

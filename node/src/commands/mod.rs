@@ -108,7 +108,7 @@ fn take(connection: &mut Connection, frame: &ClientFrame, whole: Bytes) {
             });
         }
         Err(error) => {
-            let refusal = Refusal::field(error.wire_code(), format!("the payload cannot be read: {error}"));
+            let refusal = Refusal::field(error.wire_code(), format!("cannot decode the payload: {error}"));
             refusal.answer(connection, frame.tim_type());
         }
     }
@@ -186,7 +186,7 @@ pub(crate) fn send_as(connection: &mut Connection, frame: &ClientFrame, whole: &
         }
         Ok(_) => Refusal::not_supported(frame.number).answer(connection, frame.tim_type()),
         Err(error) => {
-            let refusal = Refusal::field(error.wire_code(), format!("the payload cannot be read: {error}"));
+            let refusal = Refusal::field(error.wire_code(), format!("cannot decode the payload: {error}"));
             refusal.answer(connection, frame.tim_type());
         }
     }

@@ -57,7 +57,7 @@ pub(crate) fn outcome(
         }
         Outcome::Busy => {
             if let Some(pending) = pending {
-                let refusal = Refusal::overloaded("too many messages of this session have no outcome yet");
+                let refusal = Refusal::overloaded("too many pending messages in this session");
                 answer(connection, pending, refusal);
             }
         }

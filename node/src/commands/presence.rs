@@ -62,7 +62,7 @@ fn targets(connection: &Connection, command: Command, presence: &TimPresence) ->
         return match command {
             Command::BroadcastPresence => Ok(Targets::Friends),
             _ => {
-                let detail = "presence.toTid, presence.toList: one of them is needed".to_owned();
+                let detail = "presence.toTid, presence.toList: one of them is required".to_owned();
                 Err(Refusal::field(ErrorCode::Account, detail))
             }
         };

@@ -131,7 +131,7 @@ pub(crate) fn profile(account: &Account) -> TimUserBean {
 fn change(connection: &mut Connection, nodes: TimNodes) -> Result<(), Refusal> {
     let mut given = nodes.usermap.unwrap_or_default().into_values();
     let (Some(given), None) = (given.next(), given.next()) else {
-        let detail = "nodes.usermap: exactly one profile is needed, one's own".to_owned();
+        let detail = "nodes.usermap: must contain exactly one profile, the caller's own".to_owned();
         return Err(Refusal::field(ErrorCode::Parameters, detail));
     };
     let Some(live) = &connection.live else {
@@ -177,7 +177,7 @@ pub(crate) async fn store_profile(
     };
     let wanted = merged(profile(&now), given);
     if wanted != profile(&now) {
-        let detail = format!("nodes.usermap: the profile would have more than {PROFILE_BYTES_MAX} bytes");
+        let detail = format!("nodes.usermap: the profile would exceed {PROFILE_BYTES_MAX} bytes");
         return Err(Refusal::field(ErrorCode::Parameters, detail));
     }
     Ok(())

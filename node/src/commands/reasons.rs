@@ -17,68 +17,71 @@ const fn reason(what: &'static str, remedy: &'static str) -> Reason {
 pub(crate) fn rule(error_type: &str) -> Option<Reason> {
     Some(match error_type {
         "own_account" => reason(
-            "an account cannot do that with itself",
-            "name another account; your own id is the n of the login's answer",
+            "an account cannot target itself",
+            "specify another account; your own ID is n in the login response",
         ),
         "not_friends" => reason(
-            "the two are not friends",
-            "each has to add the other first: command 41 with rtype 4",
+            "the accounts are not friends",
+            "both accounts must add each other first: command 41 with rtype 4",
         ),
         "strangers_elsewhere" => reason(
-            "the users' database does not let the two write to each other",
-            "that is changed there: accounts.database.may_message",
+            "the external user database does not allow messages between these accounts",
+            "grant permission in that database; see accounts.database.may_message",
         ),
-        "already_friends" => reason("the two are friends already", "nothing is left to do"),
+        "already_friends" => reason("the accounts are already friends", "no action is needed"),
         "not_related" => reason(
-            "there is nothing between the two that could end",
-            "nothing is left to do",
+            "the accounts have no relationship to remove",
+            "no action is needed",
         ),
         "blocked" => reason(
-            "the other side has blocked it",
-            "only the other side can lift that: an account by command 41 with rtype 6, a room by taking it in again, with rtype 12",
+            "blocked by the other account or the room",
+            "ask the other side to remove the block: command 41 with rtype 6 for an account, or rtype 12 (add member) for a room",
         ),
         "not_a_member" => reason(
             "the account is not in the room",
             "join it first: command 41 with rtype 9",
         ),
         "not_allowed" => reason(
-            "the account may not do that in the room as it is now",
-            "have a manager or the founder do it; command 42 with ntype 5 tells who they are. A founder hands the room over before it leaves, \
-             and ends it when nobody else is in it",
+            "the account's role or the room's state does not allow this operation",
+            "ask a manager or the founder; command 42 with ntype 5 lists them. A founder must \
+             transfer ownership before leaving, and can cancel a room only as its last member",
         ),
-        "already_member" => reason("the account is in the room already", "nothing is left to do"),
+        "already_member" => reason("the account is already in the room", "no action is needed"),
         "already_applied" => reason(
-            "the account has applied to the room in the same words less than a minute ago",
-            "wait for the answer; those who lead are told again when it applies after a minute",
+            "the account sent the same join request less than a minute ago",
+            "wait for a decision, or repeat the request after a minute to notify the founder and managers again",
         ),
-        "cancelled" => reason("the room has ended", "make another one: command 41 with rtype 8"),
+        "cancelled" => reason(
+            "the room was cancelled",
+            "create a new room: command 41 with rtype 8",
+        ),
         "nothing_pending" => reason(
-            "the account has not applied to the room, or is not in it",
-            "command 41 with rtype 3 tells who is in it",
+            "the account has no pending join request or is not in the room",
+            "list the members: command 41 with rtype 3",
         ),
         "otherwise_related" => reason(
-            "the account has not applied to the room, but has another standing to it",
-            "command 41 with rtype 3 tells who is in it, with rtype 20 who is banned",
+            "the account has no pending join request; it already has another status in the room",
+            "list the members (command 41 with rtype 3) or the banned accounts (rtype 20)",
         ),
         "room_full" => reason(
-            "the room has as many members as limits.room_members_max allows",
-            "somebody has to leave first",
+            "the room is full (limits.room_members_max)",
+            "retry after a member leaves",
         ),
         "banned_from_private" => reason(
             "the account is banned from the room",
-            "a manager or the founder can take it in again: command 41 with rtype 12",
+            "ask a manager or the founder to add the account again: command 41 with rtype 12",
         ),
         "users_are_elsewhere" => reason(
-            "that is said by the database of accounts.database, and changed there",
-            "leave the request out",
+            "this data is managed in the external user database (accounts.database)",
+            "make the change in that database",
         ),
         "no_accounts_here" => reason(
-            "there are no accounts to register or change: accounts.users is \"anyone\"",
+            "accounts cannot be registered or changed because accounts.users is \"anyone\"",
             "log in with any name, without a password",
         ),
         "malformed" => reason(
-            "who is to lead the room is not in it, or they are too many",
-            "name members, at most 256",
+            "the new founder or a manager is not a member, or there are too many managers",
+            "specify only members, and at most 256 managers",
         ),
         _ => return None,
     })
@@ -88,28 +91,28 @@ pub(crate) fn rule(error_type: &str) -> Option<Reason> {
 pub(super) fn object(error_type: &str) -> Option<Reason> {
     Some(match error_type {
         "no_such_account" => reason(
-            "there is no account of that id",
-            "accounts are named by their ids, the n that registering and logging in answer",
+            "no account has this ID",
+            "use the account ID, n in the registration or login response",
         ),
         "no_such_room" => reason(
-            "there is no room of that id",
-            "rooms are named by their ids, the n that command 41 with rtype 8 answers",
+            "no room has this ID",
+            "use the room ID, n in the response to command 41 with rtype 8",
         ),
         "no_such_message" => reason(
-            "the conversation has no message of that number, or not any more",
-            "name it by its mid",
+            "the message does not exist in this conversation or was deleted",
+            "identify the message by its mid",
         ),
         "not_theirs" => reason(
-            "the message is not theirs to erase",
-            "its sender takes it back with command 92, its receiver burns it with command 93",
+            "the account is not allowed to erase this message",
+            "the sender can revoke it with command 92; the recipient can burn it with command 93",
         ),
         "account_exists" => reason(
             "the name is taken",
             "log in with its password, or register another name",
         ),
         "not_the_owner" | super::PUSH_REFUSED => reason(
-            "the virtual room is gone, or that is its owner's right",
-            "its owner grants the right to push: command 22 with rtype 3",
+            "the virtual room no longer exists, or the operation requires its owner's permission",
+            "ask the owner for permission to publish: command 22 with rtype 3",
         ),
         _ => return None,
     })

@@ -68,7 +68,7 @@ impl Refusal {
         Self::of(
             ErrorCode::Parameters,
             &protocol::NOT_SUPPORTED,
-            &format!("command {number} is not offered by this version"),
+            &format!("command {number} is not supported by this version"),
         )
     }
 
@@ -85,7 +85,7 @@ impl Refusal {
     /// No database of the cluster takes a message of that size.
     pub(crate) fn too_large(bytes: usize) -> Self {
         let limit = tim_store::MAX_BODY_BYTES;
-        let detail = format!("a message of {bytes} bytes; at most {limit} are stored");
+        let detail = format!("the message is {bytes} bytes; the storage limit is {limit}");
         Self::of(ErrorCode::Parameters, &storage::TOO_LARGE, &detail)
     }
 
@@ -97,7 +97,7 @@ impl Refusal {
     /// A rate of the configuration is used up.
     pub(crate) fn too_fast(limit: &Limit, too_fast: TooFast) -> Self {
         let detail = format!(
-            "{} is {}; again in {} ms",
+            "{} is {}; try again in {} ms",
             limit.key, limit.value, too_fast.wait_ms
         );
         Self::of(ErrorCode::Overload, &protocol::TOO_FAST, &detail)
@@ -105,19 +105,19 @@ impl Refusal {
 
     /// Whose token it is cannot be found out now.
     pub(crate) fn issuer_unknown() -> Self {
-        let detail = "the keys of the issuer of tokens cannot be read now";
+        let detail = "the JWT issuer's keys are unavailable";
         Self::of(ErrorCode::Overload, &node::ISSUER_KEYS_UNREADABLE, detail)
     }
 
     /// Who looks at logins has not answered.
     pub(crate) fn callback_fails() -> Self {
-        let detail = "who has to agree to logins does not answer now";
+        let detail = "the login callback is unavailable";
         Self::of(ErrorCode::Overload, &node::LOGIN_CALLBACK_FAILS, detail)
     }
 
     /// The database of users has not answered.
     pub(crate) fn users_unknown() -> Self {
-        let detail = "the database of users does not answer now";
+        let detail = "the external user database is unavailable";
         Self::of(ErrorCode::Overload, &node::USER_DATABASE_FAILS, detail)
     }
 
@@ -128,14 +128,14 @@ impl Refusal {
 
     /// A command is switched off in this cluster.
     pub(crate) fn switched_off(number: u8) -> Self {
-        let detail = format!("command {number} is switched off (sessions.commands_off)");
+        let detail = format!("command {number} is disabled (sessions.commands_off)");
         Self::of(ErrorCode::Interface, &protocol::SWITCHED_OFF, &detail)
     }
 
     /// The account has as many sessions as it may, and the login before was a moment ago.
     pub(crate) fn too_many_devices(limit: &Limit, wait_ms: u64) -> Self {
         let detail = format!(
-            "{} is {}, and the account logged in a moment ago; again in {wait_ms} ms",
+            "{} is {}, and the account has just logged in; try again in {wait_ms} ms",
             limit.key, limit.value
         );
         Self::of(ErrorCode::OverEntry, &protocol::TOO_MANY_DEVICES, &detail)

@@ -107,7 +107,7 @@ fn bean(room: &Room) -> TimRoomBean {
 pub(super) fn change(connection: &mut Connection, nodes: TimNodes) -> Result<(), Refusal> {
     let mut given = nodes.roommap.unwrap_or_default().into_iter();
     let (Some((room, given)), None) = (given.next(), given.next()) else {
-        let detail = "nodes.roommap: exactly one room is needed, under its id".to_owned();
+        let detail = "nodes.roommap: must contain exactly one room, keyed by its ID".to_owned();
         return Err(Refusal::field(ErrorCode::Parameters, detail));
     };
     connection.node.accounts.users.refuse_room_changes()?;
@@ -151,7 +151,7 @@ pub(super) fn check_change(
     };
     let body = change.to_body();
     if body.len() > CHANGE_BYTES_MAX {
-        let detail = format!("nodes.roommap: the change has more than {CHANGE_BYTES_MAX} bytes");
+        let detail = format!("nodes.roommap: the update exceeds {CHANGE_BYTES_MAX} bytes");
         return Err(Refusal::field(ErrorCode::Parameters, detail));
     }
     Ok(Draft {

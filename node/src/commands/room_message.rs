@@ -81,7 +81,7 @@ pub(super) fn check(
         }
     };
     let Some(room) = &message.room_tid else {
-        let detail = "message.roomTid: missing; a message to a room needs one".to_owned();
+        let detail = "message.roomTid: missing; required for room messages".to_owned();
         return Err(Refusal::field(ErrorCode::PermissionDenied, detail));
     };
     let room = message::room(ids, Some(&room.node), "message.roomTid", ErrorCode::Account)?;

@@ -101,7 +101,7 @@ pub(super) fn check(ids: &IdScheme, actor: &Actor, rtype: i32, request: TimReq) 
         ErrorCode::Parameters,
     )?;
     if rtype == business::ADD_ROOM && request.req_str.is_none() {
-        let detail = "request.reqStr: missing; a text is needed, it may be empty".to_owned();
+        let detail = "request.reqStr: missing; a string is required (it may be empty)".to_owned();
         return Err(Refusal::field(ErrorCode::Parameters, detail));
     }
     let operation = match rtype {
@@ -115,7 +115,7 @@ pub(super) fn check(ids: &IdScheme, actor: &Actor, rtype: i32, request: TimReq) 
         business::CANCEL_ROOM => RoomOperation::Cancel,
         other => {
             return Err(Refusal::operation_not_supported(&format!(
-                "operation {other} of command 41 is only a notice"
+                "operation {other} of command 41 is a server notice, not a request"
             )));
         }
     };
@@ -163,7 +163,7 @@ fn creation(ids: &IdScheme, actor: &Actor, request: TimReq) -> Result<Asked, Ref
     };
     let body = made.to_body();
     if body.len() > CHANGE_BYTES_MAX {
-        let detail = format!("request.node: the room would have more than {CHANGE_BYTES_MAX} bytes");
+        let detail = format!("request.node: the room data would exceed {CHANGE_BYTES_MAX} bytes");
         return Err(Refusal::field(ErrorCode::Parameters, detail));
     }
     Ok(Asked {

@@ -96,9 +96,9 @@ pub(super) fn room(
             let problem = if node.is_empty() {
                 "missing"
             } else {
-                "not an id of this cluster"
+                "not a valid ID for this cluster"
             };
-            let detail = format!("{field}: {problem}; the id of a virtual room is needed");
+            let detail = format!("{field}: {problem}; a virtual room ID is required");
             Refusal::field(ErrorCode::Parameters, detail)
         })
 }
@@ -106,7 +106,7 @@ pub(super) fn room(
 /// All that is wrong with a request is 4104 here, ids of accounts too.
 fn account(connection: &Connection, request: &TimReq) -> Result<AccountId, Refusal> {
     message::account(&connection.node.ids, request.node2.as_deref(), "request.node2").map_err(|_| {
-        let detail = "request.node2: missing or not an id of this cluster; an account id is needed";
+        let detail = "request.node2: missing or not a valid ID for this cluster; an account ID is required";
         Refusal::field(ErrorCode::Parameters, detail.to_owned())
     })
 }
@@ -131,10 +131,10 @@ fn refusal(outcome: Outcome) -> Option<Refusal> {
             Refusal::field(ErrorCode::Undefined, detail.to_owned())
         }
         Outcome::TooMany => Refusal::overloaded(
-            "as many virtual rooms, subscriptions of this session or pushers of the room as are allowed",
+            "too many virtual rooms, subscriptions in this session, or publishers in this room",
         ),
         Outcome::Unavailable => {
-            Refusal::overloaded("no node that holds the virtual room has answered, try again")
+            Refusal::overloaded("no node hosting the virtual room responded, retry later")
         }
     })
 }

@@ -35,7 +35,7 @@ impl Keeper {
     fn read_dsn(&self) -> Result<String, Report> {
         let text = std::fs::read_to_string(&self.dsn_file).map_err(|error| {
             let observed = format!(
-                "database {}: its DSN, {}: {error}",
+                "database {}: cannot read the DSN from {}: {error}",
                 self.name,
                 self.dsn_file.display()
             );
@@ -94,7 +94,7 @@ impl Keeper {
                 format!("cannot be reached: {error}"),
                 Evidence::MayPass,
             )),
-            Err(_) => Err(unreachable("does not answer".to_owned(), Evidence::MayPass)),
+            Err(_) => Err(unreachable("is not responding".to_owned(), Evidence::MayPass)),
         }
     }
 
@@ -110,7 +110,7 @@ impl Keeper {
             tokio::time::sleep(wait).await;
             if self.read_dsn().is_ok_and(|dsn| used.as_ref() != Some(&dsn)) {
                 match Box::pin(self.open(&mut used)).await {
-                    Ok(()) => tracing::info!(database = %self.name, "opened with its new DSN"),
+                    Ok(()) => tracing::info!(database = %self.name, "database reopened with its new DSN"),
                     Err((report, evidence)) => self.databases.told(&self.name, report, evidence),
                 }
             }
@@ -133,7 +133,8 @@ impl Keeper {
                     return self.databases.note(&self.name, &result, false);
                 }
                 let (name, seconds) = (&self.name, SILENCE_MAX.as_secs());
-                let observed = format!("database {name} takes connections, but says nothing for {seconds} s");
+                let observed =
+                    format!("database {name} accepts connections but has not responded for {seconds} s");
                 (Report::new(&causes::TIMEOUT, observed), Evidence::MayPass)
             }
         };

@@ -221,9 +221,9 @@ pub(crate) async fn founding_map(
             // Without any database the configuration is refused before this is reached.
             database: database.unwrap_or_else(|| first_name(&names)),
             reason: if slot.0 == 0 {
-                "no fence holds slot 0"
+                "no fence covers slot 0"
             } else {
-                "the fences leave slots out"
+                "the fences do not cover all slots"
             },
         }
     })
@@ -300,10 +300,10 @@ impl Databases {
                 continue;
             };
             match opened.reopen_closing(*slot, *number).await {
-                Ok(true) => tracing::warn!(database = %database, "a cut-over that did not end was ended"),
+                Ok(true) => tracing::warn!(database = %database, "aborted a stalled cutover"),
                 Ok(false) => {}
                 Err(error) => {
-                    tracing::debug!(database = %database, %error, "a cut-over could not be ended yet")
+                    tracing::debug!(database = %database, %error, "cannot abort a stalled cutover yet")
                 }
             }
         }

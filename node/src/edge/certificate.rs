@@ -153,7 +153,7 @@ impl ListenerTls {
         tracing::info!(
             listener = self.section,
             not_after_unix_seconds = found.not_after(),
-            "a certificate is shown from now on"
+            "listener certificate loaded"
         );
         self.issued.send_replace(Some(Issued {
             certificate: found,
@@ -171,9 +171,12 @@ impl ListenerTls {
         let shows = self.issued.borrow().is_some();
         let (effect, consequence) = match (shows, self.section) {
             (true, _) if failures < FAILURES_TOLD => return,
-            (true, _) => (Effect::Told, "what was shown before stays in use"),
-            (false, CLIENT) => (Effect::NotReady, "no client is taken before it can be used"),
-            (false, _) => (Effect::Told, "the node's own certificate is shown meanwhile"),
+            (true, _) => (Effect::Told, "the previous certificate stays in use"),
+            (false, CLIENT) => (Effect::NotReady, "no clients are accepted until this is fixed"),
+            (false, _) => (
+                Effect::Told,
+                "the node's peer certificate is used until this is fixed",
+            ),
         };
         let observed = format!("listeners.{}: {}; {consequence}", self.section, report.observed());
         board.raise(place, effect, Report::new(report.cause(), observed));

@@ -29,7 +29,7 @@ const READ_BUFFER_BYTES: usize = 256;
 const WRITE_BUFFER_BYTES: usize = 8 * 1_024;
 
 /// What more clients than that are told.
-const FULL: &str = "this node has as many connections as it takes (limits.connections_max)";
+const FULL: &str = "this node has reached its connection limit (limits.connections_max)";
 
 /// How long the body of a request may take.
 const BODY_LIMIT: Duration = Duration::from_secs(10);
@@ -136,12 +136,12 @@ async fn request(
         Ok(Err(_)) => {
             node.metrics.limit_reached(LOGIN_FRAME_BYTES_MAX);
             let observed =
-                format!("{LOGIN_FRAME_BYTES_MAX} is {bytes_max}; the request has more, or broke off");
+                format!("{LOGIN_FRAME_BYTES_MAX} is {bytes_max}; the request exceeds it or is truncated");
             let large = Report::new(&FRAME_TOO_LARGE, observed);
             return (StatusCode::PAYLOAD_TOO_LARGE, format!("{large}\n")).into_response();
         }
         Err(_) => {
-            let observed = format!("the request has not arrived within {} s", BODY_LIMIT.as_secs());
+            let observed = format!("the request was not received within {} s", BODY_LIMIT.as_secs());
             let slow = Report::new(&REQUEST_TOO_SLOW, observed);
             return (StatusCode::REQUEST_TIMEOUT, format!("{slow}\n")).into_response();
         }

@@ -65,7 +65,7 @@ impl BoundListener {
                     return (socket, remote);
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "a connection could not be accepted");
+                    tracing::warn!(%error, "failed to accept a connection");
                     tokio::time::sleep(ACCEPT_RETRY).await;
                 }
             }
@@ -97,7 +97,7 @@ pub(crate) fn bind_error(purpose: &str, address: SocketAddr, error: &std::io::Er
     }
     Report::new(
         &causes::ADDRESS_NOT_USABLE,
-        format!("{address} ({purpose}) cannot be listened on: {error}"),
+        format!("cannot listen on {address} ({purpose}): {error}"),
     )
 }
 
@@ -214,11 +214,11 @@ fn turn_away(socket: &TcpStream, door: &Door) {
     }
     let full = Report::new(
         &causes::OVERLOADED,
-        "this node answers as many logins and registrations as it takes connections without a login (limits.unauthenticated_max)",
+        "too many logins and registrations in progress on this node (limits.unauthenticated_max)",
     );
     let body = format!(
         "{}\n",
-        full.with_remedy("connect again in a moment, or to another node")
+        full.with_remedy("retry shortly, or connect to another node")
     );
     let answer = format!(
         "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",

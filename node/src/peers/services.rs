@@ -54,7 +54,7 @@ pub(crate) fn caller<T>(request: &Request<T>) -> Result<NodeName, Status> {
         .get::<Option<PeerConnection>>()
         .and_then(|connection| connection.as_ref()?.verified())
         .map(|peer| peer.node.clone())
-        .ok_or_else(|| Status::permission_denied("the caller has not proved who it is"))
+        .ok_or_else(|| Status::permission_denied("the caller is not authenticated"))
 }
 
 pub(crate) fn malformed() -> Status {
@@ -78,7 +78,7 @@ impl Home for Services {
             while let Some(Ok(request)) = requests.next().await {
                 match convert::append_request(&from, request) {
                     Some(input) => engine.post(input),
-                    None => tracing::warn!(peer = %from, "a malformed submission is dropped"),
+                    None => tracing::warn!(peer = %from, "dropping a malformed submission"),
                 }
             }
         });
@@ -104,7 +104,7 @@ impl Presence for Services {
             Some(OwnerAnswer::Registered(refused)) => Ok(Response::new(peer::RegisterReply {
                 refused_sessions: refused.into_iter().map(|session| session.0).collect(),
             })),
-            _ => Err(Status::unavailable("the node ends")),
+            _ => Err(Status::unavailable("the node is shutting down")),
         }
     }
 
@@ -125,7 +125,7 @@ impl Presence for Services {
             Some(OwnerAnswer::Heartbeat(missing)) => Ok(Response::new(peer::HeartbeatReply {
                 missing_sessions: missing.into_iter().map(|session| session.0).collect(),
             })),
-            _ => Err(Status::unavailable("the node ends")),
+            _ => Err(Status::unavailable("the node is shutting down")),
         }
     }
 

@@ -90,20 +90,20 @@ fn plan(node: &Node, state: &ControlState, request: &Request) -> Result<Plan, Re
     if request.at.0 >= tim_core::placement::SLOT_COUNT {
         let last = tim_core::placement::SLOT_COUNT - 1;
         return Err(slot_invalid(format!(
-            "slot {} is behind the last one, {last}",
+            "slot {} is out of range; the last slot is {last}",
             request.at
         )));
     }
     let range = map.range_of(request.at);
     if range.from == request.at {
         return Err(slot_invalid(format!(
-            "a range begins at slot {} already",
+            "a range already starts at slot {}",
             request.at
         )));
     }
     if range.database.as_str() == request.target {
         let detail = format!(
-            "slot {} is in database \"{}\" already",
+            "slot {} is already in database \"{}\"",
             request.at, request.target
         );
         return Err(Refusal::Final(Report::new(&causes::TARGET_INVALID, detail)));

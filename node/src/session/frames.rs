@@ -109,7 +109,7 @@ pub(crate) fn offline_batch(
         .filter_map(|(conversation, entry)| {
             listed(entry, to, true, form)
                 .inspect_err(|error| {
-                    tracing::warn!(%conversation, seq = entry.seq.0, %error, "a stored message is left out");
+                    tracing::warn!(%conversation, seq = entry.seq.0, %error, "skipping an unreadable stored message");
                 })
                 .ok()
         })

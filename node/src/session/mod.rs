@@ -122,18 +122,18 @@ impl CloseReason {
     /// What goes with the code, for who writes a client; at most 123 bytes.
     pub(crate) fn text(self) -> &'static str {
         match self {
-            Self::Unauthenticated => "log in first, in time: command 16 has to be the first frame",
+            Self::Unauthenticated => "login missing or timed out: command 16 must be the first frame",
             Self::Silent => "no ping for sessions.ping_timeout_seconds",
             Self::TooSlow => {
-                "more was waiting than limits.outbound_bytes_max or outbound_bytes_per_node_max: read faster"
+                "send queue exceeded limits.outbound_bytes_max or outbound_bytes_per_node_max: read faster"
             }
-            Self::Restart => "this node leaves: connect again at once",
+            Self::Restart => "this node is shutting down: reconnect immediately",
             Self::LoggedOut => {
-                "logged out by a newer login or an administrator: do not reconnect by yourself"
+                "logged out by a newer login or an administrator: do not reconnect automatically"
             }
             Self::TooLarge => "a frame is larger than limits.frame_bytes_max: do not send it again",
-            Self::Malformed => "not the WebSocket protocol",
-            Self::Yields => "nobody has logged in here, and somebody else needs the place",
+            Self::Malformed => "WebSocket protocol error",
+            Self::Yields => "unauthenticated connection evicted to make room for another",
             Self::TryLater => "log in again in a moment",
         }
     }

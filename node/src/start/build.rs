@@ -228,7 +228,7 @@ async fn advertised(config: &NodeConfig, bound: SocketAddr) -> SocketAddr {
                 }
             }
             Err(error) => {
-                tracing::warn!(host = listeners.advertise_host, %error, "own name is not known yet")
+                tracing::warn!(host = listeners.advertise_host, %error, "cannot resolve the advertised host yet")
             }
         }
         tokio::time::sleep(RETRY).await;
@@ -243,7 +243,7 @@ async fn open_control(
 ) -> anyhow::Result<ControlGroup> {
     let directory = &config.node.data_directory;
     std::fs::create_dir_all(directory)
-        .with_context(|| format!("make the data folder {}", directory.display()))?;
+        .with_context(|| format!("create the data directory {}", directory.display()))?;
     let opened = ControlGroup::open(
         directory,
         name.clone(),

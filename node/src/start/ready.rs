@@ -23,7 +23,7 @@ pub(super) async fn wait_until_ready(node: &Arc<Node>) {
         node: node.name.clone(),
         config: node.config.clone(),
     }));
-    say(node, "waits for its databases");
+    say(node, "waiting for databases");
     let map = tokio::select! {
         map = map_of_fences(node) => map,
         map = map_of_peers(node) => map,
@@ -32,7 +32,7 @@ pub(super) async fn wait_until_ready(node: &Arc<Node>) {
     node.engine.post(engine::Input::Map(map));
     // Read while databases were still being opened, it may be a guess for some.
     node.databases.need_map.notify_one();
-    say(node, "joins the others");
+    say(node, "joining the cluster");
     let mut members = node.members.clone();
     let _ = node.membership.set_state(MemberState::Serving).await;
     let _ = members
@@ -65,7 +65,9 @@ async fn map_of_fences(node: &Node) -> Arc<PartitionMap> {
         } else if begun.elapsed() >= PARTIAL_AFTER
             && let Some(map) = node.databases.partial_map(&node.databases.map()).await
         {
-            tracing::warn!("starting without all databases; their part is not served until they answer");
+            tracing::warn!(
+                "starting with unavailable databases; their slots are not served until they recover"
+            );
             return Arc::new(map);
         }
         let _ = tokio::time::timeout(RETRY, opened.changed()).await;

@@ -67,6 +67,6 @@ fn storage_keys(path: &Path) -> Result<StorageKeys, Report> {
     let key: [u8; STORAGE_KEY_BYTES] = decoded
         .as_slice()
         .try_into()
-        .map_err(|_| unreadable(format!("{} bytes; {STORAGE_KEY_BYTES} are needed", decoded.len())))?;
+        .map_err(|_| unreadable(format!("{} bytes; expected {STORAGE_KEY_BYTES}", decoded.len())))?;
     StorageKeys::single(Zeroizing::new(key)).map_err(|error| unreadable(error.to_string()))
 }

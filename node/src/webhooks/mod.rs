@@ -111,7 +111,7 @@ impl Webhooks {
             }
             if waiting.is_behind() {
                 let minutes = BEHIND_AFTER.as_secs() / 60;
-                let observed = format!("{place}: events wait for more than {minutes} minutes");
+                let observed = format!("{place}: events have been queued for more than {minutes} minutes");
                 behind = Some(Report::new(&causes::WEBHOOK_BEHIND, observed));
             }
         }

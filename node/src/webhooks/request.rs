@@ -36,12 +36,12 @@ impl Poster {
             request = request.header(name, value);
         }
         let request = request.body(Full::new(Bytes::from(body)));
-        let request = request.map_err(|error| format!("the request cannot be made: {error}"))?;
+        let request = request.map_err(|error| format!("cannot build the request: {error}"))?;
         let answer = self.0.send(request).await?;
         // A redirection is not followed: what is signed for one address is for nobody else.
         match answer.status() {
             status if status.is_success() => Ok(()),
-            status => Err(format!("answered {}", status.as_u16())),
+            status => Err(format!("returned {}", status.as_u16())),
         }
     }
 }
@@ -69,7 +69,7 @@ pub(super) async fn secret(file: &Path) -> Result<Vec<u8>, String> {
     match secret.len() {
         1..=SECRET_BYTES_MAX => Ok(secret),
         bytes => Err(format!(
-            "{} (webhooks.secret_file): {bytes} bytes; 1 to {SECRET_BYTES_MAX} are needed",
+            "{} (webhooks.secret_file): {bytes} bytes; must be 1 to {SECRET_BYTES_MAX}",
             file.display()
         )),
     }

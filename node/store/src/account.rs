@@ -196,7 +196,7 @@ impl Database {
             created_ns: account.created_ns,
         };
         let credential =
-            postcard::to_stdvec(&credential).map_err(|_| self.damaged_account("it cannot be encoded"))?;
+            postcard::to_stdvec(&credential).map_err(|_| self.damaged_account("encoding failed"))?;
         let seal = |column, plain: &[u8]| {
             let place = Place {
                 table: &ACCOUNT,
@@ -241,7 +241,7 @@ impl Database {
             self.open_sealed(place, sealed)
         };
         let credential: Credential = postcard::from_bytes(&open("credential", column)?)
-            .map_err(|_| self.damaged_account("its sealed part is not understood"))?;
+            .map_err(|_| self.damaged_account("cannot decode the encrypted payload"))?;
         let account = Account {
             id: credential.id,
             password_hash: credential.password_hash,

@@ -140,7 +140,7 @@ impl Database {
                 Err(error) => {
                     // The others are committed, so the call as a whole cannot fail any more. For this conversation
                     // nothing was written, which is what a conflict says: it is opened anew and sent again in order.
-                    tracing::warn!(database = %self.name(), %error, "a conversation could not be written");
+                    tracing::warn!(database = %self.name(), %error, "failed to write a conversation");
                     let known = vec![None; batch.submissions.len()];
                     outcomes.push(ConversationOutcome::Conflict { known });
                 }

@@ -140,7 +140,7 @@ impl Database {
         let account = account.ok_or_else(|| StoreError::DamagedRow {
             database: self.name().clone(),
             table: ACCOUNT_BLOCK.name,
-            reason: "its sealed part is not understood",
+            reason: "cannot decode the encrypted payload",
         })?;
         Ok((BlockCursor { slot, account: key }, Block { account, until_ms }))
     }

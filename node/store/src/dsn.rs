@@ -145,17 +145,17 @@ impl FromStr for Dsn {
     }
 }
 
-const NO_DATABASE: &str = "names no database, expected scheme://user@host:port/DATABASE";
+const NO_DATABASE: &str = "missing database name, expected scheme://user@host:port/DATABASE";
 
 /// `sqlite:PATH` or `sqlite://PATH`, an absolute or relative path without parameters.
 fn sqlite_path(text: &str) -> Result<PathBuf, &'static str> {
     let rest = text.trim_start_matches("sqlite:");
     let path = rest.strip_prefix("//").unwrap_or(rest);
     if path.is_empty() {
-        return Err("names no file, expected sqlite:PATH");
+        return Err("missing file path, expected sqlite:PATH");
     }
     if path.starts_with(':') {
-        return Err("a database in memory would lose messages, expected sqlite:PATH");
+        return Err("an in-memory database would lose messages, expected sqlite:PATH");
     }
     if path.contains('?') {
         return Err("takes no parameters, expected sqlite:PATH");
@@ -177,10 +177,10 @@ fn reason_of(error: &sqlx::Error) -> String {
     const HARMLESS: [&str; 5] = ["port", "host", "percent", "utf-8", "unknown value"];
     match HARMLESS.iter().find(|word| text.to_lowercase().contains(*word)) {
         Some(&"port") => "the port is not a number from 1 to 65535".to_owned(),
-        Some(&"host") => "the host is not understood".to_owned(),
+        Some(&"host") => "invalid host".to_owned(),
         Some(&"unknown value") => "a parameter has an unknown value".to_owned(),
-        Some(_) => "a part is not correctly percent-encoded".to_owned(),
-        None => "not understood, expected scheme://user@host:port/database".to_owned(),
+        Some(_) => "invalid percent-encoding".to_owned(),
+        None => "invalid format, expected scheme://user@host:port/database".to_owned(),
     }
 }
 

@@ -52,7 +52,7 @@ impl Database {
             audience: Vec::new(),
             body: &submission.body,
         };
-        let plain = postcard::to_stdvec(&secret).map_err(|_| self.damaged_entry("it cannot be encoded"))?;
+        let plain = postcard::to_stdvec(&secret).map_err(|_| self.damaged_entry("encoding failed"))?;
         self.seal(place(&[conversation, &submission.key.0]), &plain)
     }
 
@@ -71,7 +71,7 @@ impl Database {
             audience: entry.audience.iter().map(AccountId::as_str).collect(),
             body: &entry.body,
         };
-        let plain = postcard::to_stdvec(&secret).map_err(|_| self.damaged_entry("it cannot be encoded"))?;
+        let plain = postcard::to_stdvec(&secret).map_err(|_| self.damaged_entry("encoding failed"))?;
         self.seal(place(&[conversation, &entry.key.0]), &plain)
     }
 
@@ -123,13 +123,12 @@ impl Database {
         let error = |error| self.error(error);
         let key = read::key(row, column + 1).map_err(error)?;
         let kind = row.try_get_by_index::<i16>(column + 2).map_err(error)?;
-        let kind = EntryKind::from_code(kind).ok_or_else(|| self.damaged_entry("its kind is not known"))?;
+        let kind = EntryKind::from_code(kind).ok_or_else(|| self.damaged_entry("unknown entry kind"))?;
         let sealed: Vec<u8> = row.try_get_by_index(column + 4).map_err(error)?;
         let plain = self.open_sealed(place(&[conversation, &key]), sealed)?;
         let secret: Secret<'_> = postcard::from_bytes(&plain)
-            .map_err(|_| self.damaged_entry("its sealed part is not understood"))?;
-        let sender =
-            AccountId::new(secret.sender).map_err(|_| self.damaged_entry("its sender is not a name"))?;
+            .map_err(|_| self.damaged_entry("cannot decode the encrypted payload"))?;
+        let sender = AccountId::new(secret.sender).map_err(|_| self.damaged_entry("invalid sender ID"))?;
         Ok(Opened {
             content_hash: ContentHash(secret.content_hash),
             entry: Entry {
@@ -145,7 +144,7 @@ impl Database {
                     .into_iter()
                     .map(AccountId::new)
                     .collect::<Result<_, _>>()
-                    .map_err(|_| self.damaged_entry("one of its audience is not a name"))?,
+                    .map_err(|_| self.damaged_entry("invalid recipient ID"))?,
                 body: Bytes::copy_from_slice(secret.body),
             },
         })

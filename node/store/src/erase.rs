@@ -162,7 +162,7 @@ impl Database {
         StoreError::DamagedRow {
             database: self.name().clone(),
             table: ACCOUNT_DELETION.name,
-            reason: "its sealed part is not understood",
+            reason: "cannot decode the encrypted payload",
         }
     }
 }

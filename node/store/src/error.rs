@@ -40,13 +40,13 @@ pub enum StoreError {
         source: BadDsn,
     },
     /// No database of that name was opened. Nothing changed; a newer map or configuration may know it.
-    #[error("no database {database} is configured")]
+    #[error("database {database} is not configured")]
     UnknownDatabase {
         /// The name asked for.
         database: DatabaseName,
     },
     /// The database does not answer, or the connection broke before the commit. Nothing changed; retry.
-    #[error("database {database} ({place}) does not answer")]
+    #[error("database {database} ({place}) is not responding")]
     Unreachable {
         /// The database's name.
         database: DatabaseName,
@@ -57,13 +57,13 @@ pub enum StoreError {
         source: DbErr,
     },
     /// The database took longer than the limit. Nothing changed; retry.
-    #[error("database {database} did not answer in time")]
+    #[error("database {database} timed out")]
     Timeout {
         /// The database's name.
         database: DatabaseName,
     },
     /// Other writers kept the rows or the file busy in every attempt. Nothing changed; retry.
-    #[error("database {database} is busy, {attempts} attempts met other writers")]
+    #[error("database {database} is busy: {attempts} attempts conflicted with other writers")]
     Contention {
         /// The database's name.
         database: DatabaseName,
@@ -80,7 +80,7 @@ pub enum StoreError {
         source: Option<DbErr>,
     },
     /// The database refuses the user, or the user lacks a right. Nothing changed; retry after a remedy.
-    #[error("database {database} ({place}) refuses the user")]
+    #[error("database {database} ({place}) denied access")]
     AccessDenied {
         /// The database's name.
         database: DatabaseName,
@@ -109,7 +109,7 @@ pub enum StoreError {
         cluster: String,
     },
     /// The database is bound to this cluster under another name: two DSNs lead to one database. Nothing changed.
-    #[error("database {database} is database {bound_to} already: two DSNs lead to one database")]
+    #[error("database {database} is already in use as {bound_to}: two DSNs point to the same database")]
     ForeignName {
         /// The name it was opened under.
         database: DatabaseName,
@@ -117,7 +117,7 @@ pub enum StoreError {
         bound_to: String,
     },
     /// The schema needs a newer node. Nothing changed; it stays so for this version.
-    #[error("database {database} needs schema version {needed} or newer, this node knows {known}")]
+    #[error("database {database} requires schema version {needed} or newer; this node supports {known}")]
     SchemaTooNew {
         /// The database's name.
         database: DatabaseName,
@@ -127,21 +127,21 @@ pub enum StoreError {
         known: i64,
     },
     /// The database was sealed with another storage key. Nothing changed; it stays so.
-    #[error("database {database} was sealed with another storage key")]
+    #[error("database {database} is encrypted with a different storage key")]
     WrongStorageKey {
         /// The database's name.
         database: DatabaseName,
     },
     /// The accounts in the database have their ids by another rule than this node makes them. Nothing changed; it stays so.
     #[error(
-        "the accounts in database {database} have their ids by another rule: accounts.ids, salt, seed or mask_seed was changed"
+        "the account IDs in database {database} were created with different settings: accounts.ids, salt, seed or mask_seed was changed"
     )]
     OtherAccountIds {
         /// The database's name.
         database: DatabaseName,
     },
     /// A row could not be opened or understood: damaged, or moved to where it does not belong. Nothing changed.
-    #[error("database {database}: a row of {table} is damaged ({reason})")]
+    #[error("database {database}: corrupt row in {table} ({reason})")]
     DamagedRow {
         /// The database's name.
         database: DatabaseName,
@@ -151,7 +151,7 @@ pub enum StoreError {
         reason: &'static str,
     },
     /// Something is larger than the store takes. Nothing changed; the same thing fails again.
-    #[error("database {database}: {bytes} bytes for a row of {table}, {limit} are the limit")]
+    #[error("database {database}: a row of {bytes} bytes in {table} exceeds the limit of {limit}")]
     TooLarge {
         /// The database's name.
         database: DatabaseName,
@@ -163,7 +163,7 @@ pub enum StoreError {
         limit: usize,
     },
     /// The fence does not agree with what the caller believes. Nothing changed; take the newer map first.
-    #[error("database {database}: the fence refuses slot {slot}")]
+    #[error("database {database}: the fence rejected access to slot {slot}")]
     FenceRefused {
         /// The database's name.
         database: DatabaseName,
@@ -173,7 +173,7 @@ pub enum StoreError {
         refused: FenceRefusal,
     },
     /// A step of a repartition came from a coordinator that has been replaced. Nothing changed.
-    #[error("database {database} has seen term {seen}, the step came with {term}")]
+    #[error("database {database} is at term {seen} and rejected a step with stale term {term}")]
     StaleTerm {
         /// The database's name.
         database: DatabaseName,
@@ -191,7 +191,7 @@ pub enum StoreError {
         reason: &'static str,
     },
     /// Anything else the engine refused. Nothing changed, as the transaction was rolled back.
-    #[error("database {database} refused a statement")]
+    #[error("database {database} rejected a statement")]
     Engine {
         /// The database's name.
         database: DatabaseName,

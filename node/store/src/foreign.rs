@@ -24,13 +24,13 @@ use crate::statement::placeholders;
 #[derive(Debug, thiserror::Error)]
 pub enum ForeignError {
     /// No answer in time.
-    #[error("no answer within {} ms", .0.as_millis())]
+    #[error("no response within {} ms", .0.as_millis())]
     Timeout(Duration),
     /// The database, or the driver, said no.
     #[error("{0}")]
     Refused(#[from] DbErr),
     /// A column is missing, or holds something that is neither text nor a number.
-    #[error("column {0} of the answer is missing, or neither text nor a number")]
+    #[error("result column {0} is missing, or is neither text nor a number")]
     Column(usize),
     /// More rows than are taken.
     #[error("more than {0} rows")]
@@ -47,10 +47,10 @@ pub enum StatementError {
     #[error("{0}")]
     Refused(String),
     /// Its answers have too few columns; so many they have.
-    #[error("its answers have {0} columns")]
+    #[error("the statement returns {0} columns")]
     Columns(usize),
     /// The column that should be a number is of another type, by the database's name of it.
-    #[error("its answers begin with a column of the type {0}, which is no whole number")]
+    #[error("the first result column has type {0}; expected an integer")]
     NoNumber(String),
 }
 

@@ -27,13 +27,13 @@ const LABEL_PASSWORD_TAGS: &[u8] = b"tim password tags v1";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadStorageKeys {
     /// None was given, or more than [`MAX_STORAGE_KEYS`].
-    #[error("1 to {MAX_STORAGE_KEYS} storage keys are needed, there are {count}")]
+    #[error("expected 1 to {MAX_STORAGE_KEYS} storage keys, found {count}")]
     Count {
         /// How many were given.
         count: usize,
     },
     /// One key twice.
-    #[error("a storage key is given twice")]
+    #[error("duplicate storage key")]
     Twice,
     /// The library refused to derive a key.
     #[error("keys could not be derived from the storage key")]

@@ -213,7 +213,7 @@ impl Database {
         at_ns: i64,
         happened: &Happened,
     ) -> Result<Row, StoreError> {
-        let plain = postcard::to_stdvec(happened).map_err(|_| self.damaged_event("it cannot be encoded"))?;
+        let plain = postcard::to_stdvec(happened).map_err(|_| self.damaged_event("encoding failed"))?;
         let sealed = self.seal(place(&[&id]), &plain)?;
         Ok(vec![
             Cell::Number(i64::from(slot.0)),

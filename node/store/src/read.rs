@@ -24,18 +24,19 @@ pub(crate) fn number(row: &QueryResult, column: usize) -> Result<u64, DbErr> {
 
 /// The place of a key row in the call, as it came back from the statement.
 pub(crate) fn place(row: &QueryResult, column: usize) -> Result<usize, DbErr> {
-    usize::try_from(row.try_get_by_index::<i64>(column)?).map_err(|_| damaged("a place is negative"))
+    usize::try_from(row.try_get_by_index::<i64>(column)?).map_err(|_| damaged("a position is negative"))
 }
 
 /// A number of one byte in a small column.
 pub(crate) fn small(row: &QueryResult, column: usize) -> Result<i8, DbErr> {
-    i8::try_from(row.try_get_by_index::<i16>(column)?).map_err(|_| damaged("a number has more than one byte"))
+    i8::try_from(row.try_get_by_index::<i16>(column)?)
+        .map_err(|_| damaged("a number does not fit in one byte"))
 }
 
 /// A keyed id.
 pub(crate) fn key(row: &QueryResult, column: usize) -> Result<RowKey, DbErr> {
     RowKey::try_from(row.try_get_by_index::<Vec<u8>>(column)?)
-        .map_err(|_| damaged("a key has not its fixed length"))
+        .map_err(|_| damaged("a key has the wrong length"))
 }
 
 /// Head, version, timestamp and relations, from `column` on; and whether it is a room, which stands elsewhere.

@@ -34,8 +34,7 @@ impl Database {
         room: &Room,
         version: i64,
     ) -> Result<Row, StoreError> {
-        let plain =
-            postcard::to_stdvec(room).map_err(|_| self.damaged_room(&ROOM, "it cannot be encoded"))?;
+        let plain = postcard::to_stdvec(room).map_err(|_| self.damaged_room(&ROOM, "encoding failed"))?;
         let sealed = self.seal(room_place(&[conversation]), &plain)?;
         Ok(vec![
             Cell::Number(i64::from(slot.0)),
@@ -49,7 +48,7 @@ impl Database {
     pub(crate) fn room(&self, conversation: &RowKey, sealed: Vec<u8>) -> Result<Room, StoreError> {
         let plain = self.open_sealed(room_place(&[conversation]), sealed)?;
         postcard::from_bytes(&plain)
-            .map_err(|_| self.damaged_room(&ROOM, "its sealed part is not understood"))
+            .map_err(|_| self.damaged_room(&ROOM, "cannot decode the encrypted payload"))
     }
 
     /// The row of an account of a room; its version is that of the conversation.
@@ -66,7 +65,7 @@ impl Database {
             windows: member.windows.as_slice().to_vec(),
         };
         let plain = postcard::to_stdvec(&(secret, member.applied))
-            .map_err(|_| self.damaged_room(&ROOM_MEMBER, "it cannot be encoded"))?;
+            .map_err(|_| self.damaged_room(&ROOM_MEMBER, "encoding failed"))?;
         let sealed = self.seal(member_place(&[conversation, &account]), &plain)?;
         Ok(vec![
             Cell::Number(i64::from(slot.0)),
@@ -93,10 +92,10 @@ impl Database {
         let standing = u8::try_from(standing).ok().and_then(Standing::from_byte);
         let plain = self.open_sealed(member_place(&[conversation, account]), sealed)?;
         let (secret, rest): (Secret<'_>, &[u8]) =
-            postcard::take_from_bytes(&plain).map_err(|_| damaged("its sealed part is not understood"))?;
+            postcard::take_from_bytes(&plain).map_err(|_| damaged("cannot decode the encrypted payload"))?;
         Ok(RoomMember {
-            account: AccountId::new(secret.account).map_err(|_| damaged("its account is not a name"))?,
-            standing: standing.ok_or_else(|| damaged("its standing is not known"))?,
+            account: AccountId::new(secret.account).map_err(|_| damaged("invalid account ID"))?,
+            standing: standing.ok_or_else(|| damaged("unknown membership status"))?,
             windows: Windows::from_stored(secret.windows),
             applied: postcard::from_bytes(rest).unwrap_or_default(),
         })

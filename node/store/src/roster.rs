@@ -200,7 +200,7 @@ impl Database {
     ) -> Result<Row, StoreError> {
         let slot = placement::slot(account.as_bytes());
         let account = self.keys().account(account);
-        let plain = postcard::to_stdvec(content).map_err(|_| self.damaged_list("it cannot be encoded"))?;
+        let plain = postcard::to_stdvec(content).map_err(|_| self.damaged_list("encoding failed"))?;
         let place = Place {
             table: &ACCOUNT_CONVERSATION,
             column: "sealed",
@@ -293,7 +293,7 @@ impl Transaction {
                 keys: &[&wanted[place].keys[0], &key],
             };
             let plain = self.database.open_sealed(seal_place, sealed)?;
-            let damaged = |_| self.database.damaged_list("its sealed part is not understood");
+            let damaged = |_| self.database.damaged_list("cannot decode the encrypted payload");
             let Ok(list) = &mut lists[place] else { continue };
             if i64::from(listed) == DEVICE_CLASS {
                 list.classes.push(postcard::from_bytes(&plain).map_err(damaged)?);

@@ -32,20 +32,20 @@ const LABEL_KEY_ID: &[u8] = b"tim store key id v1";
 /// A sealed value did not open: other key, other row, or damaged. Nothing changed; it fails again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Unsealable {
-    #[error("the form of the seal is not known")]
+    #[error("unknown encryption format")]
     Form,
-    #[error("the key of the seal is not known")]
+    #[error("unknown encryption key")]
     Key,
-    #[error("the seal does not open")]
+    #[error("decryption failed")]
     Broken,
 }
 
 impl Unsealable {
     pub(crate) fn reason(self) -> &'static str {
         match self {
-            Self::Form => "the form of the seal is not known",
-            Self::Key => "the key of the seal is not known",
-            Self::Broken => "the seal does not open",
+            Self::Form => "unknown encryption format",
+            Self::Key => "unknown encryption key",
+            Self::Broken => "decryption failed",
         }
     }
 }

@@ -20,7 +20,7 @@ impl fmt::Display for ConnectionId {
 
 /// The text names no connection; it never will.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not the id of a connection: neither base 58 nor a number of 64 bits")]
+#[error("invalid connection ID: expected base58 or a 64-bit number")]
 pub struct NoConnectionId;
 
 impl FromStr for ConnectionId {

@@ -48,7 +48,7 @@ pub enum DecodeError {
         limit: usize,
     },
     /// Many tiny elements that would take far more memory than the frame has bytes.
-    #[error("its lists and maps would take more than {limit} bytes of memory; send fewer entries in them")]
+    #[error("decoded lists and maps would exceed {limit} bytes of memory; send fewer entries")]
     Memory {
         /// The limit for a payload of this length.
         limit: usize,

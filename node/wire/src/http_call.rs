@@ -89,7 +89,7 @@ impl HttpCall {
         match self.get(field) {
             None | Some(Value::Null) => Ok(None),
             Some(Value::String(text)) => Ok(Some(text.clone())),
-            Some(_) => Err(UnreadableCall::field(field, "a text is needed")),
+            Some(_) => Err(UnreadableCall::field(field, "a string is required")),
         }
     }
 
@@ -106,7 +106,7 @@ impl HttpCall {
             Some(Value::String(text)) => text.trim().parse().ok(),
             _ => None,
         };
-        number.ok_or_else(|| UnreadableCall::field(field, "a whole number is needed"))
+        number.ok_or_else(|| UnreadableCall::field(field, "must be an integer"))
     }
 
     /// A number that may be missing; `null` and an empty text, as forms have it, are as good as absent.
@@ -139,13 +139,13 @@ impl HttpCall {
             });
             texts.collect::<Option<Vec<_>>>()
         });
-        names.ok_or_else(|| UnreadableCall::field(field, "a list of accounts is needed"))
+        names.ok_or_else(|| UnreadableCall::field(field, "a list of accounts is required"))
     }
 
     /// A message that is needed, as the client protocol has it in JSON.
     pub fn message(&self, field: &str) -> Result<TimMessage, UnreadableCall> {
-        TimMessage::decode_payload(&self.object(field, "a message is needed")?, Encoding::Json)
-            .map_err(|error| UnreadableCall::field(field, format!("the message cannot be read: {error}")))
+        TimMessage::decode_payload(&self.object(field, "a message is required")?, Encoding::Json)
+            .map_err(|error| UnreadableCall::field(field, format!("cannot decode the message: {error}")))
     }
 
     /// The text of a nested object; forms hold it as text.
@@ -159,19 +159,14 @@ impl HttpCall {
 
     /// The data of a room that is needed, as the client protocol has it in JSON.
     pub fn room(&self, field: &str) -> Result<TimRoomBean, UnreadableCall> {
-        TimRoomBean::decode_payload(
-            &self.object(field, "the data of a room is needed")?,
-            Encoding::Json,
-        )
-        .map_err(|error| {
-            UnreadableCall::field(field, format!("the data of the room cannot be read: {error}"))
-        })
+        TimRoomBean::decode_payload(&self.object(field, "room data is required")?, Encoding::Json)
+            .map_err(|error| UnreadableCall::field(field, format!("cannot decode the room data: {error}")))
     }
 
     /// A profile that is needed, as the client protocol has it in JSON.
     pub fn profile(&self, field: &str) -> Result<TimUserBean, UnreadableCall> {
-        TimUserBean::decode_payload(&self.object(field, "a profile is needed")?, Encoding::Json)
-            .map_err(|error| UnreadableCall::field(field, format!("the profile cannot be read: {error}")))
+        TimUserBean::decode_payload(&self.object(field, "a profile is required")?, Encoding::Json)
+            .map_err(|error| UnreadableCall::field(field, format!("cannot decode the profile: {error}")))
     }
 }
 
@@ -216,9 +211,9 @@ mod tests {
     fn what_is_missing_or_of_another_type_is_named() {
         let input = HttpCall::read(br#"{"name": 3, "empty": ""}"#, "").unwrap();
         let told = |error: UnreadableCall| error.to_string();
-        assert!(told(input.text("name").unwrap_err()).contains("name: a text is needed"));
+        assert!(told(input.text("name").unwrap_err()).contains("name: a string is required"));
         assert!(told(input.text("empty").unwrap_err()).contains("empty: is missing"));
-        assert!(told(input.number("time").unwrap_err()).contains("time: a whole number"));
+        assert!(told(input.number("time").unwrap_err()).contains("time: must be an integer"));
         assert_eq!(input.optional_number("time").unwrap(), None);
         assert_eq!(input.optional_number("empty").unwrap(), None);
         assert_eq!(input.optional_number("name").unwrap(), Some(3));

@@ -21,7 +21,7 @@ pub enum StoredPassword {
 /// A text that is no stored password; it may be the password itself, so it is not told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "neither argon2id in PHC form, nor bcrypt of a cost of at most {BCRYPT_COST_MAX}, nor the number that a server of 2.0 has"
+    "unsupported password hash; expected argon2id in PHC format, bcrypt with a cost of at most {BCRYPT_COST_MAX}, or a tim 2.0 numeric hash"
 )]
 pub struct UnknownForm;
 

@@ -110,7 +110,7 @@ impl Driver {
                 () = alarm.as_mut() => {
                     self.session.tick(Instant::now());
                     if !heartbeat.beat(self.options.encoding, &mut self.session.output.frames) {
-                        return Ended::lost("the server is silent");
+                        return Ended::lost("the server stopped responding");
                     }
                 }
             }

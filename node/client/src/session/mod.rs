@@ -118,7 +118,7 @@ impl Session {
     pub(crate) fn frame_was_too_large(&mut self) {
         let reason = self.unreadable.take().unwrap_or_else(|| Rejection {
             number: ErrorCode::Parameters.number(),
-            info: "larger than the server takes".to_owned(),
+            info: "exceeds the server's frame size limit".to_owned(),
         });
         self.outbox.refuse_largest(self.largest_sent_once, reason);
     }

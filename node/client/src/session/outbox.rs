@@ -105,7 +105,7 @@ impl Outbox {
             return;
         };
         if length >= largest_elsewhere {
-            reason.info = format!("{}; the frame of this message has {length} bytes", reason.info);
+            reason.info = format!("{}; this message's frame is {length} bytes", reason.info);
             self.end(|outgoing| outgoing.id == id, Err(SendError::Rejected(reason)));
         }
     }

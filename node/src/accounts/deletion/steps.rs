@@ -16,10 +16,10 @@ const SUCCESSOR_ATTEMPTS: u32 = 10;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Stopped {
     /// Rows are to go where they are being copied.
-    #[error("a repartition copies a range")]
+    #[error("a repartition is copying a slot range")]
     Copying,
     /// Who was to have a room has left it, again and again.
-    #[error("the members of a room change faster than they are read")]
+    #[error("room membership kept changing while it was being read")]
     Restless,
     /// A database cannot do it now.
     #[error("{0}")]

@@ -105,7 +105,7 @@ impl Tokens {
             let secret = file(&config.secret_file, "secret_file").await?;
             return match secret.trim_ascii_end() {
                 [] => Err(format!(
-                    "{} (accounts.jwt.secret_file): is empty",
+                    "{} (accounts.jwt.secret_file): the file is empty",
                     config.secret_file.display()
                 )),
                 secret => Ok(Known::secret(secret)),
@@ -121,9 +121,9 @@ impl Tokens {
             (place, got)
         };
         let set: JwkSet =
-            serde_json::from_slice(&text).map_err(|error| format!("{place}: not a set of keys: {error}"))?;
+            serde_json::from_slice(&text).map_err(|error| format!("{place}: invalid key set: {error}"))?;
         Known::published(&set)
-            .ok_or_else(|| format!("{place}: no key that could verify a signature, or too many"))
+            .ok_or_else(|| format!("{place}: the key set has no usable verification key, or too many keys"))
     }
 }
 

@@ -45,8 +45,8 @@ pub(super) fn header(config: &JsonWebTokens, token: &str) -> Result<Header, &'st
     if token.len() > TOKEN_BYTES_MAX {
         return Err("longer than 8,192 bytes");
     }
-    let header =
-        jsonwebtoken::decode_header(token).map_err(|_| "not a JSON Web Token of a known algorithm")?;
+    let header = jsonwebtoken::decode_header(token)
+        .map_err(|_| "not a JSON Web Token, or its algorithm is unsupported")?;
     let allowed = config
         .algorithms
         .iter()
@@ -56,7 +56,7 @@ pub(super) fn header(config: &JsonWebTokens, token: &str) -> Result<Header, &'st
             algorithm: header.alg,
             key_id: header.kid,
         })
-        .ok_or("signed by an algorithm that accounts.jwt.algorithms does not name")
+        .ok_or("the signing algorithm is not listed in accounts.jwt.algorithms")
 }
 
 /// Who it says logs in, if everything about it is right; `now` in Unix seconds.
@@ -84,7 +84,7 @@ pub(super) fn identity(
         let token = jsonwebtoken::decode::<Map<String, Value>>(token, &key.key, &signature);
         token.ok().map(|token| token.claims)
     });
-    let claims = claims.ok_or("its signature fits no key of the issuer for its kid and algorithm")?;
+    let claims = claims.ok_or("the signature does not match any issuer key with this kid and algorithm")?;
     check(config, &claims, now)?;
     let text = |claim: &str| match claims.get(claim)? {
         Value::String(text) if (1..=CREDENTIAL_BYTES_MAX).contains(&text.len()) => Some(text.clone()),
@@ -93,14 +93,14 @@ pub(super) fn identity(
     };
     let domain = match config.domain_claim.as_str() {
         "" => None,
-        claim => Some(text(claim).ok_or(
-            "it lacks the claim that accounts.jwt.domain_claim names, or that is longer than 256 bytes",
-        )?),
+        claim => Some(
+            text(claim)
+                .ok_or("the claim set in accounts.jwt.domain_claim is missing or longer than 256 bytes")?,
+        ),
     };
     Ok(Identity {
-        name: text(&config.account_claim).ok_or(
-            "it lacks the claim that accounts.jwt.account_claim names, or that is longer than 256 bytes",
-        )?,
+        name: text(&config.account_claim)
+            .ok_or("the claim set in accounts.jwt.account_claim is missing or longer than 256 bytes")?,
         domain,
     })
 }
@@ -119,15 +119,15 @@ fn check(config: &JsonWebTokens, claims: &Map<String, Value>, now: i64) -> Resul
     #[allow(clippy::cast_precision_loss, reason = "seconds since 1970 have 31 bits")]
     let (latest, earliest) = ((now - leeway) as f64, (now + leeway) as f64);
     let checks = [
-        (issued, "iss is not accounts.jwt.issuer"),
-        (for_us, "aud does not name accounts.jwt.audience"),
+        (issued, "iss does not match accounts.jwt.issuer"),
+        (for_us, "aud does not include accounts.jwt.audience"),
         (
             time("exp").is_some_and(|end| end > latest),
-            "exp is over, or absent",
+            "exp is missing or in the past",
         ),
         (
             time("nbf").is_none_or(|begin| begin <= earliest),
-            "nbf is not reached yet",
+            "nbf is in the future",
         ),
     ];
     let failed = checks.into_iter().find(|(is_right, _)| !is_right);

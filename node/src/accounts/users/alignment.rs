@@ -134,11 +134,11 @@ async fn submit(node: &Node, submission: Submission) -> Result<(), Refusal> {
             ),
         ) => Ok(()),
         Some(Outcome::Refused(refusal)) => {
-            let detail = format!("the room cannot be given its members now, try again: {refusal}");
+            let detail = format!("cannot synchronise the room's members, retry later: {refusal}");
             Err(Refusal::overloaded(&detail))
         }
         Some(Outcome::Busy) | None => Err(Refusal::overloaded(
-            "too many changes of rooms have no outcome yet",
+            "too many pending room changes",
         )),
     }
 }

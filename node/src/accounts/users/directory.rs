@@ -93,7 +93,7 @@ impl Directory {
         let mut columns = row.into_iter();
         let id = columns.next().unwrap_or_default();
         let Some(account) = AccountId::new(&id).ok().filter(|_| node.ids.is_valid(&id)) else {
-            return Err(self.failed("accounts.database.login gives an id that can be none: 1 to 64 bytes without '|' and without the byte 131"));
+            return Err(self.failed("accounts.database.login returned an invalid ID; expected 1 to 64 bytes without '|' or byte 131"));
         };
         Ok(match columns.next() {
             Some(stored) => Found::Stored(account, stored),
@@ -150,7 +150,8 @@ impl Directory {
             let observed = match pool.check(text, parameters, reads).await {
                 Ok(()) => continue,
                 Err(error @ StatementError::NoNumber(_)) => {
-                    let remedy = format!("let {key} select a whole number or a truth value, above 0 for yes");
+                    let remedy =
+                        format!("make {key} select an integer or a boolean; values above 0 mean yes");
                     let report = Report::new(&wrong::INVALID_VALUE, format!("{key}: {error}"));
                     return Err(report.with_remedy(remedy));
                 }
@@ -159,9 +160,8 @@ impl Directory {
                     return Ok(());
                 }
                 Err(StatementError::Refused(reason)) => {
-                    let observed = format!("{key}: the database does not take the statement: {reason}");
-                    let remedy =
-                        format!("correct {key}, or let the user of the DSN read the tables that it names");
+                    let observed = format!("{key}: the database rejected the statement: {reason}");
+                    let remedy = format!("correct {key}, or grant the DSN's user read access to its tables");
                     return Err(Report::new(&wrong::INVALID_VALUE, observed).with_remedy(remedy));
                 }
                 Err(StatementError::Columns(found)) => (found, columns.get(found)),
@@ -169,10 +169,10 @@ impl Directory {
             let (found, missing) = observed;
             let missing = missing.copied().unwrap_or_default();
             let observed = format!(
-                "{key}: the statement answers with {found} columns; column {} is missing: {missing}",
+                "{key}: the statement returns {found} columns; column {} is missing: {missing}",
                 found + 1
             );
-            let remedy = format!("let {key} select, in this order: {}", columns.join(", "));
+            let remedy = format!("make {key} select, in this order: {}", columns.join(", "));
             return Err(Report::new(&wrong::INVALID_VALUE, observed).with_remedy(remedy));
         }
         Ok(())
@@ -182,16 +182,16 @@ impl Directory {
     fn statements(&self) -> Vec<Expected<'_>> {
         let config = &self.config;
         let login: &[&str] = match config.login.matches('?').count() {
-            1 => &["the account's id", "the password's hash"],
-            _ => &["the account's id"],
+            1 => &["the account ID", "the password hash"],
+            _ => &["the account ID"],
         };
         let all: [(_, _, &[&str]); 6] = [
             (LOGIN, &config.login, login),
             (EXISTS, &config.exists, &[NUMBER]),
             (MAY_MESSAGE, &config.may_message, &[NUMBER]),
-            (ROSTER, &config.roster, &["the friend's id"]),
-            (ROOMS, &config.rooms, &["the room's id"]),
-            (ROOM_MEMBERS, &config.room_members, &["the member's id"]),
+            (ROSTER, &config.roster, &["the friend ID"]),
+            (ROOMS, &config.rooms, &["the room ID"]),
+            (ROOM_MEMBERS, &config.room_members, &["the member ID"]),
         ];
         let set = all.into_iter().filter(|(_, text, _)| !text.is_empty());
         set.map(|(key, text, columns)| Expected { key, text, columns })
@@ -205,9 +205,8 @@ impl Directory {
         columns: usize,
     ) -> Result<Vec<Vec<String>>, Refusal> {
         let place = self.places.try_acquire();
-        let _place = place.map_err(|_| {
-            Refusal::overloaded("accounts.database.requests_max statements have no answer yet")
-        })?;
+        let _place = place
+            .map_err(|_| Refusal::overloaded("too many pending queries (accounts.database.requests_max)"))?;
         if self
             .rests_until
             .lock()

@@ -49,11 +49,9 @@ impl Directory {
         });
         let most = node.config.limits.room_members_max;
         if members.len() > most as usize {
-            let observed = format!(
-                "{ROOM_MEMBERS}: a room has more members than limits.room_members_max, which is {most}"
-            );
-            let remedy =
-                "raise limits.room_members_max, or make the room smaller; nobody was taken out of it";
+            let observed =
+                format!("{ROOM_MEMBERS}: a room has more members than limits.room_members_max ({most})");
+            let remedy = "raise limits.room_members_max, or make the room smaller; no members were removed";
             return Err(self.is_too_large((ROOM_MEMBERS, room.as_str()), observed, remedy));
         }
         self.fits((ROOM_MEMBERS, room.as_str()));
@@ -68,10 +66,9 @@ impl Directory {
     pub(super) fn has_too_many_rows(&self, (key, parameters): (&'static str, &[&str])) -> Refusal {
         let about = parameters.first().copied().unwrap_or_default();
         let most = self.config.rows_max;
-        let observed =
-            format!("{key}: an answer has more rows than accounts.database.rows_max, which is {most}");
-        let remedy = "raise accounts.database.rows_max, or let the statement answer with fewer rows; until then such \
-                      an answer counts for nothing, and nobody is taken out of a room because of it";
+        let observed = format!("{key}: the result has more rows than accounts.database.rows_max ({most})");
+        let remedy = "raise accounts.database.rows_max, or make the statement return fewer rows; until then the \
+         result is ignored and causes no room members to be removed";
         self.is_too_large((key, about), observed, remedy)
     }
 

@@ -73,7 +73,7 @@ impl Users {
             }
             tim_config::Users::Anyone => {
                 tracing::warn!(
-                    "accounts.users is \"anyone\": whoever reaches this node logs in under any name, without a password"
+                    "accounts.users is \"anyone\": any client that can reach this node can log in under any name without a password"
                 );
                 Self::Anyone(Permissions::kept(ANYONE_KEPT))
             }

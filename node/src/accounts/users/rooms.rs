@@ -109,7 +109,8 @@ impl Users {
         };
         let aligned = tokio::time::timeout(WAIT_MAX, rooms.align(node, directory, room)).await;
         aligned.unwrap_or_else(|_| {
-            let detail = "the room is being given its members by accounts.database.room_members, try again";
+            let detail =
+                "the room's members are being synchronised from accounts.database.room_members, retry later";
             Err(Refusal::overloaded(detail))
         })
     }

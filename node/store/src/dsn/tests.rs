@@ -30,10 +30,10 @@ fn an_unknown_scheme_names_the_known_ones_and_hides_the_password() {
 #[test]
 fn incomplete_addresses_say_what_is_missing() {
     for (text, part) in [
-        ("sqlite:", "names no file"),
-        ("sqlite::memory:", "in memory"),
+        ("sqlite:", "missing file path"),
+        ("sqlite::memory:", "in-memory"),
         ("sqlite:d0.db?mode=ro", "no parameters"),
-        ("postgres://tim@db", "names no database"),
+        ("postgres://tim@db", "missing database name"),
         ("mysql:tim", "expected scheme://"),
         ("postgres://tim@db:99999/tim", "port"),
     ] {

@@ -120,7 +120,7 @@ impl Transaction {
                 return Err(StoreError::DamagedRow {
                     database: self.database.name().clone(),
                     table: CHANGE.name,
-                    reason: "a key has not the form of its table",
+                    reason: "a key does not match its table's key format",
                 });
             };
             keys.row().number(note[0].as_number());

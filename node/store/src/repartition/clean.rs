@@ -52,7 +52,9 @@ impl Move<'_> {
                     };
                     self.check_term(&self.target, &fence)?;
                     if !self.is_incoming(&fence) {
-                        return Err(self.refuse(&self.target, "the target is not incoming for this move"));
+                        return Err(
+                            self.refuse(&self.target, "the target is not marked as incoming for this move")
+                        );
                     }
                     let finished = transaction.delete_some(self.range()).await?;
                     if finished {

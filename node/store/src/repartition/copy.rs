@@ -103,7 +103,10 @@ impl Move<'_> {
         let fence = fence.ok_or_else(|| self.refuse(&self.target, "the target was not prepared"))?;
         self.check_term(&self.target, &fence)?;
         if !self.is_incoming(&fence) || fence.term != self.term {
-            return Err(self.refuse(&self.target, "the target is not incoming for this move and term"));
+            return Err(self.refuse(
+                &self.target,
+                "the target is not marked as incoming for this move and term",
+            ));
         }
         Ok(())
     }

@@ -113,7 +113,7 @@ impl Move<'_> {
     fn check_source(&self, fence: &Fence) -> Result<(), StoreError> {
         let plan = self.plan;
         if fence.epoch != plan.source_epoch || fence.to != plan.until {
-            return Err(self.refuse(&self.source, "the source's range is not the one of the plan"));
+            return Err(self.refuse(&self.source, "the source range does not match the plan"));
         }
         if fence.copying && !self.is_ours(fence) {
             return Err(self.refuse(&self.source, "another move of the range is under way"));

@@ -34,9 +34,7 @@ use crate::DecodeError;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProtocolError {
     /// Not the compact protocol, or another version of it.
-    #[error(
-        "a message begins with {first:#04x} {second:#04x}, which is not the compact protocol of version 1"
-    )]
+    #[error("the message starts with {first:#04x} {second:#04x}; expected Thrift compact protocol version 1")]
     Form {
         /// The first byte.
         first: u8,
@@ -44,13 +42,13 @@ pub enum ProtocolError {
         second: u8,
     },
     /// The name of the method is longer than any.
-    #[error("the name of a method has {length} bytes; at most {NAME_BYTES_MAX}")]
+    #[error("the method name is {length} bytes; the limit is {NAME_BYTES_MAX}")]
     Name {
         /// Its length.
         length: u64,
     },
     /// A message is larger than it may be.
-    #[error("a message has more than {limit} bytes")]
+    #[error("the message exceeds {limit} bytes")]
     TooLarge {
         /// The limit.
         limit: usize,
