@@ -60,12 +60,12 @@ const NEED_NONE: [(&str, &str, &str); 40] = [
     ),
     (
         "node/src/command_line.rs",
-        "The token of {name}",
+        "Token for {name}",
         "what was asked for, on the terminal alone",
     ),
     (
         "node/src/command_line.rs",
-        "For admin.tokens_file",
+        "Add this to admin.tokens_file",
         "where the lines behind it go",
     ),
     (

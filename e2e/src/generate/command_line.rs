@@ -8,7 +8,7 @@ pub(super) fn render() -> String {
     let mut page = page_head(
         "Command line",
         "Subcommands and options of `tim`. Run it as `cargo tim` in a checkout, or as `kubectl \
-         tim` when installed as a plugin. `cargo install --locked --path operator/bundle` \
+         tim` when installed as a plugin. `cargo install --locked --git URL tim-cli tim-node` \
          installs `tim` and `tim-node`. Results go to stdout; progress and errors go to stderr. \
          `tim help exit-codes` lists the exit codes.",
     );

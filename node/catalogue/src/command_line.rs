@@ -95,7 +95,7 @@ pub static NODE_PROGRAM_MISSING: Cause = Cause {
     why: "It must be in the same directory as tim.",
     meaning: "Nothing was started.",
     remedy: "in a checkout, run cargo tim up, or install both binaries with cargo install --locked \
-     --path operator/bundle",
+     --git URL tim-cli tim-node",
     severity: Severity::Stays,
 };
 

@@ -110,16 +110,16 @@ pub enum Refused {
     #[error("{0}")]
     BadPlan(String),
     /// A higher coordinator term has written.
-    #[error("a coordinator of term {} has written", .0.0)]
+    #[error("superseded by a coordinator with term {}", .0.0)]
     OldTerm(Term),
     /// It is over: another coordinator ended it.
-    #[error("repartition {0:?} is over")]
+    #[error("repartition {0:?} has already finished")]
     Over(OperationId),
     /// It has gone too far to be cancelled.
-    #[error("the cut-over has begun, it cannot be cancelled any more")]
+    #[error("the cutover has started and can no longer be cancelled")]
     TooLate,
     /// A setting's name is empty, or name or value are too long.
-    #[error("a setting's name has 1 to {MAX_SETTING_BYTES} bytes, its value at most as many")]
+    #[error("a setting name must be 1 to {MAX_SETTING_BYTES} bytes; the same maximum applies to its value")]
     BadSetting,
 }
 
@@ -283,7 +283,7 @@ fn check_plan(map: &PartitionMap, plan: &Plan) -> Result<(), Refused> {
     }
     let range = map.range_of(plan.from);
     if range.from == plan.from {
-        return bad(format!("a range begins at slot {} already", plan.from));
+        return bad(format!("a range already starts at slot {}", plan.from));
     }
     if map.end_of(plan.from) != plan.until {
         return bad(format!(

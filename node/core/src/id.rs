@@ -10,7 +10,7 @@ pub const MAX_NAME_BYTES: usize = 64;
 
 /// A name was empty or longer than [`MAX_NAME_BYTES`]. Nothing changed; the same name fails again.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a name has 1 to {MAX_NAME_BYTES} bytes, this one has {length}")]
+#[error("a name must be 1 to {MAX_NAME_BYTES} bytes, found {length}")]
 pub struct BadName {
     /// Length of the refused name in bytes.
     pub length: usize,

@@ -38,10 +38,10 @@ pub enum BadMap {
     #[error("two ranges begin at slot {0}")]
     Twice(Slot),
     /// A range begins behind the last slot.
-    #[error("slot {0} is behind the last one, {last}", last = SLOT_COUNT - 1)]
+    #[error("slot {0} is out of range; the last slot is {last}", last = SLOT_COUNT - 1)]
     Beyond(Slot),
     /// A split at a slot where a range begins already.
-    #[error("a range begins at slot {0} already")]
+    #[error("a range already starts at slot {0}")]
     NothingToSplit(Slot),
 }
 

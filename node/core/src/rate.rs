@@ -16,7 +16,7 @@ pub struct Rate {
 
 /// Too fast: after this time one more may pass, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("too fast by {wait_ms} ms")]
+#[error("rate limit exceeded; retry in {wait_ms} ms")]
 pub struct TooFast {
     /// The wait.
     pub wait_ms: u64,

@@ -37,7 +37,7 @@ pub enum KeyRingError {
         source: std::io::Error,
     },
     /// The text is no TOML of the expected form.
-    #[error("key ring is not of the expected form: {0}")]
+    #[error("invalid key ring format: {0}")]
     Malformed(String),
     /// A secret is not 32 bytes in base64.
     #[error("key \"{id}\" is not {SECRET_BYTES} bytes in base64")]
@@ -163,7 +163,7 @@ impl KeyRing {
         for mut entry in file.key {
             if keys.iter().any(|key| key.id == entry.id) {
                 return Err(KeyRingError::Inconsistent(format!(
-                    "key \"{}\" is there twice",
+                    "duplicate key \"{}\"",
                     entry.id
                 )));
             }
@@ -176,7 +176,7 @@ impl KeyRing {
             .iter()
             .position(|key| key.id == file.primary)
             .ok_or_else(|| {
-                KeyRingError::Inconsistent(format!("primary \"{}\" is none of the keys", file.primary))
+                KeyRingError::Inconsistent(format!("primary \"{}\" does not match any key", file.primary))
             })?;
         Ok(Self { primary, keys })
     }

@@ -148,7 +148,7 @@ fn a_dry_run_contacts_nobody() {
     let output = import(&format!("{}\n{{\n", line("bob")), &["--url", &url, "--dry-run"]);
     assert_eq!(output.status.code(), Some(3));
     let summary = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert_eq!(summary.trim(), "2 lines: 1 can be imported, 1 not");
+    assert_eq!(summary.trim(), "2 lines: 1 valid, 1 invalid");
     assert!(listener.bodies.lock().unwrap().is_empty());
     let output = import(&line("bob"), &["--dry-run"]);
     assert_eq!(output.status.code(), Some(0), "{}", told(&output));

@@ -154,7 +154,7 @@ fn what_another_server_loses_doubles_reorders_and_forgets_is_counted() {
     ]);
     let said = String::from_utf8_lossy(&run.stderr).into_owned();
     assert_eq!(run.status.code(), Some(1), "{said}");
-    for fate in ["1 lost", "1 doubled", "1 out of order", "1 without an answer"] {
+    for fate in ["1 lost", "1 duplicated", "1 out of order", "1 unanswered"] {
         assert!(said.contains(fate), "{said}");
     }
     let document: Value = serde_json::from_slice(&run.stdout).unwrap();

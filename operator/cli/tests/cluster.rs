@@ -185,7 +185,7 @@ fn in_an_empty_folder_a_file_is_written_and_a_second_start_starts_each_node_once
             .starts_with("Ready in"),
         "{progress}"
     );
-    assert!(block.contains("It runs in the background"), "{block}");
+    assert!(block.contains("Running in the background"), "{block}");
     place.await_healthy(2);
     assert_eq!(place.exit_code(&["down"]), 0);
     let log = place.folder.path().join(".tim/chat/logs/supervisor.log");

@@ -124,7 +124,10 @@ mod tests {
         let ListenerCertificate::Unusable(reason) = &issued.observed[&ListenerName::Client] else {
             panic!("{issued:?}");
         };
-        assert!(reason.starts_with("tls.key holds no private key"), "{reason}");
+        assert!(
+            reason.starts_with("tls.key contains no unencrypted PEM private key"),
+            "{reason}"
+        );
         let key = std::fs::read_to_string(file.with_file_name("tls.key")).unwrap();
         assert_eq!(key, *leaf.key);
         issued.leave_out_missing(&mut cluster);

@@ -34,7 +34,7 @@ pub enum ProposeError {
     #[error(transparent)]
     Refused(#[from] Refused),
     /// No leader answered in time. It may have been carried out or not: propose it again, commands are idempotent.
-    #[error("no leader of the control group has answered: {reason}")]
+    #[error("no response from a control group leader: {reason}")]
     NoLeader {
         /// What was last observed.
         reason: String,
@@ -48,7 +48,7 @@ pub enum RemoveError {
     #[error("{0}")]
     Refused(String),
     /// No leader answered in time.
-    #[error("no leader of the control group has answered: {reason}")]
+    #[error("no response from a control group leader: {reason}")]
     NoLeader {
         /// What was last observed.
         reason: String,

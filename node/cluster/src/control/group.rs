@@ -224,7 +224,7 @@ impl ControlGroup {
         self.hand_over().await;
         self.shared.cancelled.cancel();
         if let Err(error) = self.shared.raft().shutdown().await {
-            tracing::warn!(%error, "the control group's engine has not ended well");
+            tracing::warn!(%error, "the control group's Raft engine did not shut down cleanly");
         }
     }
 }

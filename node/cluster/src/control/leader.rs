@@ -35,7 +35,7 @@ pub(super) async fn propose(raft: &Raft, command: Command) -> Answer<Response> {
     match raft.client_write(Proposal(command)).await {
         Ok(written) => match written.data {
             Some(response) => Answer::Done(response),
-            None => Answer::Unknown("the command was not applied as one".to_owned()),
+            None => Answer::Unknown("the log entry was not applied as a command".to_owned()),
         },
         Err(error) => answer(error),
     }
@@ -58,7 +58,7 @@ pub(super) async fn propose_at(link: &Link, command: Vec<u8>) -> Answer<Response
         },
         Ok(Some(propose_reply::Reply::NotLeader(elsewhere))) => Answer::NotLeader(named(elsewhere)),
         Ok(Some(propose_reply::Reply::Unknown(reason))) => Answer::Unknown(reason),
-        Ok(None) => Answer::Unknown("an answer of an unknown kind".to_owned()),
+        Ok(None) => Answer::Unknown("unknown response type".to_owned()),
         Err(status) => Answer::Unknown(status.to_string()),
     }
 }
@@ -111,7 +111,7 @@ pub(super) async fn add_learner_at(link: &Link, raft_id: u64, name: &NodeName, g
         Ok(Some(membership_reply::Reply::Done(done))) => Answer::Done(done.group_id),
         Ok(Some(membership_reply::Reply::NotLeader(elsewhere))) => Answer::NotLeader(named(elsewhere)),
         Ok(Some(membership_reply::Reply::Refused(reason))) => Answer::Unknown(reason),
-        Ok(None) => Answer::Unknown("an answer of an unknown kind".to_owned()),
+        Ok(None) => Answer::Unknown("unknown response type".to_owned()),
         Err(status) => Answer::Unknown(status.to_string()),
     }
 }
@@ -165,7 +165,7 @@ pub(super) async fn remove_at(link: &Link, name: &NodeName) -> Answer<Result<(),
         Ok(Some(membership_reply::Reply::Done(_))) => Answer::Done(Ok(())),
         Ok(Some(membership_reply::Reply::NotLeader(elsewhere))) => Answer::NotLeader(named(elsewhere)),
         Ok(Some(membership_reply::Reply::Refused(reason))) => Answer::Done(Err(reason)),
-        Ok(None) => Answer::Unknown("an answer of an unknown kind".to_owned()),
+        Ok(None) => Answer::Unknown("unknown response type".to_owned()),
         Err(status) => Answer::Unknown(status.to_string()),
     }
 }
@@ -244,7 +244,7 @@ pub(super) async fn hand_over(shared: &Shared, timeout: Duration, heirs: Heirs) 
         return;
     };
     if let Err(error) = raft.trigger().transfer_leader(heir).await {
-        tracing::warn!(%error, "leadership of the control group was not handed over");
+        tracing::warn!(%error, "failed to transfer control group leadership");
         return;
     }
     let mut metrics = raft.metrics();

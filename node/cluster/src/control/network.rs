@@ -127,7 +127,7 @@ impl Member {
         };
         let reply = match tokio::time::timeout(option.soft_ttl(), exchange).await {
             Ok(reply) => reply?,
-            Err(_) => return Err(Failure::Call("no answer in time".to_owned())),
+            Err(_) => return Err(Failure::Call("timed out".to_owned())),
         };
         decode(&reply.get_ref().body).map_err(|error| Failure::Call(error.to_string()))
     }

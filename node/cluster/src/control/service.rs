@@ -28,11 +28,11 @@ impl RaftService {
     fn take<T: DeserializeOwned>(&self, request: Request<RaftMessage>) -> Result<(Engine, T), Status> {
         let message = request.into_inner();
         if message.version != VERSION {
-            return Err(Status::unimplemented("another version of the control group"));
+            return Err(Status::unimplemented("control group version mismatch"));
         }
         let engine = self.shared.raft();
         if message.target != *engine.node_id() {
-            return Err(Status::not_found("another member is here"));
+            return Err(Status::not_found("control group member ID mismatch"));
         }
         let body = decode(&message.body).map_err(|error| Status::invalid_argument(error.to_string()))?;
         Ok((engine, body))
@@ -120,7 +120,7 @@ impl Raft for RaftService {
         };
         let reply = if ![0, self.shared.group()].contains(&request.group_id) {
             // Its log is another group's; mixed with this one's it would be worth less than none.
-            membership_reply::Reply::Refused("the node has state of another group".to_owned())
+            membership_reply::Reply::Refused("the node has state from a different control group".to_owned())
         } else if self.leads() {
             match leader::add_learner(&self.shared, node.raft_id, &caller).await {
                 Answer::Done(group_id) => membership_reply::Reply::Done(proto::MembershipDone { group_id }),
@@ -159,7 +159,7 @@ impl Raft for RaftService {
     async fn propose(&self, request: Request<proto::ProposeRequest>) -> Reply<proto::ProposeReply> {
         let request = request.into_inner();
         if request.version != VERSION {
-            return Err(Status::unimplemented("another version of the control group"));
+            return Err(Status::unimplemented("control group version mismatch"));
         }
         let command =
             decode(&request.command).map_err(|error| Status::invalid_argument(error.to_string()))?;

@@ -112,7 +112,7 @@ impl Steward {
     fn complain(&mut self, error: &(dyn std::error::Error + Send + Sync)) {
         let text = error.to_string();
         if self.last_complaint != text {
-            tracing::info!(error = text, "control group: not yet; trying again");
+            tracing::info!(error = text, "control group not ready; retrying");
             self.last_complaint = text;
         }
     }
@@ -122,7 +122,9 @@ impl Steward {
         let named = self.founder.group().await?;
         self.checked_group = true;
         if named.is_some_and(|named| named != self.shared.group()) {
-            tracing::warn!("the cluster's control group is another one than this node's; joining that one");
+            tracing::warn!(
+                "this node's control group differs from the cluster's; joining the cluster's group"
+            );
             self.shared.begin_anew().await?;
         }
         Ok(())
@@ -146,9 +148,7 @@ impl Steward {
                 }
                 let since = *self.nobody_since.get_or_insert_with(Instant::now);
                 if since.elapsed() >= self.shared.settings.lost_after {
-                    tracing::warn!(
-                        "no node has any state of the control group; founding it anew from the fences"
-                    );
+                    tracing::warn!("no node has control group state; recreating the group from the fences");
                     self.nobody_since = None;
                     return self.claim(Some(group)).await;
                 }
@@ -203,7 +203,7 @@ impl Steward {
                 match leader::add_learner_at(&link, raft_id, &self.shared.node, group).await {
                     Answer::Done(group) if group != 0 => {
                         if let Err(error) = self.shared.set_group(group).await {
-                            tracing::warn!(%error, "the group joined cannot be noted down");
+                            tracing::warn!(%error, "failed to record the joined control group");
                             return false;
                         }
                         self.checked_group = true;

@@ -133,6 +133,6 @@ pub(super) async fn connect(
     };
     match tokio::time::timeout(CONNECT_TIMEOUT, attempt).await {
         Ok(result) => result,
-        Err(_) => Err(unreachable(node, "no answer in time".to_owned())),
+        Err(_) => Err(unreachable(node, "timed out".to_owned())),
     }
 }

@@ -114,7 +114,7 @@ impl Acceptor {
         );
         let (Ok(connection), Ok(handshake)) = permits else {
             let code = node::OVERLOADED.code;
-            tracing::warn!(code, %remote, "{code}: too many peer connections; this one is closed");
+            tracing::warn!(code, %remote, "{code}: too many peer connections; closing the new one");
             return;
         };
         let (trust, accepted) = (self.trust.clone(), self.accepted.clone());

@@ -66,7 +66,7 @@ pub enum MembershipEvent {
 
 /// Membership has ended; nothing was changed, and nothing will be any more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("membership has ended")]
+#[error("the membership service stopped")]
 pub struct MembershipError;
 
 enum Command {
@@ -288,7 +288,7 @@ impl Agent {
             // Told again at the next one if the queue is full.
             let _ = self.events.try_send(MembershipEvent::UnknownKey);
             let code = tim_catalogue::node::WRONG_CLUSTER_SECRET.code;
-            tracing::warn!(code, %from, "{code}: gossip under a key that is not in the ring; is a node of another cluster, or with another key ring, pointed here?");
+            tracing::warn!(code, %from, "{code}: gossip encrypted with an unknown key; check for a node from another cluster or with a different key ring");
         } else {
             tracing::info!(%from, error.type = rejection.error_type(), "gossip refused");
         }
@@ -311,7 +311,7 @@ impl Agent {
                         tracing::trace!(%error, %to, "gossip not sent");
                     }
                 }
-                Err(error) => tracing::warn!(%error, "gossip not sealed"),
+                Err(error) => tracing::warn!(%error, "failed to encrypt gossip"),
             },
             Effect::CheckPort(member) => {
                 self.port_checks.spawn(check_port(member));
@@ -338,10 +338,7 @@ impl Agent {
     }
 
     async fn out(&mut self, event: MembershipEvent) {
-        tracing::warn!(
-            ?event,
-            "out of the cluster: giving up what is held, then joining anew"
-        );
+        tracing::warn!(?event, "removed from the cluster; releasing state and rejoining");
         let _ = self.events.send(event).await;
     }
 }

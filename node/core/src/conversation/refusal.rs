@@ -25,7 +25,7 @@ pub enum Refusal {
     #[error("there is no such message")]
     NoSuchMessage,
     /// Only its sender may revoke a message, only its receiver may burn it.
-    #[error("the message is not theirs to erase")]
+    #[error("the account is not allowed to erase this message")]
     NotTheirs,
     /// The account does not take part in the room.
     #[error("the account is not a member of the room")]
@@ -43,10 +43,10 @@ pub enum Refusal {
     #[error("there is no such room")]
     NoSuchRoom,
     /// The account has not applied to the room, or is not in it.
-    #[error("the account has nothing to do with the room")]
+    #[error("the account has no membership or join request in the room")]
     NothingPending,
     /// The account is something else to the room than an applicant.
-    #[error("the account is no applicant of the room")]
+    #[error("the account has not requested to join the room")]
     OtherwiseRelated,
     /// The room has as many members as it may.
     #[error("the room is full")]
@@ -55,10 +55,10 @@ pub enum Refusal {
     #[error("the private room has banned the account")]
     BannedFromPrivate,
     /// The account has applied to the private room in the same words a moment ago, and nobody has answered yet.
-    #[error("the account has applied to the room a moment ago")]
+    #[error("the account has just requested to join the room")]
     AlreadyApplied,
     /// What is to be changed cannot be read or cannot be.
-    #[error("what the room shall be cannot be")]
+    #[error("invalid room settings")]
     Malformed,
 }
 

@@ -41,7 +41,7 @@ impl fmt::Display for DeviceLimit {
 
 /// A login has to wait: the limit is reached and the login before was a moment ago. Nothing changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the limit of {limit} is reached; the oldest yields in {wait_ms} ms")]
+#[error("reached the limit of {limit}; the oldest can be evicted in {wait_ms} ms")]
 pub struct TooManyDevices {
     /// Which limit.
     pub limit: DeviceLimit,

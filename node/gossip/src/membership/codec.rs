@@ -13,7 +13,7 @@ pub(super) const ZONE_BYTES_MAX: usize = 64;
 pub(super) enum CodecError {
     #[error(transparent)]
     Postcard(#[from] postcard::Error),
-    #[error("a member without a name, or with too long a name or zone")]
+    #[error("the member name is empty, or the name or zone is too long")]
     Member,
 }
 

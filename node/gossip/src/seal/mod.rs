@@ -23,22 +23,22 @@ pub use sealer::Sealer;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
     /// Shorter than an empty sealed datagram, or longer than any we send.
-    #[error("datagram of impossible length")]
+    #[error("invalid datagram length")]
     Length,
     /// Another format version.
-    #[error("datagram of an unknown version")]
+    #[error("unknown datagram version")]
     Version,
     /// Sealed under a key that the ring does not hold: another cluster, or a ring that lags behind.
-    #[error("datagram under an unknown key")]
+    #[error("datagram encrypted with an unknown key")]
     UnknownKey,
     /// Not what the holder of the key wrote, or meant for another cluster.
-    #[error("datagram that is not authentic")]
+    #[error("datagram failed authentication")]
     Forged,
     /// Seen before, or too old to know.
-    #[error("datagram seen before")]
+    #[error("replayed datagram")]
     Replayed,
     /// Authentic, but its content is not what membership says.
-    #[error("datagram with a malformed content")]
+    #[error("malformed datagram content")]
     Malformed,
 }
 
@@ -63,7 +63,7 @@ pub enum SealError {
     #[error("payload of more than {PAYLOAD_BYTES_MAX} bytes")]
     TooLong,
     /// The cipher refused; never seen.
-    #[error("the cipher refused to seal")]
+    #[error("encryption failed")]
     Cipher,
 }
 

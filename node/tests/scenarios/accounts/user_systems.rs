@@ -145,22 +145,22 @@ async fn wrong_statements_end_the_start(cluster: &mut Cluster) {
             "SELECT id FROM people WHERE name = ?",
             [
                 "accounts.database.login",
-                "column 2 is missing: the password's hash",
-                "the account's id, the password's hash",
+                "column 2 is missing: the password hash",
+                "the account ID, the password hash",
             ],
         ),
         (
             roster,
             "SELECT other FROM no_friends WHERE one = ?",
-            ["accounts.database.roster", "does not take", "no_friends"],
+            ["accounts.database.roster", "rejected the statement", "no_friends"],
         ),
         (
             "SELECT COUNT(*) FROM people WHERE id = ?",
             "SELECT name FROM people WHERE id = ?",
             [
                 "accounts.database.exists",
-                "begin with a column of the type",
-                "a whole number",
+                "the first result column has type",
+                "an integer",
             ],
         ),
     ] {

@@ -123,13 +123,13 @@ async fn wrong_tokens_roles_fields_and_sizes_are_told() {
             &it.read,
             403,
             "TIM-A103",
-            "the token read has the role read; admin is needed",
+            "token read has role read; admin is required",
         ),
         (
             &it.operate,
             403,
             "TIM-A103",
-            "the token operate has the role operate; admin is needed",
+            "token operate has role operate; admin is required",
         ),
     ] {
         let (answered, problem) = it.call(0, token, register, json!({})).await;

@@ -68,7 +68,7 @@ async fn strangers_get_no_further_than_ping() {
     assert!(refused.starts_with("4105"), "{refused}");
     let mut client = served.client(0);
     let unknown = client.call("Nothing", texts(&[])).unwrap_err();
-    assert!(unknown.contains("no method Nothing"), "{unknown}");
+    assert!(unknown.contains("unknown method Nothing"), "{unknown}");
     client.done("Ping", Value::Struct(Vec::new()));
     assert!(
         served

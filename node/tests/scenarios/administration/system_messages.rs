@@ -135,7 +135,7 @@ async fn wrong_messages_and_connections_are_told() {
             json!({"accounts": [], "text": "x"}),
             "accounts: 0 accounts; valid: 1 to 1000",
         ),
-        (json!({"accounts": [alice]}), "text: text or data is needed"),
+        (json!({"accounts": [alice]}), "text: text or data is required"),
         (json!({"accounts": [alice], "data": "?"}), "data: not base64"),
         (
             json!({"accounts": [alice], "text": "x", "operation": 2}),

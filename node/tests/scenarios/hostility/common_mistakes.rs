@@ -65,7 +65,7 @@ fn wrong_messages(bob: &str, stranger: &str, room: &str) -> Vec<Mistake> {
         // A name in place of an id.
         (
             thrift(Command::Message, &to("bob")),
-            answer(4106, ["by their ids", "the n that registering"]),
+            answer(4106, ["use the account ID", "n in the registration"]),
         ),
         // Writing to somebody before the two are friends.
         (
@@ -107,14 +107,14 @@ fn wrong_requests(bob: &str, stranger: &str) -> Vec<Mistake> {
         // JSON without the bit that says so.
         (
             (Command::Message, json),
-            answer(4104, ["the payload cannot be read", "type 90"]),
+            answer(4104, ["cannot decode the payload", "type 90"]),
         ),
         // Bytes whose target ends as that of a text does.
         (
             (Command::BigBinary, ended_as_text.into()),
             answer(
                 4114,
-                ["frame.target: none can be read", "96 and 97 with the byte 131"],
+                ["frame.target: missing or invalid", "byte 131 in 96 and 97"],
             ),
         ),
     ]
@@ -173,5 +173,5 @@ async fn common_mistakes_are_understood_from_their_answers_alone() {
     let mut early = Raw::connect(port).await;
     early.say(&bob, "hello").await;
     let (code, text) = early.closed_because().await.unwrap();
-    assert!(code == 1008 && text.contains("log in first"), "{code} {text}");
+    assert!(code == 1008 && text.contains("login missing"), "{code} {text}");
 }

@@ -494,7 +494,7 @@ async fn a_flood_is_refused_with_the_time_to_wait_and_is_in_nobodys_way() {
                 let info = error.info.unwrap();
                 assert!(
                     info.starts_with(&format!(
-                        "TIM-P103 limits.session_requests_per_second is {BURST}; again in "
+                        "TIM-P103 limits.session_requests_per_second is {BURST}; try again in "
                     )),
                     "{info}"
                 );

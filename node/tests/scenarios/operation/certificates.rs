@@ -129,13 +129,16 @@ async fn clients_of_a_public_authority_log_in_and_a_renewal_is_taken_up_while_th
         .cluster
         .until(0, "/readyz", "told of the key", told("TIM-N131"))
         .await;
-    assert!(causes.contains("public/tls.key holds no private key"), "{causes}");
+    assert!(
+        causes.contains("public/tls.key contains no unencrypted PEM private key"),
+        "{causes}"
+    );
     it.issue(true);
     let causes = it
         .cluster
         .until(0, "/readyz", "told of the end", told("TIM-N132"))
         .await;
-    assert!(causes.contains("ended on Sat, 01 Feb 2020"), "{causes}");
+    assert!(causes.contains("expired on Sat, 01 Feb 2020"), "{causes}");
     assert_eq!(it.shown(port).await.as_ref(), Some(&first));
 
     it.issue(false);

@@ -48,7 +48,7 @@ pub async fn operator_channel(
     };
     match tokio::time::timeout(CONNECT_TIMEOUT, attempt).await {
         Ok(result) => result,
-        Err(_) => Err(unreachable(node, "no answer in time".to_owned())),
+        Err(_) => Err(unreachable(node, "timed out".to_owned())),
     }
 }
 
@@ -81,7 +81,7 @@ pub async fn channel(stream: Dialled) -> Result<Channel, String> {
         async move {
             stream
                 .map(TokioIo::new)
-                .ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "the connection has ended"))
+                .ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "the connection was closed"))
         }
     });
     Endpoint::from_static(AUTHORITY)

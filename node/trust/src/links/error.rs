@@ -21,7 +21,7 @@ pub enum LinkError {
         reason: String,
     },
     /// The last attempt failed a moment ago; the next one is not due yet.
-    #[error("node {node} could not be reached a moment ago: {reason}")]
+    #[error("node {node} was recently unreachable: {reason}")]
     Waiting {
         /// The node.
         node: NodeName,
@@ -29,25 +29,25 @@ pub enum LinkError {
         reason: String,
     },
     /// It does not accept our proof, or gave none: the cluster secrets differ. Stays until one of them is put right.
-    #[error("node {node} and this one do not hold the same cluster secret")]
+    #[error("node {node} has a different cluster secret")]
     Secret {
         /// The node.
         node: NodeName,
     },
     /// What answers there has the certificate of somebody else. Stays until addresses or certificates are put right.
-    #[error("what answers for node {node} is not that node of this cluster")]
+    #[error("the peer at the address of node {node} has a different node or cluster identity")]
     OtherPeer {
         /// The node.
         node: NodeName,
     },
     /// A certificate has ended: theirs, or our own.
-    #[error("a certificate between this node and {node} has ended")]
+    #[error("the certificate of this node or of {node} has expired")]
     Expired {
         /// The node.
         node: NodeName,
     },
     /// No protocol version in common. Stays until one of them is upgraded.
-    #[error("node {node} speaks no protocol version that this node speaks")]
+    #[error("node {node} has no protocol version in common with this node")]
     Version {
         /// The node.
         node: NodeName,

@@ -32,7 +32,7 @@ pub enum IdentityError {
     #[error("not an X.509 certificate")]
     NotACertificate,
     /// It has no URI of ours, or more than one.
-    #[error("the certificate has not exactly one tim:// name")]
+    #[error("the certificate must have exactly one tim:// name")]
     NotOne,
     /// The URI is of no known form.
     #[error("\"{0}\" is neither tim://CLUSTER/node/NAME nor tim://CLUSTER/operator")]

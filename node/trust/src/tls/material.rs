@@ -30,7 +30,7 @@ pub enum MaterialError {
         part: &'static str,
     },
     /// Key and certificate do not belong together, or one of them is of an unknown kind.
-    #[error("certificate and key do not belong together: {0}")]
+    #[error("the key does not match the certificate: {0}")]
     Pair(rustls::Error),
     /// The root certificates cannot be used.
     #[error("the certificate authority cannot be used: {0}")]

@@ -119,7 +119,7 @@ impl TrustReloader {
             Err(error) => {
                 looked.failed = true;
                 let code = error.cause().code;
-                tracing::warn!(code, %error, "{code}: new certificate files cannot be used, the former stay in use");
+                tracing::warn!(code, %error, "{code}: cannot load the new certificate files; keeping the previous ones");
             }
         }
         match KeyRing::load(&self.files.keyring_file) {
@@ -131,7 +131,7 @@ impl TrustReloader {
             Err(error) => {
                 looked.failed = true;
                 let code = node::KEY_RING_UNREADABLE.code;
-                tracing::warn!(code, %error, "{code}: new key ring cannot be used, the former stays in use");
+                tracing::warn!(code, %error, "{code}: cannot load the new key ring; keeping the previous one");
             }
         }
         // Remembered although it failed: the same content is not complained of twice.
@@ -149,7 +149,7 @@ impl TrustReloader {
             tracing::error!(
                 code,
                 not_after_unix_seconds = status.not_after,
-                "{code}: the certificate of {} has ended; links that stand stay, new ones fail",
+                "{code}: the certificate of {} has expired; existing peer connections stay open, new ones fail",
                 status.identity
             );
         }

@@ -26,14 +26,14 @@ pub enum ServerCertificateError {
         source: std::io::Error,
     },
     /// There is no certificate.
-    #[error("{0} holds no certificate in PEM form")]
+    #[error("{0} contains no PEM certificate")]
     NoCertificate(String),
     /// There is no key that can be used without a password.
-    #[error("{0} holds no private key in PEM form without a password")]
+    #[error("{0} contains no unencrypted PEM private key")]
     NoKey(String),
     /// Certificate and key do not belong together.
     #[error(
-        "the key in {key} does not belong to the first certificate in {certificate}, which has to be the server's own"
+        "the key in {key} does not match the first certificate in {certificate}, which must be the server certificate"
     )]
     OtherKey {
         /// Where the certificate is.
@@ -52,7 +52,7 @@ pub enum ServerCertificateError {
         source: Error,
     },
     /// It has ended.
-    #[error("the certificate in {certificate} ended on {at}")]
+    #[error("the certificate in {certificate} expired on {at}")]
     Ended {
         /// Where the certificate is.
         certificate: String,
@@ -60,7 +60,7 @@ pub enum ServerCertificateError {
         at: String,
     },
     /// It has not begun.
-    #[error("the certificate in {certificate} begins only on {at}")]
+    #[error("the certificate in {certificate} is not valid until {at}")]
     NotBegun {
         /// Where the certificate is.
         certificate: String,

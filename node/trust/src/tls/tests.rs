@@ -189,10 +189,12 @@ fn what_is_wrong_with_an_issued_certificate_is_told_with_its_place() {
         ServerCertificate::from_pem(("tls.crt", certificate.as_bytes()), ("tls.key", key.as_bytes()))
     };
     let refused = |certificate: &str, key: &str| read(certificate, key).unwrap_err().to_string();
-    assert_eq!(refused("", &key), "tls.crt holds no certificate in PEM form");
-    assert_eq!(refused(&key, &key), "tls.crt holds no certificate in PEM form");
-    assert!(refused(&certificate, &certificate).starts_with("tls.key holds no private key"));
-    assert!(refused(&certificate, &other_key).starts_with("the key in tls.key does not belong to"));
+    assert_eq!(refused("", &key), "tls.crt contains no PEM certificate");
+    assert_eq!(refused(&key, &key), "tls.crt contains no PEM certificate");
+    assert!(
+        refused(&certificate, &certificate).starts_with("tls.key contains no unencrypted PEM private key")
+    );
+    assert!(refused(&certificate, &other_key).starts_with("the key in tls.key does not match"));
 
     let good = read(&certificate, &key).unwrap();
     assert_eq!(good.name(), "chat.example.com");

@@ -56,7 +56,7 @@ fn somebody_who_registered_on_the_page_is_written_to_and_comes_in_with_her_passw
         .output()
         .unwrap();
     assert!(
-        said(&wrong).contains("not with this password"),
+        said(&wrong).contains("with a different password"),
         "{}",
         said(&wrong)
     );
@@ -70,7 +70,7 @@ fn somebody_who_registered_on_the_page_is_written_to_and_comes_in_with_her_passw
     assert!(!heard.contains('\u{1b}') && !heard.contains('\u{7}'), "{heard:?}");
     // One of them has accepted what the other asked for.
     for chat in [&alice, &carol] {
-        assert!(!chat.output().contains("elsewhere"), "{}", chat.output());
+        assert!(!chat.output().contains("other device"), "{}", chat.output());
         await_that("told of the friendship", || chat.errors().contains("are friends"));
     }
     assert_eq!(carol.finish().code(), Some(0));
@@ -108,7 +108,7 @@ fn the_password_is_asked_for_and_not_shown(place: &Place) {
         }
     });
     let shows = |text: &str| shown.lock().unwrap().contains(text);
-    await_that("asked", || shows("Password of carol:"));
+    await_that("asked", || shows("Password for carol:"));
     writeln!(ours, "{CAROLS_PASSWORD}").unwrap();
     writeln!(ours, "typed by hand").unwrap();
     await_that("sent", || shows("you: typed by hand"));
@@ -126,7 +126,7 @@ fn where_names_tell_no_ids_two_terminals_of_one_machine_find_each_other() {
     one_node(&place);
     let mut alice = place.start(&["chat", "--as", "alice", "bob"]);
     alice.type_line("one");
-    await_that("told", || alice.errors().contains("is nobody's address"));
+    await_that("told", || alice.errors().contains("is not a known address"));
     let mut bob = place.start(&["chat", "--as", "bob", "alice"]);
     bob.await_output("alice: one");
     for chat in [&mut alice, &mut bob] {
@@ -146,16 +146,16 @@ fn each_conversation_has_its_own_last_message_to_take_back() {
     let output = alice.await_output(stored);
     let number = output.split(stored).nth(1).unwrap().split(' ').next().unwrap();
     alice.type_line("/room new the garden");
-    await_that("in a room", || alice.errors().contains("you talk in room"));
+    await_that("in a room", || alice.errors().contains("now chatting in room"));
     alice.type_line("for all");
     alice.await_output("you: for all   sent → stored");
     alice.type_line(&format!("/burn {number}"));
     alice.type_line("/room");
     alice.type_line("/back");
-    await_that("taken back", || bob.errors().contains("alice took back message"));
+    await_that("taken back", || bob.errors().contains("alice revoked message"));
     let told = bob.errors();
-    assert!(told.contains(&format!("took back message #{number}\n")), "{told}");
-    assert!(alice.errors().contains("nothing is burnt in rooms"));
+    assert!(told.contains(&format!("revoked message #{number}\n")), "{told}");
+    assert!(alice.errors().contains("/burn is not available in rooms"));
     for chat in [&mut alice, &mut bob] {
         assert_eq!(chat.finish().code(), Some(0));
     }

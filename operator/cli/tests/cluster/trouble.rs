@@ -45,7 +45,7 @@ fn a_killed_node_is_started_again_and_its_users_chat_on() {
     let log = place.folder.path().join(".tim/chat.up.log");
     await_that("told", || {
         let told = std::fs::read_to_string(&log).unwrap_or_default();
-        told.contains(&format!("{name} ended by signal 9, serves again after"))
+        told.contains(&format!("{name} exited (signal 9), serving again after"))
     });
     assert_eq!(alice.finish().code(), Some(0));
     assert_eq!(bob.finish().code(), Some(0));
@@ -77,7 +77,7 @@ fn nodes_outlive_a_killed_supervisor_and_the_next_one_adopts_them() {
     let mut up = place.start(&["up", "--replicas", "2"]);
     up.await_output("Ctrl-C stops");
     assert!(
-        up.errors().contains("chat-0, chat-1 still ran and go on"),
+        up.errors().contains("adopted running nodes: chat-0, chat-1"),
         "{}",
         up.errors()
     );
@@ -186,7 +186,7 @@ fn a_node_killed_under_load_is_told_with_the_losses_that_the_load_tool_counts() 
     let line = || {
         let told = std::fs::read_to_string(&log).unwrap_or_default();
         told.lines()
-            .find(|line| line.contains("ended by signal 9"))
+            .find(|line| line.contains("exited (signal 9)"))
             .map(str::to_owned)
     };
     await_that("told", || line().is_some());
@@ -197,11 +197,11 @@ fn a_node_killed_under_load_is_told_with_the_losses_that_the_load_tool_counts() 
     assert_eq!(checks["lost"], 0);
     // What the line tells is what the load tool and this test have seen.
     let line = line().unwrap();
-    assert!(line.contains(&format!("{name} ended by signal 9")), "{line}");
+    assert!(line.contains(&format!("{name} exited (signal 9)")), "{line}");
     assert_eq!(number_before(&line, "session"), sessions, "{line}");
     assert_eq!(checks["reconnects"], sessions, "{line}: {checks}");
     assert_eq!(checks["lost"], number_before(&line, "message"), "{line}");
-    let told = line.split("serves again after ").nth(1).unwrap();
+    let told = line.split("serving again after ").nth(1).unwrap();
     let told: f64 = told.split(' ').next().unwrap().parse().unwrap();
     // It is told to a tenth of a second, and measured from where the end was noticed.
     assert!(
