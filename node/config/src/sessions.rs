@@ -34,6 +34,9 @@ pub struct Sessions {
     /// Period after an account's previous login during which sessions that respond to a ping cannot be evicted, in
     /// seconds. A login over the session limits then fails with 4111. 0 always allows eviction.
     pub login_interval_seconds: u64,
+    /// When a recent session blocks a new login, its client is pinged and must respond within this time or is
+    /// disconnected, in milliseconds. The login waits 1.5 s, so with longer values it gets 4111 and has to retry.
+    pub login_probe_timeout_millis: u32,
     /// Scope of delivery cursors. With `per_device_class`, each device class (`termtyp`) receives every message. With
     /// `per_account`, a message confirmed by one device is not redelivered to any other, as in upstream tim.
     pub cursors: Cursors,
@@ -80,6 +83,7 @@ impl Default for Sessions {
             per_account_max: 1,
             per_device_class_max: 1,
             login_interval_seconds: 10,
+            login_probe_timeout_millis: 1_000,
             cursors: Cursors::default(),
             shared_cursors: Vec::new(),
             commands_off: Vec::new(),
@@ -174,6 +178,11 @@ impl Sessions {
             "sessions.per_device_class_max",
             u64::from(self.per_device_class_max),
             1..=1_000,
+        )?;
+        LoadError::in_range(
+            "sessions.login_probe_timeout_millis",
+            u64::from(self.login_probe_timeout_millis),
+            100..=60_000,
         )?;
         LoadError::in_range(
             "sessions.login_interval_seconds",

@@ -15,8 +15,6 @@ use tim_core::time::Moment;
 
 /// How long a login that is too much waits for a session that is just ending.
 const ENDING_LIMIT_MS: u64 = 1_500;
-/// So long a client that has just logged in may take for a sign of life: its connection has had no time to fall asleep.
-const SIGN_OF_LIFE_LIMIT_MS: u32 = 1_000;
 /// How often it looks meanwhile.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 /// A node or owner that has not answered after this time keeps nobody from logging in.
@@ -54,7 +52,13 @@ pub(super) async fn admit(node: &Node, account: &AccountId, class: DeviceClass) 
         if !std::mem::replace(&mut has_asked, true) {
             // Others yield to nobody because of these, and are left to sleep.
             known.retain(|entry| limits.is_recent(entry.logged_in_ms, now_ms));
-            gone(node, account, &known, SIGN_OF_LIFE_LIMIT_MS).await;
+            gone(
+                node,
+                account,
+                &known,
+                node.config.sessions.login_probe_timeout_millis,
+            )
+            .await;
         }
         tokio::time::sleep(LOOK_INTERVAL).await;
     }

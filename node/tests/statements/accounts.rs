@@ -156,19 +156,9 @@ async fn no_login(stage: &Stage) {
 }
 
 async fn too_many_devices(stage: &Stage) {
-    const ATTEMPTS: usize = 5;
-    // A device that takes too long for its sign of life, as on a busy machine, counts as gone: then one more is let in at once.
-    for attempt in 0..ATTEMPTS {
-        if the_oldest_yields_after_a_moment(stage, &format!("alice{attempt}")).await {
-            return;
-        }
-    }
-    panic!("one too many is let in at once");
-}
-
-async fn the_oldest_yields_after_a_moment(stage: &Stage, name: &str) -> bool {
     /// By default.
     const INTERVAL: Duration = Duration::from_secs(10);
+    let name = "alice";
     stage.register(name).await;
     let mut devices = Vec::new();
     let mut latest = tokio::time::Instant::now();
@@ -194,16 +184,16 @@ async fn the_oldest_yields_after_a_moment(stage: &Stage, name: &str) -> bool {
     };
     let mut there: Vec<&mut Raw> = devices.iter_mut().collect();
     let newest = raw::while_there(&mut there, logins).await;
-    if latest.elapsed() < INTERVAL {
-        return false;
-    }
+    assert!(
+        latest.elapsed() >= INTERVAL,
+        "one device too many was admitted early"
+    );
     assert!(newest.0.ok);
     let mut oldest = devices.remove(0);
     is_out(&mut oldest).await;
     for device in &mut devices {
         device.ping().await;
     }
-    true
 }
 
 /// Waits until a client has been told to stay away, and is closed.

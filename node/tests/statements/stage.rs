@@ -68,7 +68,7 @@ impl Deployment {
                 "[limits]\nregistrations_per_address_per_minute = 0\n\
                  [sessions]\nper_account_max = {DEVICES_MAX}\nper_device_class_max = {DEVICES_MAX}\n\
                  shared_cursors = [[{}, {}]]\nvirtual_room_idle_seconds = {ROOM_IDLE_SECONDS}\n\
-                 offline_grace_millis = 60000\n",
+                 offline_grace_millis = 60000\nlogin_probe_timeout_millis = 60000\n",
                 SHARED_CLASSES[0], SHARED_CLASSES[1]
             );
             let server = self.server.map(|kind| Server::start(kind).unwrap());

@@ -82,18 +82,9 @@ async fn the_oldest_session_yields_and_is_told(nodes: usize) {
 }
 
 async fn a_login_a_moment_after_another_is_refused(nodes: usize) {
-    const ATTEMPTS: usize = 5;
-    let cluster = cluster(nodes, "login_interval_seconds = 5\ntoken_lifetime_seconds = 60").await;
-    // On a busy machine a client may take longer for its sign of life than it has.
-    for attempt in 0..ATTEMPTS {
-        if is_refused_for_a_while(&cluster, &format!("bob{attempt}")).await {
-            return;
-        }
-    }
-    panic!("it is let in");
-}
-
-async fn is_refused_for_a_while(cluster: &Cluster, name: &str) -> bool {
+    let sessions =
+        "login_interval_seconds = 5\ntoken_lifetime_seconds = 60\nlogin_probe_timeout_millis = 60000";
+    let (cluster, name) = (&cluster(nodes, sessions).await, "bob");
     cluster.register(0, name).await;
     let port = cluster.nodes[0].client_port;
     let token = raw::post(port, Command::Token, Encoding::Json, &raw::auth(name, "secret")).await;
@@ -108,9 +99,7 @@ async fn is_refused_for_a_while(cluster: &Cluster, name: &str) -> bool {
     };
     let login = log_in(cluster, 1, &auth);
     let (mut second, ack) = raw::while_there(&mut [&mut first], login).await;
-    if ack.ok {
-        return false;
-    }
+    assert!(!ack.ok);
     let (code, info) = refusal(&ack);
     assert_eq!(code, 4111);
     assert!(
@@ -134,11 +123,8 @@ async fn is_refused_for_a_while(cluster: &Cluster, name: &str) -> bool {
         }
         assert_eq!(refusal(&ack).0, 4111);
     }
-    if begun.elapsed() < Duration::from_millis(4_500) {
-        return false;
-    }
+    assert!(begun.elapsed() >= Duration::from_millis(4_500));
     is_out(&mut first).await;
-    true
 }
 
 async fn classes_of_devices_have_a_limit_of_their_own(nodes: usize) {
@@ -178,7 +164,11 @@ async fn who_comes_back_at_once_is_let_in(nodes: usize) {
 }
 
 async fn who_has_changed_networks_is_let_in(nodes: usize) {
-    let cluster = cluster(nodes, "login_interval_seconds = 600").await;
+    let cluster = cluster(
+        nodes,
+        "login_interval_seconds = 600\nlogin_probe_timeout_millis = 100",
+    )
+    .await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     // Its connection stands, and nobody answers there any more, nor reads what is on its way.
     let (_lost, ack) = log_in(&cluster, 1, &device("bob", 1)).await;
@@ -189,15 +179,9 @@ async fn who_has_changed_networks_is_let_in(nodes: usize) {
         alice.send(big_frame(Command::BigBinary, &bob, &file)).await;
         alice.ping().await;
     }
-    // On a busy machine that may take longer than a login waits.
-    let begun = Instant::now();
-    loop {
-        let (mut client, ack) = log_in(&cluster, 0, &device("bob", 1)).await;
-        if ack.ok {
-            break client.ping().await;
-        }
-        assert!(begun.elapsed() < support::PATIENCE, "{ack:?}");
-    }
+    let (mut client, ack) = log_in(&cluster, 0, &device("bob", 1)).await;
+    assert!(ack.ok, "{ack:?}");
+    client.ping().await;
 }
 
 async fn logins_at_once_end_within_the_limit(nodes: usize) {
