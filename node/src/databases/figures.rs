@@ -8,6 +8,9 @@ use std::time::Duration;
 use tim_core::id::DatabaseName;
 use tim_store::StoreError;
 
+/// Longest wait for one figure: a server that sums up thousands of files leaves it unknown.
+const FIGURE_LIMIT: Duration = Duration::from_secs(1);
+
 /// How often a database is asked for its size.
 const SIZE_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -53,7 +56,7 @@ fn told<T>(name: &DatabaseName, answer: Result<T, StoreError>) -> Option<T> {
 /// Asks a database that has been migrated for the number of its schema.
 pub(super) async fn learn_schema(databases: &Databases, name: &DatabaseName) {
     if let Ok(database) = databases.store.database(name) {
-        let schema = told(name, database.schema_number().await);
+        let schema = told(name, database.schema_number(FIGURE_LIMIT).await);
         databases.figures.change(name, |figures| figures.schema = schema);
     }
 }
@@ -62,7 +65,7 @@ pub(super) async fn learn_schema(databases: &Databases, name: &DatabaseName) {
 pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
     let known = &databases.figures;
     if let Ok(database) = databases.store.database(&name) {
-        let messages = told(&name, database.message_count().await).flatten();
+        let messages = told(&name, database.message_count(FIGURE_LIMIT).await).flatten();
         known.change(&name, |figures| figures.messages = messages);
     }
     loop {
@@ -78,7 +81,7 @@ async fn size(databases: &Databases, name: &DatabaseName) -> Option<u64> {
         return None;
     }
     let database = databases.store.database(name).ok()?;
-    told(name, database.size_bytes().await)
+    told(name, database.size_bytes(FIGURE_LIMIT).await)
 }
 
 #[cfg(test)]

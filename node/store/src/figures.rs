@@ -13,9 +13,6 @@ use crate::read::number;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-/// Longest wait for one figure: a server that sums up thousands of files leaves it unknown.
-pub const FIGURE_LIMIT: Duration = Duration::from_secs(1);
-
 /// Most conversations whose heads are summed up: a file with more leaves the sum unknown, as reading them all takes long.
 pub const COUNTED_CONVERSATIONS_MAX: u64 = 500_000;
 
@@ -23,8 +20,8 @@ impl Database {
     /// Bytes that the database takes, indexes included. MySQL and MariaDB estimate them.
     ///
     /// # Errors
-    /// Any of the database; [`StoreError::Timeout`] after [`FIGURE_LIMIT`].
-    pub async fn size_bytes(&self) -> Result<u64, StoreError> {
+    /// Any of the database; [`StoreError::Timeout`] after `timeout`.
+    pub async fn size_bytes(&self, timeout: Duration) -> Result<u64, StoreError> {
         let (table, text) = match self.engine() {
             Engine::Sqlite => (
                 "",
@@ -37,17 +34,17 @@ impl Database {
                  FROM information_schema.tables WHERE table_schema = DATABASE()",
             ),
         };
-        let row = self.figures(table, text, 1).await?;
+        let row = self.figures(timeout, table, text, 1).await?;
         Ok(row.first().copied().unwrap_or(0))
     }
 
     /// How many migrations the database has seen: the number of its schema.
     ///
     /// # Errors
-    /// Any of the database; [`StoreError::Timeout`] after [`FIGURE_LIMIT`].
-    pub async fn schema_number(&self) -> Result<u64, StoreError> {
+    /// Any of the database; [`StoreError::Timeout`] after `timeout`.
+    pub async fn schema_number(&self, timeout: Duration) -> Result<u64, StoreError> {
         let row = self
-            .figures("tim_migration", "SELECT COUNT(*) FROM tim_migration", 1)
+            .figures(timeout, "tim_migration", "SELECT COUNT(*) FROM tim_migration", 1)
             .await?;
         Ok(row.first().copied().unwrap_or(0))
     }
@@ -56,8 +53,8 @@ impl Database {
     /// find out: in a large file, and at a server, which all nodes would ask for the same.
     ///
     /// # Errors
-    /// Any of the database; [`StoreError::Timeout`] after [`FIGURE_LIMIT`].
-    pub async fn message_count(&self) -> Result<Option<u64>, StoreError> {
+    /// Any of the database; [`StoreError::Timeout`] after `timeout`.
+    pub async fn message_count(&self, timeout: Duration) -> Result<Option<u64>, StoreError> {
         if self.engine() != Engine::Sqlite {
             return Ok(None);
         }
@@ -66,7 +63,7 @@ impl Database {
              FROM (SELECT head FROM tim_conversation LIMIT {})",
             COUNTED_CONVERSATIONS_MAX + 1
         );
-        let row = self.figures("tim_conversation", &text, 2).await?;
+        let row = self.figures(timeout, "tim_conversation", &text, 2).await?;
         Ok(match row[..] {
             [conversations, messages] if conversations <= COUNTED_CONVERSATIONS_MAX => Some(messages),
             _ => None,
@@ -74,7 +71,13 @@ impl Database {
     }
 
     /// The first columns of the only row of an answer.
-    async fn figures(&self, table: &'static str, text: &str, columns: usize) -> Result<Vec<u64>, StoreError> {
+    async fn figures(
+        &self,
+        timeout: Duration,
+        table: &'static str,
+        text: &str,
+        columns: usize,
+    ) -> Result<Vec<u64>, StoreError> {
         let work = |transaction: Transaction| -> BoxFuture<'_, Result<(Transaction, Vec<u64>), StoreError>> {
             Box::pin(async move {
                 let what = summary("SELECT", table);
@@ -87,7 +90,7 @@ impl Database {
                 Ok((transaction, read))
             })
         };
-        tokio::time::timeout(FIGURE_LIMIT, self.transact(Access::Read, &work))
+        tokio::time::timeout(timeout, self.transact(Access::Read, &work))
             .await
             .unwrap_or_else(|_| {
                 Err(StoreError::Timeout {

@@ -122,7 +122,10 @@ async fn every_older_database_is_taken_over(engine: Engine) {
         let fresh = Fresh::new(engine).await;
         let rows = leave_filled(&fresh, &steps[..schema]).await;
         let database = fresh.node().await;
-        assert_eq!(database.schema_number().await.unwrap(), steps.len() as u64);
+        assert_eq!(
+            database.schema_number(crate::figures::TIMEOUT).await.unwrap(),
+            steps.len() as u64
+        );
         assert_eq!(count_rows(&fresh).await, rows, "schema {schema}");
         is_as_filled(&database, schema).await;
     }
