@@ -34,7 +34,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use tim_catalogue::{node as node_causes, storage as storage_causes};
 pub use tim_test_support::{database, free_port};
 
 /// How long anything may take that a test waits for: far more than needed, so that a busy machine fails no test.
@@ -84,19 +83,10 @@ pub struct Cluster {
 /// Membership in which a node that stands still for a moment, as all do on a busy machine, is not taken for dead.
 const STEADY: &str = "suspicion_millis = 60000\nlate_tick_millis = 120000\n";
 
-/// Lines of a log above INFO, but for those whose reason is a machine or a database that stood still for a moment.
+/// Log lines above INFO.
 pub fn loud_lines(log: &str) -> Vec<&str> {
-    let of_the_machine = [
-        node_causes::DECLARED_DEAD.code,
-        node_causes::NO_LEADER.code,
-        storage_causes::TIMEOUT.code,
-        storage_causes::UNREACHABLE.code,
-        // Its own word about slow statements.
-        "sqlx::",
-    ];
     log.lines()
         .filter(|line| line.contains(" WARN ") || line.contains(" ERROR "))
-        .filter(|line| !of_the_machine.iter().any(|known| line.contains(known)))
         .collect()
 }
 

@@ -10,9 +10,6 @@ use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
 
 /// How long nothing may be written.
 const QUIET: Duration = Duration::from_secs(60);
-/// A node that is silent for two seconds, as on a busy machine, is news that has to be written, and so is its return. Only after
-/// such news, which comes with an Event, is another minute waited for.
-const ATTEMPTS: usize = 3;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_settled_operator_writes_nothing_in_a_minute_while_people_chat() -> anyhow::Result<()> {
@@ -45,22 +42,12 @@ async fn a_settled_operator_writes_nothing_in_a_minute_while_people_chat() -> an
                 .map(tim_e2e::kubernetes::audit::Request::shown)
                 .collect())
         };
-        let mut written = writes().await?;
+        let written = writes().await?;
         anyhow::ensure!(!written.is_empty(), "the audit log shows nothing of the operator");
-        let mut had_event = false;
-        for attempt in 1..=ATTEMPTS {
-            // Time is what is measured here: nothing else ends this wait.
-            tokio::time::sleep(QUIET).await;
-            let now = writes().await?;
-            let news = now[written.len()..].join("\n");
-            if news.is_empty() {
-                break;
-            }
-            had_event |= news.contains("/events");
-            anyhow::ensure!(had_event && attempt < ATTEMPTS, "written:\n{news}");
-            eprintln!("written in a quiet minute:\n{news}");
-            written = now;
-        }
+        // Time is what is measured here: nothing else ends this wait.
+        tokio::time::sleep(QUIET).await;
+        let news = writes().await?[written.len()..].join("\n");
+        anyhow::ensure!(news.is_empty(), "written:\n{news}");
         chat.end(PATIENCE).await?;
         Ok(())
     })

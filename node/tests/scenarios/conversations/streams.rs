@@ -12,8 +12,8 @@ use tim_client::{Client, Credentials, Event, Events, Options, RequestError, Serv
 use tim_wire::structs::virtual_room;
 use tim_wire::{Command, Encoding, TimReq, TimStream};
 
-/// Longest interruption of a stream by the loss of its relay; the simulator holds the same.
-const INTERRUPTION_MAX: Duration = Duration::from_secs(1);
+/// After this much silence more frames are pushed. The simulator checks the failover time, in virtual time.
+const SILENCE: Duration = Duration::from_secs(1);
 
 async fn login(cluster: &Cluster, node: usize, name: &str, encoding: Encoding) -> Raw {
     let mut raw = Raw::connect(cluster.nodes[node].client_port).await;
@@ -380,22 +380,13 @@ async fn streams_and_big_data_cross_nodes() {
     }
 }
 
-/// Attempts at an interruption that is short enough: a pause of the machine is none of the stream's.
-const ATTEMPTS: usize = 3;
-
-/// Pushes until a number of frames has been heard since something; the longest silence.
-async fn interruption(
-    pusher: &mut Raw,
-    reader: &mut Raw,
-    room: &str,
-    from: &mut u32,
-    count: u32,
-) -> Duration {
-    let (mut since, mut longest, mut last) = (Instant::now(), Duration::ZERO, None);
+/// Pushes at least `count` frames until the last one arrives; checks order and absence of duplicates.
+async fn push_and_check(pusher: &mut Raw, reader: &mut Raw, room: &str, from: &mut u32, count: u32) {
+    let (mut since, mut last) = (Instant::now(), None);
     let mut end = *from + count;
     while last.is_none_or(|last| last + 1 < end) {
         // What is pushed before there is another relay is nobody's loss: then more follows.
-        if *from < end || since.elapsed() > INTERRUPTION_MAX {
+        if *from < end || since.elapsed() > SILENCE {
             pusher.push(room, &from.to_be_bytes()).await;
             *from += 1;
             end = end.max(*from);
@@ -405,12 +396,10 @@ async fn interruption(
             let number = u32::from_be_bytes(heard.body.try_into().unwrap());
             assert!(last.is_none_or(|last| last < number), "in order and never twice");
             last = Some(number);
-            longest = longest.max(since.elapsed());
             since = Instant::now();
         }
         assert!(since.elapsed() < support::PATIENCE, "the stream goes on");
     }
-    longest
 }
 
 /// A stream from the first node to the last, with its relay between them.
@@ -424,7 +413,7 @@ struct Streaming {
 
 impl Streaming {
     async fn begin(binary: bool) -> Self {
-        let cluster = Cluster::start_for_many_devices(3, &["d0"]).await;
+        let cluster = Cluster::prepare(3, &["d0"]).steady().run_for_many_devices().await;
         cluster.register(0, "owner").await;
         cluster.register(0, "reader").await;
         let mut owner = cluster.login(0, "owner").await;
@@ -441,37 +430,38 @@ impl Streaming {
         }
     }
 
-    async fn interruption(&mut self, count: u32) -> Duration {
+    async fn push_and_check(&mut self, count: u32) {
         let Self {
             owner, reader, room, ..
         } = self;
-        interruption(owner, reader, room, &mut self.number, count).await
+        push_and_check(owner, reader, room, &mut self.number, count).await
     }
 
     /// The relay's node is killed, comes back and is the relay again, with all that it has to know.
-    async fn is_killed_and_back(&mut self) -> Duration {
+    async fn is_killed_and_back(&mut self) {
         self.cluster.kill(1);
-        let killed = self.interruption(100).await;
+        self.push_and_check(100).await;
         self.cluster.see_each_other(2).await;
-        self.interruption(50).await;
+        self.push_and_check(50).await;
         self.cluster.spawn(1);
         self.cluster.ready(1).await;
         self.cluster.see_each_other(3).await;
-        killed.max(self.interruption(100).await)
+        self.push_and_check(100).await;
     }
 
     /// A process that is stopped says nothing and breaks nothing.
-    async fn is_stopped_and_back(&mut self) -> Duration {
+    async fn is_stopped_and_back(&mut self) {
         self.cluster.signal(1, "STOP");
-        let stopped = self.interruption(100).await;
+        self.push_and_check(100).await;
+        // Failover did not wait for the failure detector: the stalled node is still a member.
+        self.cluster.see_each_other_at(0, 3).await;
         self.cluster.signal(1, "CONT");
         self.cluster.see_each_other(3).await;
-        self.interruption(50).await;
-        stopped
+        self.push_and_check(50).await;
     }
 
     /// The relay's node leaves as it should.
-    async fn leaves(&mut self) -> Duration {
+    async fn leaves(&mut self) {
         let Self {
             cluster,
             owner,
@@ -479,49 +469,29 @@ impl Streaming {
             room,
             number,
         } = self;
-        let streaming = interruption(owner, reader, room, number, 300);
-        tokio::join!(streaming, cluster.terminate(1)).0
+        let streaming = push_and_check(owner, reader, room, number, 300);
+        tokio::join!(streaming, cluster.terminate(1));
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_goes_on_when_the_node_of_its_relay_is_killed_or_stopped() {
     let mut streaming = Streaming::begin(true).await;
-    streaming.interruption(100).await;
-    let (mut killed, mut stopped) = (INTERRUPTION_MAX, INTERRUPTION_MAX);
-    for _ in 0..ATTEMPTS {
-        if killed >= INTERRUPTION_MAX {
-            killed = streaming.is_killed_and_back().await;
-        }
-    }
-    assert!(killed < INTERRUPTION_MAX, "{killed:?}");
+    streaming.push_and_check(100).await;
+    streaming.is_killed_and_back().await;
     let mut late = streaming.cluster.login(1, "reader").await;
     assert!(late.subscribe(&streaming.room, true).await.ok);
     streaming.owner.push(&streaming.room, b"late").await;
     assert_eq!(late.stream().await.body, b"late");
     assert_eq!(streaming.reader.stream().await.body, b"late");
     late.close().await;
-    for _ in 0..ATTEMPTS {
-        if stopped >= INTERRUPTION_MAX {
-            stopped = streaming.is_stopped_and_back().await;
-        }
-    }
-    assert!(stopped < INTERRUPTION_MAX, "{stopped:?}");
+    streaming.is_stopped_and_back().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_does_not_notice_that_the_node_of_its_relay_leaves() {
+async fn a_stream_goes_on_when_the_node_of_its_relay_leaves() {
     let mut streaming = Streaming::begin(false).await;
-    let mut longest = streaming.leaves().await;
-    for _ in 1..ATTEMPTS {
-        if longest >= INTERRUPTION_MAX {
-            streaming.cluster.spawn(1);
-            streaming.cluster.ready(1).await;
-            streaming.cluster.see_each_other(3).await;
-            longest = streaming.leaves().await;
-        }
-    }
-    assert!(longest < INTERRUPTION_MAX, "{longest:?}");
+    streaming.leaves().await;
     let Streaming {
         cluster,
         mut owner,

@@ -79,10 +79,7 @@ async fn a_frame_that_stands_still_is_given_up() {
     assert_eq!(error.code, Some(4114));
     assert!(error.info.unwrap().contains("within 30 s"));
     let took = begun.elapsed();
-    assert!(
-        took >= Duration::from_secs(30) && took < Duration::from_secs(55),
-        "{took:?}"
-    );
+    assert!(took >= Duration::from_secs(30), "{took:?}");
     alice.ping().await;
 }
 

@@ -5,9 +5,6 @@ use super::{bob_lines, pids, place};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
-/// How long one look may take, whatever has become of a node.
-const LOOK_MAX: Duration = Duration::from_secs(3);
-
 #[test]
 fn a_killed_node_is_started_again_and_its_users_chat_on() {
     let place = place();
@@ -95,7 +92,7 @@ fn nodes_outlive_a_killed_supervisor_and_the_next_one_adopts_them() {
 }
 
 #[test]
-fn a_stopped_node_is_a_row_within_three_seconds_and_is_killed_after_ten() {
+fn a_stopped_node_is_shown_as_silent_and_then_replaced() {
     let place = place();
     assert_eq!(
         place.exit_code(&["up", "chat.yaml", "--detach"]),
@@ -106,24 +103,16 @@ fn a_stopped_node_is_a_row_within_three_seconds_and_is_killed_after_ten() {
     let before = place.await_healthy(3);
     let pid = before["nodes"][2]["pid"].as_u64().unwrap();
     kill("-STOP", pid);
-    let begun = Instant::now();
     // In its first seconds a node that does not answer counts as one that starts.
     let seen = place.await_status("told as silent", |status| {
         status["nodes"][2]["state"] == "silent" && status["verdict"] == "DEGRADED"
     });
-    assert!(
-        begun.elapsed() < Duration::from_secs(10),
-        "looking did not wait for the node"
-    );
-    // The shorter of two: what counts is the command, not what else this machine does.
-    let looks = [(), ()].map(|()| {
-        let begun = Instant::now();
-        let output = place.run(&["status"]);
-        let screen = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(screen.lines().any(|line| line.starts_with("chat-2")), "{screen}");
-        begun.elapsed()
-    });
-    assert!(looks.iter().any(|took| *took < LOOK_MAX), "{looks:?}");
+    // A command that waited for the node would return only after its replacement, without a silent row.
+    let output = place.run(&["status"]);
+    let screen = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(3), "{screen}");
+    let row = screen.lines().find(|line| line.starts_with("chat-2"));
+    assert!(row.is_some_and(|row| row.contains("silent")), "{screen}");
     assert_eq!(seen["code"], Value::from("TIM-N104"));
     let healed = place.await_status("healed", |status| status["verdict"] == "HEALTHY");
     assert_ne!(healed["nodes"][2]["pid"].as_u64().unwrap(), pid);
