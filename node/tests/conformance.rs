@@ -2,7 +2,7 @@
 //! SQLite, PostgreSQL and MariaDB.
 //!
 //! ```text
-//! cargo test -p tim-node --test conformance                     # all of it
+//! cargo test -p tim-node --test conformance                     # the default matrix; TIM_TEST_FULL=1: all of it
 //! cargo test -p tim-node --test conformance -- sqlite-3 10.5    # what contains these words
 //! ```
 //!
@@ -36,6 +36,14 @@ use std::sync::Arc;
 /// Tests wait most of the time: for nodes, and once for a client that does not confirm.
 const TESTS_AT_ONCE: usize = 6;
 
+/// Every engine, both encodings and both cluster sizes at least once.
+const DEFAULT_MATRIX: [(&str, &str); 4] = [
+    ("sqlite-1", "thrift"),
+    ("sqlite-1", "json"),
+    ("postgresql-3", "thrift"),
+    ("mariadb-3", "json"),
+];
+
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(TESTS_AT_ONCE);
@@ -45,12 +53,17 @@ fn main() -> ExitCode {
         .build()
         .unwrap();
     let runtime = Arc::new(runtime);
-    let deployments: Vec<Arc<Deployment>> = Deployment::all().map(Arc::new).collect();
     let mut trials = Vec::new();
-    for deployment in &deployments {
+    // Only its trials hold a deployment, so it stops, and its logs are checked, with the last of them.
+    for deployment in Deployment::all().map(Arc::new) {
         for (encoding, encoding_name) in ENCODINGS {
+            if !tim_test_support::is_full_run()
+                && !DEFAULT_MATRIX.contains(&(deployment.title, encoding_name))
+            {
+                continue;
+            }
             for statement in statements::all() {
-                let (deployment, runtime) = (Arc::clone(deployment), Arc::clone(&runtime));
+                let (deployment, runtime) = (Arc::clone(&deployment), Arc::clone(&runtime));
                 let name = format!(
                     "{} {encoding_name} {} {}",
                     deployment.title, statement.section, statement.says
@@ -65,8 +78,5 @@ fn main() -> ExitCode {
             }
         }
     }
-    let conclusion = libtest_mimic::run(&arguments, trials);
-    // Ends the nodes, then their databases; fails when a node has logged what concerns nobody.
-    drop(deployments);
-    conclusion.exit_code()
+    libtest_mimic::run(&arguments, trials).exit_code()
 }

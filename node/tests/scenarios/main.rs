@@ -9,6 +9,7 @@
 mod support;
 
 /// Makes a test for one node and one for three out of an asynchronous function that takes their number.
+/// The single-node variant exercises a subset of the same code, so only `e2e/test-all.sh --full` runs it.
 macro_rules! on_one_node_and_on_three {
     ($($test:ident),+ $(,)?) => {
         mod one_node { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -94,6 +94,9 @@ impl Deployment {
 impl Drop for Running {
     /// Whatever clients did wrong is no news to whoever runs the cluster.
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            return;
+        }
         let cluster = &self.administered.cluster;
         for node in 0..cluster.nodes.len() {
             let log = cluster.log(node);

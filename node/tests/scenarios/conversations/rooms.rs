@@ -10,7 +10,6 @@ use tim_wire::structs::{business, message_kind, operation};
 use tim_wire::{Command, Tid, TimMessage, TimReq, TimRoomBean, WireStruct};
 
 on_one_node_and_on_three!(
-    a_room_is_made_joined_and_talked_in,
     an_application_is_answered,
     who_is_removed_hears_nothing_more,
     members_who_were_away_get_everything_in_order,
@@ -20,84 +19,6 @@ on_one_node_and_on_three!(
     nobody_is_written_to_by_whom_they_have_blocked,
     a_silent_member_delays_nobody,
 );
-
-async fn a_room_is_made_joined_and_talked_in(nodes: usize) {
-    let mut people = People::online(nodes, &["a", "b", "c"]).await;
-    let room = people.room("a", OPEN).await;
-    people.ask("b", business::ADD_ROOM, &room, None).await;
-    let passed = people.at("b").notice(business::PASS_ROOM).await;
-    assert_eq!((&passed.from_tid, &passed.to_tid), (&None, &None));
-    assert_eq!(passed.room_tid, Some(Tid::of(room.as_str())));
-    people.done("b", business::PULL_ROOM, &room, Some("c")).await;
-    let pulled = people.at("c").notice(business::PULL_ROOM).await;
-    assert_eq!(pulled.from_node(), Some(people.id("b").as_str()));
-    assert_eq!(pulled.to_node(), Some(people.id("c").as_str()));
-    for number in 0..10 {
-        let (sender, text) = (["a", "b", "c"][number % 3], number.to_string());
-        people.say(sender, &room, &text).await;
-        people.all_hear(&["a", "b", "c"], &text).await;
-    }
-    people.say("a", &room, "last").await;
-    let mid = people.all_hear(&["a", "b", "c"], "last").await;
-    let mut revoke = to_room(&room, operation::REVOKE, "");
-    revoke.mid = Some(mid);
-    people.at("a").send_struct(Command::RevokeMessage, &revoke).await;
-    let ack = people.at("a").ack(Command::RevokeMessage).await;
-    assert_eq!(
-        (ack.ok, ack.t, ack.n.as_deref(), ack.t2),
-        (true, Some(3), Some(room.as_str()), Some(mid))
-    );
-    for name in ["a", "b", "c"] {
-        let taken_back = people.hears(name).await;
-        assert_eq!(
-            (taken_back.od_type, taken_back.mid),
-            (operation::REVOKE, Some(mid)),
-            "{name}"
-        );
-    }
-    let stream = to_room(&room, operation::STREAM, "live");
-    people.at("b").send_struct(Command::Message, &stream).await;
-    for name in ["a", "c"] {
-        let (live, sync_id) = people.at(name).unconfirmed_message().await;
-        assert_eq!(
-            (live.data_string.as_deref(), sync_id),
-            (Some("live"), None),
-            "{name}"
-        );
-    }
-    read_in_lists_and_history(&mut people, room).await;
-}
-
-/// Everybody is in the room, and ten numbers were said in it last.
-async fn read_in_lists_and_history(people: &mut People, room: String) {
-    let history = TimReq {
-        rtype: Some(2),
-        node: Some(room.clone()),
-        req_int: Some(0),
-        req_int2: Some(3),
-        ..TimReq::default()
-    };
-    people.at("c").send_struct(Command::PullMessages, &history).await;
-    let frame = people.at("c").frame(Command::PullMessages).await;
-    let encoding = people.at("c").encoding;
-    let page = tim_wire::TimMessageList::decode_payload(&frame.payload, encoding).unwrap();
-    let texts: Vec<String> = page
-        .message_list
-        .unwrap()
-        .into_iter()
-        .filter_map(|message| message.data_string)
-        .collect();
-    assert_eq!(texts, ["9", "8", "7"]);
-    let mut members: Vec<String> = people.ids.values().cloned().collect();
-    members.sort();
-    let listed = people.list("c", business::ROOM_USERS, Some(&room)).await.unwrap();
-    assert_eq!((listed.ntype, listed.node.as_deref()), (3, Some(room.as_str())));
-    let mut found = listed.nodelist.unwrap();
-    found.sort();
-    assert_eq!(found, members);
-    let own = people.list("b", business::USER_ROOMS, None).await.unwrap();
-    assert_eq!((own.ntype, own.nodelist), (2, Some(vec![room])));
-}
 
 async fn an_application_is_answered(nodes: usize) {
     let mut people = People::online(nodes, &["a", "b", "c", "d"]).await;

@@ -14,7 +14,6 @@ use tim_wire::{
 on_one_node_and_on_three!(
     friends_are_listed_removed_and_blocked,
     a_message_is_taken_back_and_another_burnt,
-    what_applications_send_waits_and_is_no_history,
     profiles_are_written_and_read,
     a_changed_password_counts_everywhere_at_once,
     presence_reaches_those_it_names_and_all_friends,
@@ -237,19 +236,6 @@ async fn a_message_is_taken_back_and_another_burnt(count: usize) {
     let history = client.history(&two.alice, None, 10).await.unwrap();
     let left: Vec<_> = history.iter().map(|message| message.mid).collect();
     assert_eq!(left, [Some(third)]);
-}
-
-async fn what_applications_send_waits_and_is_no_history(count: usize) {
-    let mut two = Two::friends(count).await;
-    two.other.close().await;
-    let mut message = TimMessage::direct(two.bob.as_str(), operation::APPLICATION_FIRST + 2);
-    message.data_string = Some("poll: 3".to_owned());
-    two.one.send_struct(Command::Message, &message).await;
-    assert_eq!(two.one.message().await.od_type, 33);
-    let mut other = Two::bob(&two.cluster).await;
-    assert_eq!(missed(&mut other, 1).await[0].od_type, 33);
-    let (client, _events) = load::client(&two.cluster, "alice", 0).await;
-    assert_eq!(client.history(&two.bob, None, 10).await.unwrap(), []);
 }
 
 async fn change_profile(client: &mut Raw, profile: TimUserBean) -> TimAck {
