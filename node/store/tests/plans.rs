@@ -2,7 +2,7 @@
 //! reads a whole table.
 //!
 //! ```text
-//! TIM_WRITE_PLANS=1 cargo test -p tim-store --features explain --test plans
+//! TIM_WRITE_PLANS=1 cargo test -p tim-store --test plans
 //! ```
 //! writes `docs/reference/statements.md` anew.
 
@@ -288,7 +288,7 @@ async fn deliver(database: &Database, pair: &Pair) {
 
 const HEAD: &str = "# Statements and their plans
 
-<!-- Generated: TIM_WRITE_PLANS=1 cargo test -p tim-store --features explain --test plans -->
+<!-- Generated: TIM_WRITE_PLANS=1 cargo test -p tim-store --test plans -->
 
 What a node asks of its databases while people log in and chat, while others outside are told, and while old messages and deleted accounts go, and how each engine says it will do it: in databases of
 600 accounts, 300 conversations of two and 12,600 entries, and 30 rooms of 61 members, with fresh statistics. A test holds that none of these statements

@@ -77,3 +77,6 @@ mod operation {
     mod telemetry;
     mod three_nodes;
 }
+
+mod browser;
+mod client_examples;

@@ -1,6 +1,6 @@
 //! Rooms on the page.
 
-use crate::people::{address, chat_page, log_in, nothing_is_wrong, register, say};
+use super::people::{address, chat_page, log_in, nothing_is_wrong, register, say};
 use crate::support::Cluster;
 use crate::support::browser::{Browser, Page};
 use serde_json::json;
@@ -27,7 +27,7 @@ async fn two_and_a_room(cluster: &Cluster, browser: &Browser) -> (Page, Page, St
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn people_meet_in_a_room() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;
@@ -71,7 +71,7 @@ async fn people_meet_in_a_room() {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn who_asks_to_join_is_not_forgotten_and_a_founder_hands_over_or_ends_the_room() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;

@@ -1,13 +1,13 @@
 //! Finding people by their names.
 
-use crate::people::{address, friends, nothing_is_wrong, register};
+use super::people::{address, friends, nothing_is_wrong, register};
 use crate::support::Cluster;
 use crate::support::browser::Browser;
 use serde_json::json;
 use tim_wire::IdScheme;
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn people_are_found_by_their_names() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;
@@ -57,7 +57,7 @@ async fn people_are_found_by_their_names() {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn where_names_tell_no_addresses_the_page_asks_for_addresses() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = "[accounts]\nsalt = \"another\"\n".to_owned();
@@ -89,7 +89,7 @@ const BOTH_ASK: &str = "(async () => {
 })()";
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn two_who_ask_each_other_at_once_see_that_they_are_friends() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;

@@ -1,7 +1,7 @@
 //! Whether the page is readable: contrast, width, motion, and the rules of axe.
 
-use crate::people::{ENTER, address, chat_page, friends, nothing_is_wrong, say};
-use crate::streams::open_stream;
+use super::people::{ENTER, address, chat_page, friends, nothing_is_wrong, say};
+use super::streams::open_stream;
 use crate::support::Cluster;
 use crate::support::browser::{Browser, Page};
 use serde_json::json;
@@ -26,7 +26,7 @@ const TOO_FAINT: &str = "(() => {
 })()";
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn every_theme_is_readable_nothing_moves_and_a_narrow_window_is_enough() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;
@@ -74,10 +74,10 @@ async fn accessibility_violations(page: &Page, axe: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium and axe-core: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium and axe-core: e2e/test-all.sh tests"]
 async fn no_state_of_the_page_breaks_a_rule_of_accessibility() {
     let file = std::env::var("TIM_TEST_AXE")
-        .expect("TIM_TEST_AXE names axe.min.js: e2e/test-all.sh browser brings it");
+        .expect("TIM_TEST_AXE names axe.min.js: e2e/test-all.sh tests brings it");
     let axe = std::fs::read_to_string(&file).unwrap_or_else(|error| panic!("{file}: {error}"));
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;

@@ -6,14 +6,12 @@
     reason = "a test may stop at the first surprise"
 )]
 
-mod common;
-
+use crate::common::{Place, schema};
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::routing::{get, post};
-use common::{Place, schema};
 use serde_json::Value;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};

@@ -1,6 +1,6 @@
 //! Whoever leaves the page loses nothing without a word, and leaves nothing to read.
 
-use crate::people::{friends, nothing_is_wrong, say};
+use super::people::{friends, nothing_is_wrong, say};
 use crate::support::Cluster;
 use crate::support::browser::{Browser, Page};
 use serde_json::json;
@@ -12,7 +12,7 @@ async fn asks_before_leaving(page: &Page) -> bool {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn messages_that_wait_are_not_lost_without_a_word() {
     let mut cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;
@@ -41,7 +41,7 @@ async fn messages_that_wait_are_not_lost_without_a_word() {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn after_the_logout_nothing_is_left_to_read() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;

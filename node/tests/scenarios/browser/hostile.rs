@@ -1,7 +1,7 @@
 //! What people write never becomes markup.
 
-use crate::people::{friends, nothing_is_wrong, say};
-use crate::streams::{open_stream, watch};
+use super::people::{friends, nothing_is_wrong, say};
+use super::streams::{open_stream, watch};
 use crate::support::Cluster;
 use crate::support::browser::Browser;
 use serde_json::json;
@@ -10,7 +10,7 @@ use serde_json::json;
 const HOSTILE: &str = "<img src=x onerror=\"document.title='owned'\"><script>document.title='owned'</script>";
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn names_requests_messages_and_streams_never_become_markup() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;

@@ -1,12 +1,11 @@
 //! The examples for writers of clients, as they are documented, against three nodes of which one is killed: what was
 //! acknowledged arrives once and in order. They take whatever the server takes, and stay away when it says no.
-//! `e2e/test-all.sh examples` brings Node, Python and Go and runs these; without them they would fail, so `cargo test`
+//! `e2e/test-all.sh tests` brings Node, Python and Go and runs these; without them they would fail, so `cargo test`
 //! leaves them out.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
-mod support;
-
+use crate::support;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -16,7 +15,7 @@ use support::administered::Administered;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
-/// How long one line of a running example may take; Go and Rust are compiled first.
+/// How long one line of a running example may take; Go is compiled first.
 const LINE_PATIENCE: Duration = Duration::from_secs(240);
 /// How many messages each example sends.
 const MESSAGES: usize = 300;
@@ -193,7 +192,7 @@ fn program(variable: &str, otherwise: &str) -> Command {
 }
 
 #[tokio::test]
-#[ignore = "needs Node and its package ws; run by e2e/test-all.sh examples"]
+#[ignore = "needs Node and its package ws; run by e2e/test-all.sh tests"]
 async fn javascript() {
     is_a_client("javascript", || {
         let mut command = program("TIM_TEST_NODE", "node");
@@ -204,7 +203,7 @@ async fn javascript() {
 }
 
 #[tokio::test]
-#[ignore = "needs Python and its package websockets; run by e2e/test-all.sh examples"]
+#[ignore = "needs Python and its package websockets; run by e2e/test-all.sh tests"]
 async fn python() {
     is_a_client("python", || {
         let mut command = program("TIM_TEST_PYTHON", "python3");
@@ -215,7 +214,7 @@ async fn python() {
 }
 
 #[tokio::test]
-#[ignore = "needs Go; run by e2e/test-all.sh examples"]
+#[ignore = "needs Go; run by e2e/test-all.sh tests"]
 async fn go() {
     is_a_client("go", || {
         let mut command = program("TIM_TEST_GO", "go");
@@ -226,12 +225,10 @@ async fn go() {
 }
 
 #[tokio::test]
-#[ignore = "compiles the example; run by e2e/test-all.sh examples"]
+#[ignore = "needs the built example; run by e2e/test-all.sh tests"]
 async fn rust() {
     is_a_client("rust", || {
-        let mut command = program("CARGO", "cargo");
-        command.args(["run", "--quiet", "-p", "tim-client", "--example", "client", "--"]);
-        command
+        Command::new(Path::new(env!("CARGO_BIN_EXE_tim-node")).with_file_name("examples/client"))
     })
     .await;
 }

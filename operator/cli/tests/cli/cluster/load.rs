@@ -1,7 +1,7 @@
 //! Clusters under load, in plain text and over TLS: split, measured, chatted with.
 
-use super::common::{Place, await_that, schema, secret_of_a_certificate};
 use super::place;
+use crate::common::{Place, await_that, schema, secret_of_a_certificate};
 use serde_json::Value;
 
 #[test]

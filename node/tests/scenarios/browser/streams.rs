@@ -1,6 +1,6 @@
 //! Live streams on the page.
 
-use crate::people::{address, nothing_is_wrong, register};
+use super::people::{address, nothing_is_wrong, register};
 use crate::support::Cluster;
 use crate::support::browser::{Browser, Page};
 
@@ -21,7 +21,7 @@ pub(crate) async fn watch(page: &Page, room: &str) {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn who_watches_a_stream_sees_text_and_strokes_by_mouse_and_by_keys() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;

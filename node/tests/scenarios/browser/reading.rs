@@ -1,6 +1,6 @@
 //! Reading: what is new is found, and what is being read stays where it is.
 
-use crate::people::{chat_page, friends, log_in, nothing_is_wrong, say};
+use super::people::{chat_page, friends, log_in, nothing_is_wrong, say};
 use crate::support::Cluster;
 use crate::support::browser::{Browser, Page};
 use serde_json::json;
@@ -30,7 +30,7 @@ async fn scroll_to_the_top(page: &Page) {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn what_is_unread_is_still_unread_on_another_visit() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;
@@ -55,7 +55,7 @@ async fn what_is_unread_is_still_unread_on_another_visit() {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn who_reads_above_stays_there_and_is_led_to_what_is_new() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;
@@ -109,7 +109,7 @@ async fn who_reads_above_stays_there_and_is_led_to_what_is_new() {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn on_a_phone_notices_and_the_connection_are_in_view_while_one_writes() {
     let mut cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;

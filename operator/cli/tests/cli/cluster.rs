@@ -6,20 +6,16 @@
     reason = "a test may stop at the first surprise"
 )]
 
-mod common;
-#[path = "cluster/load.rs"]
 mod load;
-#[path = "cluster/people.rs"]
 mod people;
-#[path = "cluster/trouble.rs"]
 mod trouble;
 
-use common::{Place, await_that, is_alive, schema};
+use crate::common::{Place, await_that, is_alive, schema};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
 fn place() -> Place {
-    common::ensure_node_program();
+    crate::common::ensure_node_program();
     Place::with_example()
 }
 
@@ -34,7 +30,7 @@ fn pids(status: &Value) -> Vec<u64> {
 
 /// The first line of the answer to `GET path`.
 fn get(url: &str, path: &str) -> String {
-    common::http(url, "GET", path)
+    crate::common::http(url, "GET", path)
 }
 
 /// The path of an address, without what a reader of the page is for.
@@ -127,7 +123,7 @@ fn every_printed_address_answers(block: &str) {
         );
     }
     for url in printed("ws://") {
-        assert!(common::upgrades(url, path_of(url)), "{url}");
+        assert!(crate::common::upgrades(url, path_of(url)), "{url}");
     }
 }
 
@@ -164,7 +160,7 @@ fn another_up_is_refused(place: &Place, taken: u16) {
 
 #[test]
 fn in_an_empty_folder_a_file_is_written_and_a_second_start_starts_each_node_once() {
-    common::ensure_node_program();
+    crate::common::ensure_node_program();
     let place = Place::empty();
     let up = place.run(&["up", "--detach", "--replicas", "2"]);
     let (block, progress) = (
@@ -251,7 +247,7 @@ fn the_file_is_watched_commands_hold_until_then_and_a_mistake_changes_nothing() 
     assert_eq!(up.await_end().code(), Some(0));
 }
 
-fn each_mistake_is_reported_once(place: &Place, up: &common::Running) {
+fn each_mistake_is_reported_once(place: &Place, up: &crate::common::Running) {
     let text = std::fs::read_to_string(place.file()).unwrap();
     let line = text
         .lines()

@@ -8,10 +8,8 @@
     reason = "a test may stop at the first surprise"
 )]
 
-mod common;
-
-use common::probe::Probe;
-use common::{Place, Running, kill, supervisor};
+use crate::common::probe::Probe;
+use crate::common::{Place, Running, kill, supervisor};
 use serde_json::Value;
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
@@ -147,7 +145,7 @@ const STATES: [State; 8] = [
 
 impl World {
     fn start() -> Self {
-        common::ensure_node_program();
+        crate::common::ensure_node_program();
         let database = Server::start(Kind::Postgres).unwrap();
         let place = Place::with_example();
         let mut file = std::fs::read_to_string(place.file()).unwrap();
@@ -191,7 +189,7 @@ impl World {
     fn drain(&self, node: usize) {
         let status = self.place.status();
         let admin = status["nodes"][node]["adminUrl"].as_str().unwrap();
-        let answer = common::http(admin, "POST", "/drain?id=test&limit_seconds=60");
+        let answer = crate::common::http(admin, "POST", "/drain?id=test&limit_seconds=60");
         assert!(answer.contains(" 200 "), "{answer}");
     }
 

@@ -1,8 +1,6 @@
 //! Random walks: whatever is changed and whatever fails, once it stops the spec is reached, and then nothing is written.
 
-mod model;
-
-use model::{BAD_IMAGE, Model};
+use crate::model::{BAD_IMAGE, Model};
 use proptest::prelude::*;
 
 #[derive(Debug, Clone)]
@@ -66,7 +64,7 @@ fn happen(model: &mut Model, event: &Event) {
     }
 }
 
-fn with_node(model: &mut Model, which: u8, change: impl FnOnce(&mut model::ModelNode)) {
+fn with_node(model: &mut Model, which: u8, change: impl FnOnce(&mut crate::model::ModelNode)) {
     let count = model.nodes.len();
     if count > 0 {
         change(&mut model.nodes[usize::from(which) % count]);

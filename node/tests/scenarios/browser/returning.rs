@@ -1,6 +1,6 @@
 //! Pages that were away for a while: what they are told of the system, of friends, and of an upgrade.
 
-use crate::people::{address, friends, log_in, nothing_is_wrong, register, say};
+use super::people::{address, friends, log_in, nothing_is_wrong, register, say};
 use crate::support::Cluster;
 use crate::support::administered::Administered;
 use crate::support::browser::Browser;
@@ -25,7 +25,7 @@ async fn tell(it: &Administered, account: &str, text: &str) {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn what_the_system_tells_is_shown_also_to_who_was_away() {
     let it = Administered::start(1, NO_INTERVAL).await;
     let browser = Browser::start().await;
@@ -59,7 +59,7 @@ async fn what_the_system_tells_is_shown_also_to_who_was_away() {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn a_friend_who_left_during_a_break_is_offline_after_it() {
     let mut cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;
@@ -76,7 +76,7 @@ async fn a_friend_who_left_during_a_break_is_offline_after_it() {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn a_page_from_before_an_upgrade_goes_on_working_and_offers_the_new_one() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = NO_INTERVAL.to_owned();

@@ -1,8 +1,6 @@
 //! The walks of a cluster that issue and design name one by one.
 
-mod model;
-
-use model::{BAD_IMAGE, Model, name};
+use crate::model::{BAD_IMAGE, Model, name};
 use tim_crds::{
     Time,
     cluster::{CertificateSecret, ClusterPhase, ListenerName, RetainPolicy},
@@ -374,7 +372,7 @@ fn a_certificate_that_clients_would_refuse_stops_replacements_and_heals() {
     model.listener_certificates = [(ListenerName::Client, found("2027-11-01T00:00:00Z"))].into();
     model.settle();
     assert_eq!(condition(&model, "CertificatesValid").0, "True");
-    let replaced = |node: &model::ModelNode| !lives.contains(&node.uid);
+    let replaced = |node: &crate::model::ModelNode| !lives.contains(&node.uid);
     assert!(model.nodes.iter().all(replaced), "each has the Secret now");
 }
 

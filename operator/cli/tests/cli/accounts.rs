@@ -6,12 +6,10 @@
     reason = "a test may stop at the first surprise"
 )]
 
-mod common;
-
+use crate::common::{Place, schema};
 use axum::body::Bytes;
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
-use common::{Place, schema};
 use serde_json::{Value, json};
 use std::io::Write as _;
 use std::process::{Command, Output, Stdio};
@@ -70,7 +68,7 @@ fn import(input: &str, more: &[&str]) -> Output {
     let folder = tempfile::tempdir().unwrap();
     let token = folder.path().join("token");
     std::fs::write(&token, "tim-admin-right\n").unwrap();
-    let mut command = Command::new(common::program())
+    let mut command = Command::new(crate::common::program())
         .args(["accounts", "import", "-", "--token-file"])
         .arg(&token)
         .args(more)
@@ -197,7 +195,7 @@ async fn log_in(url: &str, password: &str) -> Result<String, ConnectError> {
 
 #[test]
 fn who_was_imported_into_a_node_logs_in_with_the_password_of_before() {
-    common::ensure_node_program();
+    crate::common::ensure_node_program();
     let place = Place::with_example();
     let at = |name: &str| place.folder.path().join(name);
     let file = std::fs::read_to_string(place.file()).unwrap();
@@ -242,11 +240,11 @@ fn who_was_imported_into_a_node_logs_in_with_the_password_of_before() {
 
 #[test]
 fn accounts_go_into_a_node_that_shows_a_certificate_of_the_users_own() {
-    common::ensure_node_program();
+    crate::common::ensure_node_program();
     let place = Place::with_example();
     let listeners = "  listeners:\n  - {name: client, port: 5080}\n  \
                      - {name: admin, port: 5082, tls: true, certificateSecretRef: {name: chat-tls}}\n";
-    let (secret, _) = common::secret_of_a_certificate();
+    let (secret, _) = crate::common::secret_of_a_certificate();
     let file = std::fs::read_to_string(place.file()).unwrap();
     std::fs::write(place.file(), format!("{file}{listeners}{secret}")).unwrap();
     let up = place.run(&["up", "chat.yaml", "--detach", "--replicas", "1"]);

@@ -1,12 +1,12 @@
 //! Asking people to be friends: by name or link, with an answer of either kind.
 
-use crate::people::{ENTER, address, nothing_is_wrong, register, say};
+use super::people::{ENTER, address, nothing_is_wrong, register, say};
 use crate::support::Cluster;
 use crate::support::browser::Browser;
 use serde_json::json;
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn a_request_is_answered_either_way_and_a_mistake_costs_no_words() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;
@@ -58,7 +58,7 @@ async fn a_request_is_answered_either_way_and_a_mistake_costs_no_words() {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn a_link_is_copied_by_its_owner_and_followed_by_others() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;

@@ -1,7 +1,7 @@
 //! Nodes and supervisors that are killed or stopped.
 
-use super::common::{Place, Running, await_that, is_alive, kill, supervisor};
 use super::{bob_lines, pids, place};
+use crate::common::{Place, Running, await_that, is_alive, kill, supervisor};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 

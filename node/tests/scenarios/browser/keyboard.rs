@@ -1,6 +1,6 @@
 //! The page without a mouse.
 
-use crate::people::{ENTER, address, nothing_is_wrong, register};
+use super::people::{ENTER, address, nothing_is_wrong, register};
 use crate::support::Cluster;
 use crate::support::browser::Browser;
 use serde_json::json;
@@ -8,7 +8,7 @@ use serde_json::json;
 const TAB: u32 = 9;
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn everything_works_by_keyboard_and_errors_are_sentences() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;

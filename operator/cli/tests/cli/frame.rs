@@ -6,9 +6,7 @@
     reason = "a test may stop at the first surprise"
 )]
 
-mod common;
-
-use common::{Place, Running, schema};
+use crate::common::{Place, Running, schema};
 use std::fs::File;
 use std::io::Read;
 use std::process::{Command, Output, Stdio};
@@ -248,7 +246,7 @@ fn each_exit_code_is_reached() {
         4
     );
     std::fs::create_dir_all(place.folder.path().join(".tim/chat/data")).unwrap();
-    common::ensure_node_program();
+    crate::common::ensure_node_program();
     assert_eq!(
         place.exit_code(&["up", "--fresh"]),
         5,
@@ -430,7 +428,7 @@ fn two_clusters_of_one_name_in_two_namespaces_are_refused_here() {
 fn kubectl_is_answered_when_it_completes() {
     let folder = tempfile::tempdir().unwrap();
     let plugin = folder.path().join("kubectl_complete-tim");
-    std::os::unix::fs::symlink(common::program(), &plugin).unwrap();
+    std::os::unix::fs::symlink(crate::common::program(), &plugin).unwrap();
     let output = Command::new(&plugin)
         .args(["sta"])
         .stdin(Stdio::null())
@@ -443,7 +441,7 @@ fn kubectl_is_answered_when_it_completes() {
 fn as_a_plugin_of_kubectl_it_acts_on_kubernetes() {
     let place = stopped_cluster();
     let plugin = place.folder.path().join("kubectl-tim");
-    std::os::unix::fs::symlink(common::program(), &plugin).unwrap();
+    std::os::unix::fs::symlink(crate::common::program(), &plugin).unwrap();
     let mut command = Command::new(&plugin);
     command
         .args(["status", "chat"])

@@ -25,8 +25,8 @@ const ENDINGS: [&str; 10] = ["rs", "md", "yaml", "yml", "tpl", "toml", "json", "
 /// Words that look like codes and are none: file, word, reason.
 const NO_CODES: [(&str, &str, &str); 3] = [
     ("node/catalogue/src/tests.rs", "TIM-X999", "looked for in vain"),
-    ("operator/cli/tests/frame.rs", "TIM-X999", "explained in vain"),
-    ("e2e/tests/error_codes.rs", "TIM-X999", "this list"),
+    ("operator/cli/tests/cli/frame.rs", "TIM-X999", "explained in vain"),
+    ("e2e/tests/repository/error_codes.rs", "TIM-X999", "this list"),
 ];
 
 /// Beginnings of expressions that may show an error past the types that carry codes.

@@ -1,18 +1,18 @@
 //! Two people, from the first request to the end of the friendship, and connections that break meanwhile.
 
-use crate::people::{address, chat_page, friends, log_in, nothing_is_wrong, say};
+use super::people::{address, chat_page, friends, log_in, nothing_is_wrong, say};
 use crate::support::Cluster;
 use crate::support::browser::Browser;
 use serde_json::json;
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn two_people_meet_chat_take_back_burn_and_leave() {
     meet_chat_take_back_burn_and_leave(&Cluster::start(1, &["d0"]).await).await;
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn the_same_over_tls() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.client_tls = true;
@@ -79,7 +79,7 @@ async fn meet_chat_take_back_burn_and_leave(cluster: &Cluster) {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn a_message_of_any_length_arrives_and_is_in_the_history() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;
@@ -99,7 +99,7 @@ async fn a_message_of_any_length_arrives_and_is_in_the_history() {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn a_broken_connection_comes_back_and_a_taken_place_does_not() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\nlogin_interval_seconds = 0\n".to_owned();
@@ -132,7 +132,7 @@ async fn a_broken_connection_comes_back_and_a_taken_place_does_not() {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn history_comes_in_pages_and_a_block_ends_a_friendship() {
     let mut cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;

@@ -1,6 +1,6 @@
 //! What somebody sees who has never been here.
 
-use crate::people::{ENTER, chat_page, nothing_is_wrong, register};
+use super::people::{ENTER, chat_page, nothing_is_wrong, register};
 use crate::support::Cluster;
 use crate::support::browser::{Browser, Page};
 use serde_json::json;
@@ -22,7 +22,7 @@ async fn say(page: &Page, side: &str, text: &str) {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn a_newcomer_sees_two_people_and_every_step_of_a_message_also_through_the_end_of_a_node() {
     let mut cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;
@@ -85,7 +85,7 @@ async fn a_newcomer_sees_two_people_and_every_step_of_a_message_also_through_the
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn both_see_what_was_said_though_one_is_up_to_date_before_the_other_has_logged_in() {
     // The first connection says nothing until the second has heard the end of its backlog (18).
     const FIRST_IS_LATE: &str = "{
@@ -121,7 +121,7 @@ async fn both_see_what_was_said_though_one_is_up_to_date_before_the_other_has_lo
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn on_a_server_of_others_looking_makes_no_accounts() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let browser = Browser::start().await;
@@ -142,7 +142,7 @@ async fn on_a_server_of_others_looking_makes_no_accounts() {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn where_nobody_may_register_there_is_the_login_alone() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\ncommands_off = [14]\n".to_owned();
@@ -157,7 +157,7 @@ async fn where_nobody_may_register_there_is_the_login_alone() {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium: e2e/test-all.sh browser"]
+#[ignore = "needs Chromium: e2e/test-all.sh tests"]
 async fn a_message_that_is_too_large_is_refused_and_the_next_one_goes_through() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = "[limits]\nframe_bytes_max = 1500\n".to_owned();

@@ -1,7 +1,7 @@
 //! Who talks from a terminal: with accounts of one's own, and with those that were made elsewhere.
 
-use super::common::{Place, Running, await_that};
 use super::place;
+use crate::common::{Place, Running, await_that};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::process::Output;

@@ -1,0 +1,4 @@
+//! Checks of the source tree and its generated files.
+
+mod error_codes;
+mod generated_files;

@@ -1,0 +1,8 @@
+//! Runs the real `tim` binary.
+
+mod accounts;
+mod another_server;
+mod cluster;
+mod common;
+mod frame;
+mod states;
