@@ -9,32 +9,32 @@ use tim_client::wire::{
 };
 
 const LAYOUTS: &str = "\
-## Two layouts
+## Frame layout
 ```
 client to server   [command, +128 for JSON] [payload]
 server to client   [command] [payload]
                    [command + 128] [sync id: 4 bytes] [payload]
 ```
 
-**The highest bit of the first byte means something else in each direction.**
+**The high bit of the first byte has a different meaning in each direction.**
 
-- From a client it says how the payload of this frame is written: in JSON if it is set, in thrift if not.
-- From the server it says that a *sync id* follows: four bytes that the client has to confirm. It sends command 12 with the same four bytes,
-  once it has stored or shown what came. What is not confirmed within ten seconds comes again, with another sync id; confirm the new one.
+- From a client, it selects the encoding of this frame's payload: JSON if set, Thrift if clear.
+- From the server, it means that a four-byte *sync id* follows. After storing or displaying the payload, the client confirms it by sending
+  command 12 with the same four bytes. A frame that is not confirmed within 10 s is resent with a new sync id; confirm the new one.
 
-How the server writes its payloads is decided by the login frame, for the whole connection: in JSON if that was JSON, else in thrift.
+The server uses the encoding of the login frame for the whole connection.
 
-JSON is one object in UTF-8, with the names below; `binary` is base64, and `id` and `timestamp` can be larger than 2^53, which JavaScript rounds.
-Thrift is the compact protocol (`TCompactProtocol`): the struct alone, without a message around it. In both, leave out what is not set, and
-pass over fields that you do not know.
+A JSON payload is one UTF-8 object with the field names below. `binary` fields are base64. `id` and `timestamp` can exceed 2^53, where JavaScript
+numbers lose precision. A Thrift payload is a bare struct in the compact protocol (`TCompactProtocol`), without a message envelope.
+In both encodings, omit unset fields and ignore unknown ones.
 
-The body of a POST to `/tim2` (commands 14 and 15) is a client's frame as well. The answer is command 12 with a `TimAck`, written as the request was.
+The body of a POST to `/tim2` (commands 14 and 15) is also a client frame. The response is command 12 with a `TimAck`, in the request's encoding.
 
 ";
 
 const EXAMPLE: &str = "\
-## Byte for byte
-Dave logs in and writes to Carol. Numbers are bytes in hexadecimal; the payload in JSON stands as text. Real frames of the server have more
+## Example
+Dave logs in and sends Carol a message. Bytes are shown in hexadecimal and JSON payloads as text. Real server frames have more
 fields, such as `timestamp`.
 
 ```
@@ -43,16 +43,16 @@ fields, such as `timestamp`.
 const THRIFT: &str = "\
 ```
 
-How to read the first line in thrift: `10` is command 16. `18` is a field whose number is higher by 1 than the one before, and a text (type 8). `04`
-is its length, and the four letters of `dave` follow. The password is written in the same way, and `00` ends the struct.
+In the first Thrift frame, `10` is command 16. `18` is a field header: field ID delta 1, type 8 (string). `04` is the string's length,
+followed by the four bytes of `dave`. The password is encoded the same way, and `00` ends the struct.
 
 ";
 
 pub(super) fn render() -> String {
     let mut page = page_head(
-        "Frames of the protocol",
-        "For people who write a client from scratch. One message of the WebSocket is one frame, always a binary one. What the requests do, and \
-         the rules of logging in and coming back, are on [the first page](README.md).",
+        "Protocol frames",
+        "This page specifies the wire format. Each frame is one binary WebSocket message. \
+         [Writing clients](README.md) covers request semantics, login and reconnecting.",
     );
     page.push_str(LAYOUTS);
     page.push_str(EXAMPLE);
@@ -119,34 +119,42 @@ fn example(encoding: Encoding) -> Vec<Shown> {
     let (login, answer) = (login.encode_payload(encoding), answer.encode_payload(encoding));
     let (written, stored) = (written.encode_payload(encoding), stored.encode_payload(encoding));
     vec![
-        Shown::new("Dave: log in", 1, &client_frame(Command::Auth, encoding, &login)),
         Shown::new(
-            "server to Dave: done, and this is your address",
+            "Dave to server: login",
+            1,
+            &client_frame(Command::Auth, encoding, &login),
+        ),
+        Shown::new(
+            "server to Dave: login accepted, with his account ID",
             1,
             &server_frame(Command::Ack, None, &answer),
         ),
         Shown::new(
-            "Dave: a message to Carol",
+            "Dave to server: message for Carol",
             1,
             &client_frame(Command::Message, encoding, &written),
         ),
         Shown::new(
-            "server to Dave: the echo; it is stored as number 21",
+            "server to Dave: echo (stored with mid 21)",
             1,
             &server_frame(Command::Message, None, &stored),
         ),
         Shown::new(
-            "server to Carol: the message, with the sync id 00 00 00 07",
+            "server to Carol: message with sync id 00 00 00 07",
             5,
             &server_frame(Command::Message, Some(SYNC_ID), &stored),
         ),
-        Shown::new("Carol: confirmed", 5, &confirmation_frame(SYNC_ID, encoding)),
+        Shown::new(
+            "Carol to server: confirmation",
+            5,
+            &confirmation_frame(SYNC_ID, encoding),
+        ),
     ]
 }
 
 fn write_commands(page: &mut String) {
-    page.push_str("## Commands\nA dash: it does not exist in this direction. *To confirm*: it comes with a sync id.\n\n");
-    page.push_str("| number | name | payload from a client | payload from the server | what it is |\n|---|---|---|---|---|\n");
+    page.push_str("## Commands\nA dash means that the command is not used in that direction. Confirm every frame that has a sync id.\n\n");
+    page.push_str("| Number | Name | Client payload | Server payload | Purpose |\n|---|---|---|---|---|\n");
     for command in Command::ALL {
         let _ = writeln!(
             page,
@@ -174,37 +182,37 @@ fn name(command: Command) -> String {
 /// What a client sends with it, what the server sends with it, and what for.
 fn described(command: Command) -> &'static str {
     match command {
-        Command::Ack => "the sync id | `TimAck` | a confirmation; from the server the outcome of a request",
-        Command::Ping => "nothing | nothing | a sign of life, every 15 s; the server answers with the same",
-        Command::Register => "`TimAuth`, to `/tim2` | - | makes an account",
-        Command::Token => "`TimAuth`, to `/tim2` | - | makes a token to log in with, once",
-        Command::Auth => "`TimAuth` | - | logs in",
+        Command::Ack => "the sync id | `TimAck` | Confirms a delivery, or returns a request's result",
+        Command::Ping => "nothing | nothing | Keepalive, sent every 15 s and echoed by the server",
+        Command::Register => "`TimAuth`, to `/tim2` | - | Registers an account",
+        Command::Token => "`TimAuth`, to `/tim2` | - | Issues a single-use login token",
+        Command::Auth => "`TimAuth` | - | Logs in",
         Command::OfflineMessages => {
-            "nothing | `TimMessageList`, to confirm | asks for what has waited; a part of it"
+            "nothing | `TimMessageList` with a sync id | Requests offline messages, or delivers a batch"
         }
-        Command::OfflineEnd => "- | nothing | nothing more has waited",
-        Command::BroadcastPresence => "`TimPresence` | - | presence for all friends, who get it as 91",
+        Command::OfflineEnd => "- | nothing | Marks the end of the offline messages",
+        Command::BroadcastPresence => "`TimPresence` | - | Sends presence to all friends, as command 91",
         Command::Logout => {
-            "- | - | only as `timType` of a `TimAck`: logged out, do not reconnect by yourself"
+            "- | - | Forced logout, used only as `timType` in a `TimAck`. Do not reconnect automatically"
         }
-        Command::PullMessages => "`TimReq` | `TimMessageList` | history",
-        Command::VirtualRoom => "`TimReq` | - | makes, ends and subscribes to virtual rooms",
-        Command::Business => "`TimReq` | - | friends, rooms, the password",
-        Command::Nodes => "`TimNodes` | `TimNodes` | profiles, rooms, and lists of accounts and rooms",
+        Command::PullMessages => "`TimReq` | `TimMessageList` | Fetches history",
+        Command::VirtualRoom => "`TimReq` | - | Creates, removes and subscribes to virtual rooms",
+        Command::Business => "`TimReq` | - | Manages friends, rooms and the password",
+        Command::Nodes => "`TimNodes` | `TimNodes` | Carries profiles, room details and lists",
         Command::Message => {
-            "`TimMessage` | `TimMessage`, to confirm, but for echoes and odType 5 | a message or a notice"
+            "`TimMessage` | `TimMessage` with a sync id, except echoes and odType 5 | Carries a message or notice"
         }
-        Command::Presence => "`TimPresence` | `TimPresence` | presence for some accounts",
+        Command::Presence => "`TimPresence` | `TimPresence` | Sends presence to specific accounts",
         Command::RevokeMessage => {
-            "`TimMessage` | - | takes a message back; the others get a 90 with odType 2"
+            "`TimMessage` | - | Revokes a message; recipients get command 90 with odType 2"
         }
         Command::BurnMessage => {
-            "`TimMessage` | - | burns a message one has read; both get a 90 with odType 3"
+            "`TimMessage` | - | Burns a message after reading; both sides get command 90 with odType 3"
         }
-        Command::Stream => "`TimStream` | `TimStream` | a piece of a live stream",
-        Command::BigString => "[bytes](README.md#big-data) | bytes | text to who is online",
-        Command::BigBinary => "[bytes](README.md#big-data) | bytes | data to who is online",
-        Command::BigBinaryStream => "[bytes](README.md#big-data) | bytes | a piece of a live stream",
+        Command::Stream => "`TimStream` | `TimStream` | Carries a live-stream frame",
+        Command::BigString => "[bytes](README.md#big-data) | bytes | Sends text to online devices",
+        Command::BigBinary => "[bytes](README.md#big-data) | bytes | Sends binary data to online devices",
+        Command::BigBinaryStream => "[bytes](README.md#big-data) | bytes | Carries a live-stream frame",
     }
 }
 
@@ -212,62 +220,60 @@ fn described(command: Command) -> &'static str {
 const STRUCTS: [(&str, &str, &[Field]); 12] = [
     (
         "TimAuth",
-        "Who registers or logs in: by name and password, or by a token.",
+        "Credentials for registration or login: a name and password, or a token.",
         TimAuth::FIELDS,
     ),
     (
         "TimAck",
-        "The outcome of a request. What `t`, `n`, `t2` and `n2` are is said [with each request](README.md#what-two-accounts-can-do).",
+        "The result of a request. The meaning of `t`, `n`, `t2` and `n2` [depends on the request](README.md#direct-messages-and-friends).",
         TimAck::FIELDS,
     ),
     (
         "TimError",
-        "Why something was refused: [the codes](../reference/errors.md#codes-of-the-wire-protocol).",
+        "The reason for a rejection. See the [error codes](../reference/errors.md#codes-of-the-wire-protocol).",
         TimError::FIELDS,
     ),
     ("TimMessage", "A message or a notice.", TimMessage::FIELDS),
     (
         "TimMessageList",
-        "What has waited, or a page of history.",
+        "A batch of offline messages, or a page of history.",
         TimMessageList::FIELDS,
     ),
     (
         "Tid",
-        "An account, a device of it, or a room. Clients need to fill in `node` alone.",
+        "Identifies an account, one of its devices, or a room. Clients only need to set `node`.",
         Tid::FIELDS,
     ),
     (
         "TimReq",
-        "A request. What `rtype` can be is said [with each request](README.md#what-two-accounts-can-do).",
+        "A request. For the values of `rtype`, see the [request tables](README.md#direct-messages-and-friends).",
         TimReq::FIELDS,
     ),
     (
         "TimNodes",
-        "Questions about accounts and rooms, changes of them, and the answers.",
+        "A query, update or response about accounts or rooms.",
         TimNodes::FIELDS,
     ),
     ("TimUserBean", "A profile.", TimUserBean::FIELDS),
-    ("TimRoomBean", "What is said about a room.", TimRoomBean::FIELDS),
+    ("TimRoomBean", "A room's details.", TimRoomBean::FIELDS),
     (
         "TimPresence",
-        "What somebody is doing. It is not stored.",
+        "An account's presence status. It is not stored.",
         TimPresence::FIELDS,
     ),
     (
         "TimStream",
-        "A piece of a live stream. Clients send `id` 0 and an empty `fromNode`.",
+        "A live-stream frame. Clients send `id` 0 and an empty `fromNode`.",
         TimStream::FIELDS,
     ),
 ];
 
 fn write_structs(page: &mut String) {
-    page.push_str(
-        "## Structs\n`id` is the number of the field in thrift. Fields with a star are always there.\n",
-    );
+    page.push_str("## Structs\nID is the Thrift field ID. An asterisk marks a required field.\n");
     for (name, about, fields) in STRUCTS {
         let _ = writeln!(
             page,
-            "\n### {name}\n{about}\n\n| id | name | type | |\n|---|---|---|---|"
+            "\n### {name}\n{about}\n\n| ID | Name | Type | Description |\n|---|---|---|---|"
         );
         for field in fields {
             let star = if field.is_required { " *" } else { "" };
