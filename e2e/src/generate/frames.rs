@@ -230,7 +230,7 @@ const STRUCTS: [(&str, &str, &[Field]); 12] = [
     ),
     (
         "TimError",
-        "The reason for a rejection. See the [error codes](../reference/errors.md#codes-of-the-wire-protocol).",
+        "The reason for a rejection. See the [error codes](../reference/errors.md#wire-protocol-codes).",
         TimError::FIELDS,
     ),
     ("TimMessage", "A message or a notice.", TimMessage::FIELDS),
