@@ -16,11 +16,12 @@ sql() { psql --no-psqlrc --quiet --set ON_ERROR_STOP=1 --host "$sockets" --usern
 
 create() {
   : "${POSTGRES_PASSWORD:?set POSTGRES_PASSWORD to the password of the user $user}"
+  # Initialisation skips fsync: a test volume need not survive a crash of the host.
   initdb --username "$user" --auth-local trust --auth-host scram-sha-256 \
-    --encoding UTF8 --locale C.UTF-8 --data-checksums
+    --encoding UTF8 --locale C.UTF-8 --data-checksums --no-sync
   echo "host all all all scram-sha-256" >>"$PGDATA/pg_hba.conf"
   echo "listen_addresses = '*'" >>"$PGDATA/postgresql.conf"
-  pg_ctl --wait --options "-c listen_addresses=''" start
+  pg_ctl --wait --options "-c listen_addresses='' -c fsync=off" start
   sql --dbname postgres <<'S'
 \getenv user POSTGRES_USER
 \getenv password POSTGRES_PASSWORD
