@@ -1,62 +1,31 @@
 # shellcheck shell=bash
-# Builds every program of the cluster from source, at the versions of modules/*/go.mod.
-#
-# One Go module per program, because they disagree about the versions of their libraries.
+# Provides the cluster's binaries: links the packaged ones and compiles those in modules/.
 
-KUBERNETES_VERSION=v1.34.4    # as in modules/kubernetes/go.mod
-HELM_VERSION=v4.3.1           # as in modules/helm/go.mod
+PACKAGED=(etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy kubectl coredns helm)
+COMPILED=(pause collector)
 
-# Holds for every module: no C library, no paths of this machine, no debug information.
-go_build() {                  # go_build MODULE LDFLAGS PACKAGE...
-  local module=$1 ldflags=$2
-  shift 2
-  (cd "$HERE/modules/$module" && CGO_ENABLED=0 nice -n 10 \
-    go build -mod=readonly -buildvcs=false -trimpath -ldflags "-s -w $ldflags" -o "$BIN/" "$@")
-}
-
-build_kubernetes() {
-  local commands=k8s.io/kubernetes/cmd version=k8s.io/component-base/version
-  # Unstamped binaries call themselves v0.0.0-master, which clients refuse as too old.
-  go_build kubernetes "-X $version.gitVersion=$KUBERNETES_VERSION -X $version.gitMajor=1 -X $version.gitMinor=34 \
-    -X k8s.io/client-go/pkg/version.gitVersion=$KUBERNETES_VERSION" \
-    go.etcd.io/etcd/server/v3 "$commands"/{kube-apiserver,kube-controller-manager,kube-scheduler,kubelet,kubectl,kube-proxy}
-  mv "$BIN/server" "$BIN/etcd"   # Go names a program after the last part of its path
-}
-build_coredns() { go_build coredns "" github.com/coredns/coredns; }
-build_helm() { go_build helm "-X helm.sh/helm/v4/internal/version.version=$HELM_VERSION" helm.sh/helm/v4/cmd/helm; }
-build_collector() { go_build collector "" .; }
-build_provisioner() { go_build provisioner "" .; }
 build_pause() { gcc -O2 -static -s -o "$BIN/pause" "$HERE/modules/pause/pause.c"; }
 
-# module -> the programs that it leaves in $BIN
-declare -A PROGRAMS=(
-  [pause]="pause"
-  [kubernetes]="etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kubectl kube-proxy"
-  [provisioner]="provisioner"
-  [coredns]="coredns"
-  [collector]="collector"
-  [helm]="helm"
-)
-
-# What a module's programs are made of: its own files and this one, which holds the flags.
-fingerprint() { cat "$HERE/modules/$1"/* "$HERE/lib/build.sh" | sha256sum | cut -d' ' -f1; }
-
-is_built() {
-  local program
-  [ "$(cat "$BIN/.$1.stamp" 2>/dev/null)" = "$(fingerprint "$1")" ] || return 1
-  for program in ${PROGRAMS[$1]}; do [ -x "$BIN/$program" ] || return 1; done
+# The collector is mostly idle, so favour build time: no optimisation, inlining or debug information.
+build_collector() {
+  command -v go >/dev/null || fail "building the collector requires Go 1.25 or newer: https://go.dev/dl"
+  GOGC=400 CGO_ENABLED=0 nice -n 10 go build -C "$HERE/modules/collector" -mod=readonly -buildvcs=false -trimpath \
+    -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o "$BIN/collector" .
 }
 
-# build: everything that is not there yet. 10 minutes on two cores from nothing, else at once.
+# Covers the module's sources and this file, which holds the compiler flags.
+fingerprint() { cat "$HERE/modules/$1"/* "$HERE/lib/build.sh" | sha256sum | cut -d' ' -f1; }
+
+is_built() { [ -x "$BIN/$1" ] && [ "$(cat "$BIN/.$1.stamp" 2>/dev/null)" = "$(fingerprint "$1")" ]; }
+
 build() {
   local module seconds
-  mkdir -p "$BIN"
+  "$HERE/../install-tools" "${PACKAGED[@]}"
   exec 9>"$BIN/.lock"
-  flock 9                     # two builds at once would only take each other's cores
-  for module in pause kubernetes provisioner coredns collector helm; do
+  flock 9                     # a concurrent build waits and reuses the result
+  for module in "${COMPILED[@]}"; do
     is_built "$module" && continue
-    command -v go >/dev/null || [ "$module" = pause ] || fail "Go 1.26 or newer is needed to build $module: https://go.dev/dl"
-    say "cluster: building $module (${PROGRAMS[$module]})"
+    say "cluster: building $module"
     seconds=$SECONDS
     "build_$module"
     fingerprint "$module" >"$BIN/.$module.stamp"
@@ -66,8 +35,11 @@ build() {
 }
 
 require_built() {
-  local module
-  for module in "${!PROGRAMS[@]}"; do
-    is_built "$module" || fail "$module is not built (or its sources have changed): run \`$0 build\` first"
+  local name
+  for name in "${PACKAGED[@]}"; do
+    [ -x "$BIN/$name" ] || fail "$name is not installed: run \`$0 build\`"
+  done
+  for name in "${COMPILED[@]}"; do
+    is_built "$name" || fail "$name is missing or out of date: run \`$0 build\`"
   done
 }

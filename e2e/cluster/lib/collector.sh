@@ -18,16 +18,13 @@ receivers:
     protocols:
       grpc: {endpoint: "$HOST_IP:$OTLP_GRPC_PORT"}
       http: {endpoint: "$HOST_IP:$OTLP_HTTP_PORT"}
-processors:
-  batch: {timeout: 200ms}
 exporters:
   file: {path: "$SPANS", flush_interval: 200ms}
-  prometheus: {endpoint: "$HOST_IP:$COLLECTOR_METRICS_PORT"}
 service:
   telemetry: {metrics: {level: none}}
   pipelines:
-    traces: {receivers: [otlp], processors: [batch], exporters: [file]}
-    metrics: {receivers: [otlp], processors: [batch], exporters: [file, prometheus]}
-    logs: {receivers: [otlp], processors: [batch], exporters: [file]}
+    traces: {receivers: [otlp], exporters: [file]}
+    metrics: {receivers: [otlp], exporters: [file]}
+    logs: {receivers: [otlp], exporters: [file]}
 Y
 }

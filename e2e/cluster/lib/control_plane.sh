@@ -7,7 +7,7 @@ REQUESTS_BURST=600
 
 start_etcd() {
   # Nothing here outlives the test, so no write waits for the disk.
-  start etcd "$BIN/etcd" --data-dir "$STATE/etcd" --unsafe-no-fsync --log-level warn \
+  start etcd "$BIN/etcd" --data-dir "$STATE/etcd" --unsafe-no-fsync --logger zap --log-level warn \
     --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379 \
     --listen-peer-urls http://127.0.0.1:2380 --initial-advertise-peer-urls http://127.0.0.1:2380 \
     --initial-cluster default=http://127.0.0.1:2380
@@ -21,6 +21,10 @@ kind: Policy
 omitStages: [RequestReceived]
 omitManagedFields: true
 rules:
+  - level: None               # Kubernetes' own components make most requests, and no test reads them
+    users: ["system:apiserver", "system:kube-controller-manager", "system:kube-scheduler", "system:kube-proxy"]
+  - level: None
+    userGroups: ["system:nodes"]
   - level: Metadata
 Y
 }
@@ -29,9 +33,12 @@ start_apiserver() {
   write_audit_policy
   local flags=(
     --etcd-servers=http://127.0.0.1:2379
+    # Both features need watch progress requests, which Kubernetes supports only with etcd 3.4.31 or newer.
+    # With WatchList on, a watch without a resource version fails with "Too large resource version".
+    "--feature-gates=WatchList=false,SizeBasedListCostEstimate=false"
     --bind-address=0.0.0.0 --secure-port=6443 --advertise-address="$HOST_IP"
     --service-cluster-ip-range="$SERVICES" --allow-privileged=true
-    --authorization-mode=Node,RBAC --enable-admission-plugins=NodeRestriction
+    "--authorization-mode=Node,RBAC" --enable-admission-plugins=NodeRestriction
     --tls-cert-file="$PKI/apiserver.crt" --tls-private-key-file="$PKI/apiserver.key" --client-ca-file="$PKI/ca.crt"
     --service-account-issuer=https://kubernetes.default.svc
     --service-account-key-file="$PKI/service-accounts.pub"
@@ -53,6 +60,7 @@ start_controller_manager() {
     --root-ca-file="$PKI/ca.crt" --cluster-signing-cert-file="$PKI/ca.crt" --cluster-signing-key-file="$PKI/ca.key"
     --service-cluster-ip-range="$SERVICES" --leader-elect=false
     --node-monitor-period=1s
+    --pvclaimbinder-sync-period=2s                 # retries a volume binding after a conflict; the default is 15 s
     --node-monitor-grace-period=10s                # longer than kubelets take to renew their lease
     --kube-api-qps="$REQUESTS_PER_SECOND" --kube-api-burst="$REQUESTS_BURST"
   )
@@ -85,7 +93,7 @@ Y
   start proxy "$BIN/kube-proxy" --config="$STATE/proxy.yaml"
 }
 
-# Short lifetimes: a test that scales or kills wants the new answer.
+# No cache plugin: a pod resolves as soon as its EndpointSlice is updated.
 start_dns() {
   cat >"$STATE/Corefile" <<C
 .:53 {
@@ -95,25 +103,25 @@ start_dns() {
   kubernetes cluster.local in-addr.arpa {
     kubeconfig $STATE/coredns.kubeconfig
     pods insecure
-    ttl 2
+    ttl 1
   }
-  cache 2
 }
 C
   start coredns "$BIN/coredns" -conf "$STATE/Corefile"
 }
 
 start_volumes() {
+  local provisioner=timcluster.local/shared-disk
   install -d -m 0755 "$VOLUMES"
-  start provisioner "$BIN/provisioner" --kubeconfig "$STATE/provisioner.kubeconfig" --root "$VOLUMES"
-  kubectl apply -f - >/dev/null <<'Y'
+  start provisioner env KUBECONFIG="$STATE/provisioner.kubeconfig" PATH="$BIN:$PATH" "$HERE/provisioner" "$provisioner" "$VOLUMES"
+  kubectl apply -f - >/dev/null <<Y
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
   name: standard
   annotations: {storageclass.kubernetes.io/is-default-class: "true"}
 allowVolumeExpansion: true
-provisioner: timcluster.local/shared-disk
+provisioner: $provisioner
 reclaimPolicy: Delete
 volumeBindingMode: WaitForFirstConsumer
 Y

@@ -23,7 +23,7 @@ load() {                      # load ARCHIVE...: onto every node
       importing+=($!)
     done
     # One by one, since `wait` for all of them would hide a failure.
-    for import in "${importing[@]}"; do wait "$import" || fail "a node did not take $archive"; done
+    for import in "${importing[@]}"; do wait "$import" || fail "a node failed to import $archive"; done
   done
 }
 

@@ -14,6 +14,7 @@ PACKAGES=(
   "openssl openssl"
   "curl curl"
   "gcc gcc"
+  "pip3 python3-pip"
   "/usr/lib/postgresql postgresql"
   "mariadbd mariadb-server-core"
   "mariadb mariadb-client-core"
@@ -32,7 +33,7 @@ install_packages() {
     say "cluster: all packages are installed"
     return
   fi
-  command -v apt-get >/dev/null || fail "not a Debian or Ubuntu; install what these are called here: ${missing[*]}"
+  command -v apt-get >/dev/null || fail "apt-get not found; install the equivalents of these Debian packages: ${missing[*]}"
   say "cluster: installing with apt-get: ${missing[*]}"
   keep_servers_stopped
   apt-get update -qq

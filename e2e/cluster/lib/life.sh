@@ -5,7 +5,7 @@ DEFAULT_NODES=3
 
 up() {                        # up [NODES]: a fresh cluster, whatever an earlier run has left
   local nodes=${1:-$DEFAULT_NODES} begin=$SECONDS
-  [[ "$nodes" =~ ^[0-9]+$ ]] && [ "$nodes" -ge 1 ] && [ "$nodes" -le $MOST_NODES ] ||
+  [[ "$nodes" =~ ^[0-9]+$ ]] && [ "$nodes" -ge 1 ] && [ "$nodes" -le "$MOST_NODES" ] ||
     fail "the number of nodes is 1 to $MOST_NODES, not \"$nodes\""
   [ "$(id -u)" = 0 ] || fail "starting a cluster needs root"
   require_built
@@ -14,6 +14,8 @@ up() {                        # up [NODES]: a fresh cluster, whatever an earlier
   : >"$MARKER"
   # A start that fails leaves nothing running, but its logs.
   trap 'stop_processes' EXIT
+  # Trade memory for CPU time in every Go component.
+  export GOGC=300
   create_namespaces
   create_identities
   start_control_plane
@@ -29,7 +31,7 @@ require_all_running() {
   local file name
   for file in "$RUN"/*.pid; do
     name=$(basename "$file" .pid)
-    is_started "$name" || give_up "$name ended" "$name"
+    is_started "$name" || give_up "$name exited" "$name"
   done
 }
 
@@ -44,7 +46,7 @@ stop_processes() {
 down() {                      # nothing is left, also after a crash; harmless when there is nothing
   [ -z "${TIM_TEST_INSIDE:-}" ] || fail "up and down work from outside the cluster only"
   [ -e "$STATE" ] || return 0
-  [ -e "$MARKER" ] || fail "$STATE was not made by this program, so it is not removed; choose another TIM_TEST_STATE"
+  [ -e "$MARKER" ] || fail "$STATE is not a test cluster directory and will not be deleted; choose another TIM_TEST_STATE"
   stop_processes
   remove_cgroups
   rm -rf "$STATE"

@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2153  # NAME is set in settings.sh
 # A node: a bridge, a control group, a containerd and a kubelet of its own.
 
 # Kubelets on one machine must not share control groups, or each would end the others' pods.
@@ -85,7 +85,7 @@ enforceNodeAllocatable: []
 localStorageCapacityIsolation: false
 maxPods: 250
 serializeImagePulls: false
-syncFrequency: 10s                    # a changed ConfigMap is in the pod's folder after this, not after a minute
+syncFrequency: 3s                     # delay until a changed Secret or ConfigMap reaches a pod; the default is 60 s
 nodeLeaseDurationSeconds: 8           # below the controller manager's grace period, or nodes flap
 nodeStatusUpdateFrequency: 5s
 kubeAPIQPS: $REQUESTS_PER_SECOND
@@ -112,7 +112,7 @@ start_kubelet() {
   local name=node$1 folder=$STATE/node$1
   start "kubelet-$name" "$BIN/kubelet" --config="$folder/kubelet.yaml" --kubeconfig="$STATE/$name.kubeconfig" \
     --hostname-override="$name" --node-ip="$(node_ip "$1")" --node-labels="topology.kubernetes.io/zone=zone$1" \
-    --root-dir="$folder/kubelet" --cert-dir="$folder/kubelet/pki"
+    --housekeeping-interval=60s --root-dir="$folder/kubelet" --cert-dir="$folder/kubelet/pki"
 }
 
 start_nodes() {               # start_nodes COUNT

@@ -19,7 +19,7 @@ postgres() {
   [ $# -ge 3 ] || fail "postgres needs USER PASSWORD DATABASE..."
   for word in "$@"; do
     # They end up in SQL and in URLs as they are.
-    [[ "$word" =~ ^[a-z0-9_]+$ ]] || fail "user, password and databases are made of a-z, 0-9 and _, unlike \"$word\""
+    [[ "$word" =~ ^[a-z0-9_]+$ ]] || fail "user, password and database names may contain only a-z, 0-9 and _: \"$word\""
   done
   require_running
   [ -d "$POSTGRES_FOLDER/data" ] || create_postgres
@@ -49,7 +49,7 @@ postgres_sql() {              # postgres_sql DATABASE SQL
 create_postgres() {
   install -d -m 0700 -o postgres -g postgres "$POSTGRES_FOLDER"
   as_postgres "$(postgres_programs)/initdb" --pgdata "$POSTGRES_FOLDER/data" --username postgres \
-    --auth-local trust --auth-host scram-sha-256 --encoding UTF8 --locale C.UTF-8 --data-checksums >"$LOGS/initdb.log" 2>&1 ||
+    --auth-local trust --auth-host scram-sha-256 --encoding UTF8 --locale C.UTF-8 --data-checksums --no-sync >"$LOGS/initdb.log" 2>&1 ||
     give_up "initdb failed" initdb
   echo "host all all $PODS scram-sha-256" >>"$POSTGRES_FOLDER/data/pg_hba.conf"
 }

@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2153  # NAME is set in settings.sh
 # The cluster's own namespaces, and the processes that run in them.
 #
 # Everything lives in one network, mount and process namespace. So nothing can reach a network
@@ -44,7 +44,7 @@ wait_for() {
   shift
   until "$@" >/dev/null 2>&1; do
     if [ -s "$RUN/$name.pid" ] && ! is_started "$name"; then
-      give_up "$name ended" "$name"
+      give_up "$name exited" "$name"
     fi
     [ $SECONDS -lt $deadline ] || give_up "$name is not ready after $WAIT_SECONDS s" "$name"
     sleep 0.1
@@ -79,7 +79,7 @@ create_namespaces() {
     [ -z "$pid" ] || break
     sleep 0.02
   done
-  [ -n "$pid" ] || fail "the kernel gave no namespaces; is this root on a machine that allows them?"
+  [ -n "$pid" ] || fail "cannot create Linux namespaces: run as root on a host that allows unshare"
   echo "$pid $(start_time "$pid")" >"$INIT_FILE"
 
   inside mount --make-rshared /          # pods' mounts have to reach containers

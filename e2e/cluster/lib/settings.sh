@@ -28,7 +28,6 @@ MOST_NODES=16                 # so many /20 fit into the /16
 POSTGRES_PORT=5432
 OTLP_GRPC_PORT=4317
 OTLP_HTTP_PORT=4318
-COLLECTOR_METRICS_PORT=8889
 
 WAIT_SECONDS=60               # for any one part to become ready; a busy machine needs 10
 
