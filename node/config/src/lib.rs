@@ -111,7 +111,19 @@ impl NodeConfig {
         let mut shown = self.clone();
         shown.accounts.hide_secrets();
         shown.admin.hide_secrets();
-        toml::to_string_pretty(&shown)
+        // Scripts read this output, so renamed keys keep their released names.
+        let mut table = toml::Value::try_from(&shown)?;
+        for (path, released, name) in load::ALIASES {
+            let section = path
+                .split('.')
+                .try_fold(&mut table, |value, key| value.get_mut(key));
+            if let Some(toml::Value::Table(section)) = section
+                && let Some(value) = section.remove(name)
+            {
+                section.insert(released.to_owned(), value);
+            }
+        }
+        toml::to_string_pretty(&table)
     }
 }
 

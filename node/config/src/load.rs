@@ -11,7 +11,7 @@ use tim_catalogue::{Cause, Report, configuration};
 
 /// Renamed keys as (section, alias, current name). Each field also has a serde alias, for callers that
 /// deserialise a single document.
-const ALIASES: [(&str, &str, &str); 3] = [
+pub(crate) const ALIASES: [(&str, &str, &str); 3] = [
     ("accounts", "strangers_may_write", "allow_non_friend_messages"),
     ("accounts.passwords", "remembered_seconds", "cache_ttl_seconds"),
     ("accounts.database", "rest_millis", "backoff_millis"),
