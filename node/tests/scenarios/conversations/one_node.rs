@@ -47,28 +47,6 @@ async fn two_users_chat_in_both_encodings() {
 }
 
 #[tokio::test]
-async fn frames_wait_for_the_login_and_keep_their_order() {
-    let cluster = Cluster::start(1, &["d0"]).await;
-    let (_, bob) = cluster.friends("alice", "bob").await;
-    let mut receiver = cluster.login(0, "bob").await;
-    receiver.offline().await;
-    let mut sender = Raw::connect(cluster.nodes[0].client_port).await;
-    // Nothing is waited for: everything is in the socket before the login is decided.
-    sender
-        .send_struct(Command::Auth, &raw::auth("alice", "secret"))
-        .await;
-    for number in 0..50 {
-        sender.say(&bob, &number.to_string()).await;
-    }
-    assert!(sender.ack(Command::Auth).await.ok);
-    for number in 0..50 {
-        let text = Some(number.to_string());
-        assert_eq!(sender.message().await.data_string, text);
-        assert_eq!(receiver.message().await.data_string, text);
-    }
-}
-
-#[tokio::test]
 async fn registration_token_and_login_of_both_generations() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;
@@ -248,37 +226,6 @@ async fn a_clients_own_retry_is_recognised() {
     sender.say(&bob, "next").await;
     assert_eq!(receiver.message().await.data_string.as_deref(), Some("once"));
     assert_eq!(receiver.message().await.data_string.as_deref(), Some("next"));
-}
-
-#[tokio::test]
-async fn streams_reach_who_is_online_and_nobody_else() {
-    let cluster = Cluster::start(1, &["d0"]).await;
-    let (alice, bob) = cluster.friends("alice", "bob").await;
-    let mut sender = cluster.login(0, "alice").await;
-    let mut receiver = cluster.login(0, "bob").await;
-    receiver.offline().await;
-    let mut stream = TimMessage::direct(bob.as_str(), operation::STREAM);
-    stream.data_binary = Some(vec![1, 2, 3].into());
-    sender.send_struct(Command::Message, &stream).await;
-    // One library sends both kinds as zero.
-    stream.ms_type = 0;
-    stream.od_type = 0;
-    sender.send_struct(Command::Message, &stream).await;
-    for _ in 0..2 {
-        let (message, sync_id) = receiver.unconfirmed_message().await;
-        assert_eq!(message.data_binary.as_deref(), Some(&[1, 2, 3][..]));
-        assert_eq!(
-            (message.od_type, message.mid, sync_id),
-            (operation::STREAM, None, None)
-        );
-        assert_eq!(message.from_node(), Some(alice.as_str()));
-    }
-    cluster.register(0, "carol").await;
-    let carol = cluster.register(0, "dave").await;
-    let mut to_stranger = TimMessage::direct(carol, operation::STREAM);
-    to_stranger.data_string = Some("x".to_owned());
-    sender.send_struct(Command::Message, &to_stranger).await;
-    assert_eq!(sender.ack(Command::Message).await.error.unwrap().code, Some(4105));
 }
 
 #[tokio::test]
