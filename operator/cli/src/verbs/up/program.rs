@@ -27,7 +27,7 @@ pub(super) fn find(terminal: &Terminal, built_already: bool) -> Outcome<PathBuf>
     if program.is_file() {
         return Ok(program);
     }
-    let observed = format!("{} is not there", program.display());
+    let observed = format!("{} does not exist", program.display());
     Err(Failure::new(&command_line::NODE_PROGRAM_MISSING, observed))
 }
 
@@ -40,6 +40,10 @@ fn build(terminal: &Terminal, folder: &Path) -> Outcome<()> {
     command
         .args(["build", "--profile", &profile, "--package", NAME, "--bin", NAME])
         .current_dir(manifest);
+    if cfg!(feature = "build-node") {
+        // The feature set that this binary was built with, so only linking is left.
+        command.args(["--package", "tim-cli", "--features", "tim-cli/build-node"]);
+    }
     // Without work to do cargo takes a moment and has nothing to say; its progress bar appears when it has.
     let status = command.status().map_err(|error| Failure::unexpected(&error))?;
     if status.success() {
