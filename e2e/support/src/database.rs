@@ -38,7 +38,7 @@ wait
 pub enum Kind {
     /// PostgreSQL.
     Postgres,
-    /// MariaDB.
+    /// MariaDB, or MySQL 8.4 if `TIM_TEST_MYSQL` is set.
     MariaDb,
 }
 
@@ -112,7 +112,7 @@ impl Server {
                 client
             }
             Kind::MariaDb => {
-                let mut client = Command::new(binary("mariadb", "mariadb-client")?);
+                let mut client = Command::new(mysql_or("mysql-8.4", "mariadb", "mariadb-client")?);
                 client.args(["--no-defaults", "-uroot", "--batch", "--skip-column-names", "-S"]);
                 client.arg(self.directory.join("sock")).args(["-e", text]);
                 client
@@ -368,27 +368,45 @@ fn postgres_program(directory: &Path, port: u16) -> Result<Vec<String>> {
     ]))
 }
 
+/// Whether MySQL stands in for MariaDB.
+pub fn is_mysql() -> bool {
+    std::env::var_os("TIM_TEST_MYSQL").is_some()
+}
+
+fn mysql_or(mysql: &str, mariadb: &str, package: &str) -> Result<PathBuf> {
+    if is_mysql() {
+        binary(mysql, "with e2e/install-tools")
+    } else {
+        binary(mariadb, package)
+    }
+}
+
 fn init_mariadb(directory: &Path) -> Result<()> {
-    let install = binary("mariadb-install-db", "mariadb-server")?;
-    run(&[
-        text(install),
+    let mut program = vec![
+        text(mysql_or("mysqld-8.4", "mariadb-install-db", "mariadb-server")?),
         "--no-defaults".to_owned(),
         format!("--datadir={}", directory.join("data").display()),
+        // A starting server deletes the temporary tables that it finds there, also those of other servers.
+        format!("--tmpdir={}", directory.display()),
         "--user=root".to_owned(),
-        "--auth-root-authentication-method=normal".to_owned(),
-        "--skip-test-db".to_owned(),
-    ])
-    .context("mariadb-install-db")
+    ];
+    if is_mysql() {
+        program.push("--initialize-insecure".to_owned());
+    } else {
+        program.extend(["--auth-root-authentication-method=normal", "--skip-test-db"].map(str::to_owned));
+    }
+    run(&program).context("initialise the data directory")
 }
 
 fn mariadb_program(directory: &Path, port: u16) -> Result<Vec<String>> {
     let data = directory.join("data");
     Ok(vec![
-        text(binary("mariadbd", "mariadb-server")?),
+        text(mysql_or("mysqld-8.4", "mariadbd", "mariadb-server")?),
         "--no-defaults".to_owned(),
         "--user=root".to_owned(),
         format!("--datadir={}", data.display()),
         format!("--socket={}", directory.join("sock").display()),
+        format!("--tmpdir={}", directory.display()),
         "--bind-address=127.0.0.1".to_owned(),
         format!("--port={port}"),
         format!("--pid-file={}", directory.join("pid").display()),
@@ -396,5 +414,7 @@ fn mariadb_program(directory: &Path, port: u16) -> Result<Vec<String>> {
         format!("--log-bin={}", data.join("bin").display()),
         "--sync-binlog=1".to_owned(),
         "--max-connections=300".to_owned(),
+        // MySQL would also listen on a fixed port; MariaDB ignores this.
+        "--loose-mysqlx=OFF".to_owned(),
     ])
 }
