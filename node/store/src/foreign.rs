@@ -173,11 +173,13 @@ impl Foreign {
             match self.engine {
                 Engine::Sqlite => prepare(self.pool.get_sqlite_connection_pool(), text, parameters).await,
                 Engine::Postgres => prepare(self.pool.get_postgres_connection_pool(), text, parameters).await,
-                Engine::MySql => prepare(self.pool.get_mysql_connection_pool(), text, parameters).await,
+                Engine::MySql => {
+                    Box::pin(prepare(self.pool.get_mysql_connection_pool(), text, parameters)).await
+                }
             }
         };
         let late = || StatementError::Unreachable(ForeignError::Timeout(self.timeout).to_string());
-        let found = tokio::time::timeout(self.timeout, prepared)
+        let found = tokio::time::timeout(self.timeout, Box::pin(prepared))
             .await
             .map_err(|_| late())??;
         if found.columns < reads.columns() {

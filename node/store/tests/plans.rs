@@ -290,12 +290,14 @@ const HEAD: &str = "# Statements and their plans
 
 <!-- Generated: TIM_WRITE_PLANS=1 cargo test -p tim-store --test plans -->
 
-What a node asks of its databases while people log in and chat, while others outside are told, and while old messages and deleted accounts go, and how each engine says it will do it: in databases of
-600 accounts, 300 conversations of two and 12,600 entries, and 30 rooms of 61 members, with fresh statistics. A test holds that none of these statements
-reads all rows of a table (but for `tim_fence`, which has one row for each range, and `tim_account_deletion`, which has one for
-each account that is just being deleted; and but for a walk, once in a while, over login tokens and blocked accounts), or a conversation from its beginning.
-Keys travel as one JSON text that the engine unpacks (`k`), so that a statement costs one round trip however many rows it
-is about. INSERTs, which write up to 256 rows at once by their keys, have no plan worth showing.
+The query plans of the statements used for login, chat, webhooks, retention and account deletion, on each engine. The
+databases hold 600 accounts, 300 direct conversations with 12,600 entries, and 30 rooms of 61 members, with fresh statistics.
+
+A test checks that no statement scans a whole table or reads a conversation from its start. The exceptions are `tim_fence`
+(one row per range), `tim_account_deletion` (one row per deletion in progress), and periodic scans of login tokens and blocked accounts.
+
+Keys are passed as one JSON value that the engine unpacks (`k`), so a statement takes one round trip for any number of rows.
+INSERTs write up to 256 rows by key and are omitted.
 ";
 
 fn write_section(page: &mut String, title: &str, explained: &[Explained]) {

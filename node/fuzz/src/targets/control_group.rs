@@ -10,16 +10,16 @@ pub(super) fn check(input: &[u8]) {
     let mut lines = input.split(|byte| *byte == b'\n');
     let first = lines.next().unwrap_or_default();
     let mut state: ControlState = serde_json::from_slice(first).unwrap_or_default();
-    check(&state);
+    check_state(&state);
     for line in lines {
         if let Ok(command) = serde_json::from_slice::<Command>(line) {
             state.apply(command);
-            check(&state);
+            check_state(&state);
         }
     }
 }
 
-fn check(state: &ControlState) {
+fn check_state(state: &ControlState) {
     let written = serde_json::to_vec(state).expect("a state can be written");
     let read: ControlState = serde_json::from_slice(&written).expect("what was written can be read");
     assert_eq!(&read, state);

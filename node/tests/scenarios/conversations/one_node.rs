@@ -270,6 +270,7 @@ async fn friendship_is_asked_granted_and_told() {
 }
 
 #[tokio::test]
+#[allow(clippy::too_many_lines, reason = "a table of cases")]
 async fn wrong_frames_are_answered_with_what_is_wrong_and_the_connection_stays() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;

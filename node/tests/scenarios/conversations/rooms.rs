@@ -7,7 +7,7 @@ use crate::support::Cluster;
 use crate::support::people::{OPEN, PRIVATE, People, to_room};
 use std::time::{Duration, Instant};
 use tim_wire::structs::{business, message_kind, operation};
-use tim_wire::{Command, Tid, TimMessage, TimReq, TimRoomBean, WireStruct};
+use tim_wire::{Command, Tid, TimMessage, TimReq, TimRoomBean};
 
 on_one_node_and_on_three!(
     an_application_is_answered,

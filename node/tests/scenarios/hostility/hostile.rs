@@ -7,7 +7,7 @@ use crate::support::raw::{self, Raw};
 use crate::support::socket::{self, Socket};
 use crate::support::{Cluster, http, loud_lines};
 use bytes::Bytes;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_wire::frame::{client_frame, empty_client_frame};
 use tim_wire::structs::{business, node_kind, operation};
 use tim_wire::{Command, Encoding, TimAck, TimMessage, TimNodes, TimReq, WireStruct};

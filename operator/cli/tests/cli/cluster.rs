@@ -12,7 +12,6 @@ mod trouble;
 
 use crate::common::{Place, await_that, is_alive, schema};
 use serde_json::Value;
-use std::time::{Duration, Instant};
 
 fn place() -> Place {
     crate::common::ensure_node_program();

@@ -3,7 +3,7 @@
 use super::{bob_lines, pids, place};
 use crate::common::{Place, Running, await_that, is_alive, kill, supervisor};
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 #[test]
 fn a_killed_node_is_started_again_and_its_users_chat_on() {
