@@ -77,6 +77,11 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArgument
     let arguments = &with_rate(arguments);
     let place = Place::find(global, arguments).await?;
     terminal.message(format!("{} · {}", place.shown, describe(arguments)));
+    if std::env::current_exe().is_ok_and(|path| path.ends_with("local/tim")) {
+        terminal.message(
+            "`cargo tim` is not optimised. For benchmarks, run `up` and `bench` with `cargo tim-release`.",
+        );
+    }
     let bench = Bench::of(arguments, terminal, place)?;
     let server = ServerLoad::new(bench.pids.clone());
     let progress = tokio::spawn(say_progress(terminal.clone(), Arc::clone(&bench.live)));
