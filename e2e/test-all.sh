@@ -1,23 +1,22 @@
 #!/usr/bin/env bash
-# Runs every test of the project, from a fresh clone, and ends with one line of counts.
-#   e2e/test-all.sh              all tiers, in order
-#   e2e/test-all.sh TIER...      only these: install style licences unit examples browser simulation fuzz kubernetes
+# Sets up and runs the tests, then prints step times and one line of counts.
+#   e2e/test-all.sh              lints and tests, with real databases, a real browser and a real Kubernetes
+#   e2e/test-all.sh --full       also the whole matrix, MySQL, API docs, long simulations, fuzzing and release builds
+#   e2e/test-all.sh TIER...      only these: install style tests kubernetes mysql docs simulation fuzz release
 #
-# A tier that cannot run fails with its reason; TIM_TEST_SKIP="kubernetes" leaves one out and says so loudly at the end. With
-# CI set nothing may be left out. Builds are kept in $CARGO_TARGET_DIR (default ~/.cache/timcluster/target).
+# A tier that cannot run fails. Outside CI, TIM_TEST_SKIP="kubernetes" skips one.
+# Builds are kept in $CARGO_TARGET_DIR (default ~/.cache/timcluster/target).
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 1
 
 readonly OWN_BUILDS=$HOME/.cache/timcluster/target
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$OWN_BUILDS}
-export CARGO_TERM_COLOR=never CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-1}
-readonly TOOLS=${TIM_TEST_TOOLS:-$HOME/.cache/timcluster/tools}
-readonly CARGO_DENY_VERSION=0.20.2 CARGO_FUZZ_VERSION=0.13.2
+export CARGO_TERM_COLOR=never
+readonly TOOLS=${TIM_TEST_TOOLS:-$HOME/.cache/timcluster/tools} BINARIES=$CARGO_TARGET_DIR/debug
 readonly SIMULATION_SEEDS=${TIM_TEST_SEEDS:-300} FUZZ_SECONDS=${TIM_TEST_FUZZ_SECONDS:-300}
-readonly CHROMIUM=${TIM_TEST_CHROMIUM:-chromium}
-# A run that builds everything takes 35 GB; one that finds its builds writes a few, and keeps databases and images for a while.
-readonly DISK_GB_MIN=12 DISK_GB_AMPLE=50 BUILDS_GB_MAX=45
-PATH=$TOOLS/bin:$PATH
+readonly WORKSPACE=(--locked --workspace --features tim-e2e/kubernetes)
+readonly DISK_GB_MIN=12 BUILDS_GB_MAX=45
+PATH=${TIM_TEST_BIN:-$HOME/.cache/timcluster/bin}:$PATH
 logs=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null; rm -rf "$logs"' EXIT
 passed=0 failed=0 skipped=() timings=()
@@ -25,7 +24,7 @@ passed=0 failed=0 skipped=() timings=()
 # Counts what a step's output reports in the form of cargo's test runner; a step without such lines counts as one test.
 count() {
     local log=$1 status=$2 sums
-    sums=$(awk '/^test result:/ { for (i = 1; i < NF; i++) { if ($(i+1) ~ /^passed/) p += $i; if ($(i+1) ~ /^failed/) f += $i } seen = 1 }
+    sums=$(awk '/^test result:|^ +Summary \[/ { for (i = 1; i < NF; i++) { if ($(i+1) ~ /^passed/) p += $i; if ($(i+1) ~ /^failed/) f += $i } seen = 1 }
         END { if (seen) print p + 0, f + 0 }' "$log")
     if [ -n "$sums" ]; then
         passed=$((passed + ${sums% *})) failed=$((failed + ${sums#* }))
@@ -46,11 +45,6 @@ step() {
     return "$status"
 }
 
-tool() { # tool CRATE VERSION BINARY: installs a cargo tool of that version unless it is there
-    "$3" --version 2>/dev/null | grep -q "$2" && return
-    CARGO_TARGET_DIR=$CARGO_TARGET_DIR/tools cargo install --quiet --locked --root "$TOOLS" --version "$2" "$1"
-}
-
 # Whether a tier is among those that run.
 runs() { [[ " ${tiers[*]} " == *" $1 "* ]] && { [ -n "${CI:-}" ] || [[ " ${TIM_TEST_SKIP:-} " != *" $1 "* ]]; }; }
 
@@ -62,153 +56,113 @@ gigabytes_built() { du -sBG "$CARGO_TARGET_DIR" | cut -f1 | tr -dc 0-9; }
 make_room() {
     mkdir -p "$CARGO_TARGET_DIR"
     if [ "$CARGO_TARGET_DIR" = "$OWN_BUILDS" ]; then
-        # What only quickens the next build of the same crate; it is not made again while the disk is short.
-        [ "$CARGO_INCREMENTAL" != 0 ] || rm -rf "$OWN_BUILDS"/*/incremental
         if [ "$(gigabytes_free)" -lt "$DISK_GB_MIN" ] || [ "$(gigabytes_built)" -gt "$BUILDS_GB_MAX" ]; then
             echo "deleting what earlier runs have built"
             rm -rf "${OWN_BUILDS:?}"/*
-            # On a machine of CI nobody else needs these: the programs of the test cluster stay.
-            [ -z "${CI:-}" ] || go clean -cache -modcache
         fi
     fi
     echo "$(gigabytes_free) GB free, $(gigabytes_built) GB built by earlier runs"
     [ "$(gigabytes_free)" -ge "$DISK_GB_MIN" ] || {
-        echo "too little in $HOME: at least $DISK_GB_MIN GB are needed, and 35 where nothing is built yet" >&2
+        echo "not enough disk space in $HOME: free at least $DISK_GB_MIN GB" >&2
         return 1
     }
 }
+
+build() {
+    e2e/build-programs &&
+        cargo nextest list "${WORKSPACE[@]}" --list-type binaries-only --message-format json >"$logs/.binaries" &&
+        cargo metadata --locked --format-version 1 >"$logs/.metadata"
+}
+
+nextest() {
+    cargo-nextest nextest run --binaries-metadata "$logs/.binaries" --cargo-metadata "$logs/.metadata" "$@"
+}
+
+# shared_servers DIRECTORY NAME ARGUMENT...: runs a test binary whose tests share servers, in one process.
+shared_servers() { timeout 1800 env --chdir="$1" "$BINARIES/tests/$2" --quiet "${@:3}"; }
 
 install_tier() {
-    step "make room" make_room
-    step "install system packages" e2e/cluster/cluster install
-    # Half an hour where nothing of it is there yet, so it begins in the time that others leave over: most tests wait most of
-    # the time. The step of that name waits for it, and tells what went wrong.
-    if runs kubernetes; then nice -n 19 e2e/cluster/cluster build >/dev/null 2>&1 & fi
+    step "check disk space" make_room && step "install prerequisites" e2e/install-prerequisites
 }
 
-style_tier() {
-    step "format" cargo fmt --all --check
-    step "clippy" cargo clippy --quiet --workspace --all-targets --features tim-e2e/kubernetes -- -D warnings
-    step "documentation" env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
-}
-
-licences_tier() {
-    step "install cargo-deny" tool cargo-deny "$CARGO_DENY_VERSION" cargo-deny &&
-        step "bans, licences, sources" cargo deny --log-level error check bans licenses sources
-}
-
-unit_tier() {
-    step "build the programs" e2e/build-programs
-    # The command line's process tests run the programs just built; the node's are run inside the tests. Most of their time is
-    # waiting, so there are more of them at once than cores.
-    TIM_TEST_PROGRAMS=$CARGO_TARGET_DIR/local RUST_TEST_THREADS=$((2 * $(nproc))) \
-        step "unit, scenario, database and process tests" cargo test --quiet --workspace --no-fail-fast &&
-        step "plans of the databases" cargo test --quiet -p tim-store --features explain --test plans
-}
-
-# What runs the example clients. Go is asked for by README, since the test cluster needs it as well.
-install_languages() {
-    local missing=()
-    node --version 2>/dev/null || missing+=(nodejs)
-    /usr/bin/python3 -c 'import websockets' 2>/dev/null || missing+=(python3-websockets)
-    if [ ${#missing[@]} -gt 0 ]; then
-        command -v apt-get >/dev/null || {
-            echo "missing: ${missing[*]}, and no apt-get to install them" >&2
-            return 1
-        }
-        apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
-    fi
-    node -e 'fetch' || {
-        echo "the example in JavaScript needs Node 18 or newer; this is $(node --version)" >&2
-        return 1
-    }
-    /usr/bin/python3 -c 'import websockets' && go version
-}
-
-# npm_packages FOLDER TO: the packages that FOLDER/package-lock.json names, each checked by its hash, into TO/node_modules.
-npm_packages() {
-    if ! npm --version >/dev/null 2>&1; then
-        command -v apt-get >/dev/null || {
-            echo "no npm, and no apt-get to install it" >&2
-            return 1
-        }
-        apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends npm >/dev/null || return
-    fi
-    if [ "$1" != "$2" ]; then
-        mkdir -p "$2" && cp "$1/package.json" "$1/package-lock.json" "$2" || return
-    fi
-    npm ci --prefix "$2" --ignore-scripts --no-audit --no-fund
-}
-
-examples_tier() {
-    if ! step "install Node, Python's websockets, and look for Go" install_languages; then
-        echo "THE EXAMPLE CLIENTS WERE NOT TESTED: a language is missing" >&2
-        return 1
-    fi
-    if ! step "install the package ws" npm_packages examples/clients/javascript examples/clients/javascript; then
-        echo "THE EXAMPLE CLIENTS WERE NOT TESTED: the one in JavaScript has no WebSockets" >&2
-        return 1
-    fi
-    # With --workspace it is the build of the unit tier; a single package has other features, and would be compiled anew.
-    TIM_TEST_PYTHON=/usr/bin/python3 step "example clients, a node killed" \
-        cargo test --quiet --workspace --test client_examples -- --ignored --test-threads=1
-}
-
-install_chromium() {
-    "$CHROMIUM" --version && return
-    command -v apt-get >/dev/null || {
-        echo "no $CHROMIUM, and no apt-get to install it: install Chromium, or name its program in TIM_TEST_CHROMIUM" >&2
-        return 1
-    }
-    apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends chromium >/dev/null
-    "$CHROMIUM" --version
-}
-
-browser_tier() {
-    if ! step "install Chromium" install_chromium; then
-        echo "THE CHAT PAGE WAS NOT TESTED: there is no browser to test it in" >&2
-        return 1
-    fi
-    if ! step "install axe-core" npm_packages e2e/browser "$TOOLS/browser"; then
-        echo "THE CHAT PAGE WAS NOT TESTED: without axe-core nobody looks at its accessibility" >&2
-        return 1
-    fi
-    TIM_TEST_CHROMIUM=$CHROMIUM TIM_TEST_AXE=$TOOLS/browser/node_modules/axe-core/axe.min.js step "chat page in a browser" \
-        cargo test --quiet --workspace --test browser -- --ignored
-}
-
-simulate() { e2e/build-programs && "$CARGO_TARGET_DIR/local/tim-simulator" --seeds "$SIMULATION_SEEDS" --from 1; }
-
-simulation_tier() {
-    step "simulation, $SIMULATION_SEEDS seeds" simulate
-}
-
-fuzz_tier() {
-    step "install cargo-fuzz" tool cargo-fuzz "$CARGO_FUZZ_VERSION" cargo-fuzz &&
-        step "fuzz every decoder, $FUZZ_SECONDS s in all" node/fuzz/run "$FUZZ_SECONDS"
+tests_tier() {
+    local filter='not (binary(=conformance) | binary(=suite) | binary(=kubernetes) | test(=write_files))'
+    [ -n "${TIM_TEST_FULL:-}" ] || filter+=' & not test(/^\w+::\w+::one_node::/)'
+    export TIM_TEST_PROGRAMS=$BINARIES TIM_TEST_PYTHON=/usr/bin/python3 TIM_TEST_AXE=$TOOLS/browser/node_modules/axe-core/axe.min.js
+    # The ignored tests are those that need a browser or another language, and `write_files`, which rewrites the CRDs.
+    step "unit, simulation, process and browser tests" nextest --run-ignored all --filterset "$filter"
+    step "store on SQLite, PostgreSQL and MariaDB" shared_servers node/store suite --test-threads=4
+    step "protocol conformance" shared_servers node conformance
 }
 
 kubernetes_tier() {
-    step "build the test cluster" e2e/cluster/cluster build &&
-        step "kubernetes" e2e/kubernetes/run
+    step "set up the test cluster" e2e/cluster/cluster build && TIM_TEST_BUILT=1 step "kubernetes" e2e/kubernetes/run
 }
 
-readonly ALL_TIERS=(install style licences unit examples browser simulation fuzz kubernetes)
-tiers=("$@")
-[ ${#tiers[@]} -gt 0 ] || tiers=("${ALL_TIERS[@]}")
-[ "$(gigabytes_free)" -ge "$DISK_GB_AMPLE" ] || export CARGO_INCREMENTAL=0
-for tier in "${tiers[@]}"; do
-    case " ${ALL_TIERS[*]} " in *" $tier "*) ;; *)
-        echo "no tier \"$tier\"; there are: ${ALL_TIERS[*]}" >&2
-        exit 2
-        ;;
+readonly CLIPPY=(cargo clippy --quiet "${WORKSPACE[@]}" --all-targets -- -D warnings)
+style_tier() {
+    step "format" cargo fmt --all --check
+    step "shellcheck" shellcheck e2e/{test-all.sh,build-programs,failures,install-*,release/*,kubernetes/run} e2e/cluster/provisioner node/fuzz/run
+    step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources
+    step "clippy" "${CLIPPY[@]}"
+}
+
+mysql_tier() {
+    step "install MySQL" e2e/install-tools mysqld-8.4 mysql-8.4 &&
+        TIM_TEST_MYSQL=1 step "store on MySQL 8.4" shared_servers node/store suite --test-threads=4 mariadb
+}
+
+docs_tier() {
+    step "documentation tests" cargo test --quiet "${WORKSPACE[@]}" --doc
+    RUSTDOCFLAGS="-D warnings" step "API documentation" cargo doc --locked --workspace --no-deps --quiet
+}
+
+simulation_tier() { step "simulation, $SIMULATION_SEEDS seeds" cargo sim --seeds "$SIMULATION_SEEDS" --from 1; }
+
+fuzz_tier() { step "fuzz every decoder, $FUZZ_SECONDS s in all" node/fuzz/run "$FUZZ_SECONDS"; }
+
+release_tier() {
+    step "release archive" e2e/release/check archive
+    step "cargo install --git" e2e/release/check git
+}
+
+readonly DEFAULT_TIERS=(install tests kubernetes style)
+readonly ALL_TIERS=("${DEFAULT_TIERS[@]}" mysql docs simulation fuzz release)
+tiers=() implied=("${DEFAULT_TIERS[@]}")
+for argument; do
+    case $argument in
+        --full) export TIM_TEST_FULL=1 && implied=("${ALL_TIERS[@]}") ;;
+        -h | --help) sed -n '2,8s/^# \?//p' e2e/test-all.sh && exit ;;
+        unit | examples | browser) tiers+=(tests) ;;
+        licences) tiers+=(style) ;;
+        *)
+            [[ " ${ALL_TIERS[*]} " == *" $argument "* ]] || { echo "unknown tier \"$argument\"; choose from: ${ALL_TIERS[*]}" >&2; exit 2; }
+            tiers+=("$argument")
+            ;;
     esac
-    if runs "$tier"; then "${tier}_tier"; else skipped+=("$tier"); fi
 done
+[ ${#tiers[@]} -gt 0 ] || tiers=("${implied[@]}")
+for tier in "${tiers[@]}"; do runs "$tier" || skipped+=("$tier"); done
+
+run_tiers() {
+    local tier
+    if runs install; then install_tier || return; fi
+    if runs tests || runs kubernetes || runs mysql; then
+        step "build" build || return
+        # Tests mostly wait, so these two use the idle CPU time. Their own steps wait for them and report the result.
+        if runs kubernetes; then nice -n 19 e2e/cluster/cluster build >/dev/null 2>&1 & fi
+        if runs style; then nice -n 19 "${CLIPPY[@]}" >/dev/null 2>&1 & fi
+    fi
+    for tier in "${ALL_TIERS[@]:1}"; do
+        if runs "$tier"; then "${tier}_tier"; fi
+    done
+}
+run_tiers
 
 printf '\nseconds by step\n'
 printf '%s\n' "${timings[@]}"
-[ "$failed" = 0 ] || printf '\nwhy tests have failed\n%s\n' "$(e2e/failures "$logs"/*)"
-[ ${#skipped[@]} = 0 ] || printf 'LEFT OUT by TIM_TEST_SKIP: %s\n' "${skipped[*]}"
+printf '%5d s  total\n' "$SECONDS"
+[ "$failed" = 0 ] || printf '\nfailures\n%s\n' "$(e2e/failures "$logs"/*)"
+[ ${#skipped[@]} = 0 ] || printf 'SKIPPED by TIM_TEST_SKIP: %s\n' "${skipped[*]}"
 printf '\n%d passed, %d failed, %d skipped\n' "$passed" "$failed" "${#skipped[@]}"
 [ "$failed" = 0 ]

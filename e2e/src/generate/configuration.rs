@@ -12,7 +12,7 @@ pub(super) fn render() -> String {
          TimCluster, set keys under `spec.config.inline`, or as TOML in the Secrets listed in \
          `spec.config.secretRefs`.\n\nAn unknown key fails with `TIM-C101` and a suggested correction. An alias \
          works wherever its key does, but a single source cannot set both. `tim-node --dump-config` prints the \
-         effective configuration with secrets redacted.",
+         effective configuration with secrets redacted, using the alias for keys that have one.",
     );
     for section in sections() {
         let _ = writeln!(page, "## `[{}]`\n\n{}\n", section.name, section.description);
