@@ -1,4 +1,4 @@
-# The operator of TimCluster as plain objects: kubectl apply --server-side -f charts/manifests/tim-operator.yaml
+# Install the TimCluster operator without Helm: kubectl apply --server-side -f charts/manifests/tim-operator.yaml
 # Generated from charts/tim-operator by charts/manifests/generate; changes here are overwritten.
 ---
 apiVersion: v1
@@ -854,7 +854,6 @@ spec:
         specReplicasPath: .spec.replicas
         statusReplicasPath: .status.replicas
       status: {}
-
 ---
 # Source: tim-operator/templates/crds.yaml
 apiVersion: apiextensions.k8s.io/v1
@@ -1305,7 +1304,6 @@ rules:
   verbs:
   - create
   - patch
-
 ---
 # Source: tim-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1320,7 +1318,6 @@ metadata:
     app.kubernetes.io/part-of: timcluster
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tim-system-tim-operator}
 subjects: [{"kind":"ServiceAccount","name":"tim-operator","namespace":"tim-system"}]
-
 ---
 # Source: tim-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1343,7 +1340,6 @@ rules:
   - get
   - create
   - patch
-
 ---
 # Source: tim-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
