@@ -63,19 +63,19 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: Nodes wanted.
+    - description: Desired number of nodes.
       jsonPath: .spec.replicas
       name: Desired
       type: integer
-    - description: Nodes that serve.
+    - description: Number of ready nodes.
       jsonPath: .status.readyReplicas
       name: Ready
       type: integer
-    - description: What is going on, for humans.
+    - description: Summary of the cluster state.
       jsonPath: .status.phase
       name: Phase
       type: string
-    - description: Ranges of the partition map.
+    - description: Number of ranges in the partition map.
       jsonPath: .status.partitions.ranges
       name: Partitions
       type: integer
@@ -86,7 +86,7 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: Why the phase is what it is.
+    - description: Reason for the current phase.
       jsonPath: .status.phaseReason
       name: Reason
       priority: 1
@@ -94,32 +94,33 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: 'A cluster of tim nodes: how many, of which image, on which databases.'
+        description: A cluster of chat nodes, defined by its replica count, image
+          and databases.
         properties:
           spec:
-            description: 'A cluster of tim nodes: how many, of which image, on which
-              databases.'
+            description: A cluster of chat nodes, defined by its replica count, image
+              and databases.
             properties:
               clusterId:
-                description: 'Identity of the cluster in databases, certificates and
-                  handshakes; cannot be changed. Absent: NAMESPACE.NAME.'
+                description: Identifies the cluster in databases, certificates and
+                  handshakes. Immutable. Defaults to NAMESPACE.NAME.
                 maxLength: 105
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
               config:
-                description: Additions to the nodes' configuration file.
+                description: Node configuration overrides.
                 properties:
                   inline:
                     description: |-
-                      Keys of node.toml, as the configuration reference names them (`sessions.commands_off: [14]`) or by section
-                      (`sessions: {commands_off: [14]}`); they win over what the operator sets, except identity, addresses and paths. A
-                      change restarts the nodes one by one.
+                      Keys of node.toml, in dotted form (`sessions.commands_off: [14]`) or nested by section
+                      (`sessions: {commands_off: [14]}`). They override the operator's settings, except identity, addresses and
+                      paths. A change triggers a rolling restart.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   secretRefs:
-                    description: Secrets with further TOML, read in this order, each
-                      over the ones before.
+                    description: Secrets that contain additional TOML configuration.
+                      Later entries override earlier ones.
                     items:
                       description: One key of a Secret that holds TOML.
                       properties:
@@ -145,15 +146,16 @@ spec:
                     x-kubernetes-list-type: map
                 type: object
               databases:
-                description: 'The databases that hold the partitions. None: one SQLite
-                  file on the volume of the single node.'
+                description: |-
+                  Databases that store the partitions. If empty, the cluster is limited to one node, with a SQLite file on its
+                  volume.
                 items:
                   description: A database that holds partitions.
                   properties:
                     dsnSecretRef:
                       description: |-
-                        The Secret with its DSN (`sqlite:`, `postgres:` or `mysql:`). On a laptop a Secret that is not among the documents
-                        means a SQLite file.
+                        Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`). If the manifests do not define it, `tim up`
+                        uses a SQLite file.
                       properties:
                         key:
                           default: dsn
@@ -170,7 +172,7 @@ spec:
                       - name
                       type: object
                     name:
-                      description: Name by which ranges refer to it.
+                      description: Database name used in the partition map.
                       maxLength: 40
                       minLength: 1
                       pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
@@ -187,13 +189,12 @@ spec:
               disruption:
                 default:
                   maxUnavailable: 1
-                description: How many nodes an eviction may take away at the same
-                  time (PodDisruptionBudget).
+                description: PodDisruptionBudget settings.
                 properties:
                   maxUnavailable:
                     default: 1
-                    description: Nodes that may be away voluntarily at the same time.
-                      0 forbids evictions.
+                    description: Maximum number of nodes unavailable during voluntary
+                      disruptions. 0 blocks evictions.
                     format: int32
                     maximum: 1000
                     minimum: 0
@@ -205,34 +206,35 @@ spec:
                   onTimeout: Force
                   settleSeconds: 5
                   timeoutSeconds: 300
-                description: How a node is emptied before it stops.
+                description: Connection draining before a node stops.
                 properties:
                   connectionsPerSecond:
                     default: 500
-                    description: Connections closed per second, so that the others
-                      are not stormed.
+                    description: Connections closed per second. Limits the reconnect
+                      load on the remaining nodes.
                     format: int64
                     maximum: 100000
                     minimum: 1
                     type: integer
                   onTimeout:
                     default: Force
-                    description: What happens when the time is over.
+                    description: Action to take when the drain times out.
                     enum:
                     - Force
                     - Wait
                     type: string
                   settleSeconds:
                     default: 5
-                    description: Seconds between leaving the Service and the first
-                      closed connection, for load balancers to notice.
+                    description: |-
+                      Delay between leaving the Service and closing the first connection, in seconds. Gives load balancers time to
+                      update.
                     format: int64
                     maximum: 3600
                     minimum: 0
                     type: integer
                   timeoutSeconds:
                     default: 300
-                    description: Seconds a drain may take.
+                    description: Drain timeout, in seconds.
                     format: int64
                     maximum: 86400
                     minimum: 1
@@ -240,8 +242,8 @@ spec:
                 type: object
               image:
                 description: |-
-                  Image of the nodes. Absent: the operator's default image at the time the cluster was created; a later release of
-                  the operator does not change it. Ignored on a laptop.
+                  Node container image. Defaults to the operator's default image at cluster creation; upgrading the operator
+                  does not change it. Ignored by `tim up`.
                 maxLength: 512
                 minLength: 1
                 type: string
@@ -257,15 +259,14 @@ spec:
                   service:
                     type: ClusterIP
                   tls: false
-                description: Ports that clients and administrators use.
+                description: Client and admin listeners.
                 items:
-                  description: A port of the nodes.
+                  description: A listener on every node.
                   properties:
                     certificateSecretRef:
                       description: |-
-                        The Secret with the certificate that clients believe, as cert-manager writes it and `kubectl create secret tls`
-                        makes it. A changed one is taken up without a restart. On a laptop a Secret that is not among the documents means
-                        the node's own certificate.
+                        TLS Secret with a certificate that clients trust, as created by cert-manager or `kubectl create secret tls`.
+                        Reloaded without a restart. If the manifests do not define it, `tim up` uses the node certificate.
                       properties:
                         name:
                           description: Name of the Secret.
@@ -276,25 +277,26 @@ spec:
                       - name
                       type: object
                     name:
-                      description: What it is for.
+                      description: Purpose of the listener.
                       enum:
                       - client
                       - admin
                       type: string
                     port:
-                      description: The port.
+                      description: TCP port.
                       maximum: 65535
                       minimum: 1
                       type: integer
                     service:
                       default:
                         type: ClusterIP
-                      description: The Service in front of it.
+                      description: Service that exposes the listener.
                       properties:
                         annotations:
                           additionalProperties:
                             type: string
-                          description: Annotations of the Service, for load balancers.
+                          description: Service annotations, for example to configure
+                            a load balancer.
                           maxProperties: 32
                           type: object
                         type:
@@ -309,8 +311,8 @@ spec:
                     tls:
                       default: false
                       description: |-
-                        Whether it speaks TLS: with the certificate of `certificateSecretRef`, or else with the node's own, which browsers
-                        do not believe.
+                        Enables TLS. Uses the certificate from `certificateSecretRef` if set, otherwise the node certificate, which
+                        browsers do not trust.
                       type: boolean
                   required:
                   - name
@@ -322,13 +324,13 @@ spec:
                 - name
                 x-kubernetes-list-type: map
                 x-kubernetes-validations:
-                - message: 'TIM-C102 listeners: port 5083 belongs to the links between
-                    nodes, choose another'
+                - message: 'TIM-C102 listeners: port 5083 is reserved for peer traffic;
+                    choose another port'
                   rule: self.all(l, l.port != 5083)
                 - message: 'TIM-C102 listeners: two listeners cannot share a port'
                   rule: size(self) < 2 || self[0].port != self[1].port
-                - message: 'TIM-C102 listeners: certificateSecretRef needs tls: true,
-                    else nobody is shown the certificate'
+                - message: 'TIM-C102 listeners: certificateSecretRef requires tls:
+                    true'
                   rule: self.all(l, !has(l.certificateSecretRef) || l.tls)
               networkPolicy:
                 default:
@@ -336,21 +338,22 @@ spec:
                 description: A NetworkPolicy for the nodes.
                 properties:
                   clientFrom:
-                    description: 'Who may reach the client port; needs `enabled`.
-                      Empty: everybody.'
+                    description: Sources allowed to connect to the client port. Requires
+                      `enabled`. If empty, all sources are allowed.
                     items:
-                      description: 'Who may reach a port: pods, namespaces, or addresses.'
+                      description: 'A traffic source: pods, namespaces or an IP range.'
                       properties:
                         ipBlock:
-                          description: Addresses; not together with selectors.
+                          description: Selects an IP range. Cannot be combined with
+                            selectors.
                           properties:
                             cidr:
-                              description: The range, such as 10.0.0.0/8.
+                              description: IP range in CIDR notation, such as 10.0.0.0/8.
                               maxLength: 64
                               minLength: 1
                               type: string
                             except:
-                              description: Ranges within it that are left out.
+                              description: Subranges to exclude.
                               items:
                                 maxLength: 64
                                 type: string
@@ -360,23 +363,23 @@ spec:
                           - cidr
                           type: object
                         namespaceSelector:
-                          description: Namespaces with these labels.
+                          description: Selects namespaces by label.
                           properties:
                             matchLabels:
                               additionalProperties:
                                 type: string
-                              description: Labels and their values.
+                              description: Required labels and their values.
                               maxProperties: 16
                               type: object
                           type: object
                         podSelector:
-                          description: Pods with these labels, in the cluster's namespace
-                            or those of `namespaceSelector`.
+                          description: Selects pods in the cluster's namespace, or
+                            in the namespaces that match `namespaceSelector`.
                           properties:
                             matchLabels:
                               additionalProperties:
                                 type: string
-                              description: Labels and their values.
+                              description: Required labels and their values.
                               maxProperties: 16
                               type: object
                           type: object
@@ -386,21 +389,22 @@ spec:
                     x-kubernetes-list-type: atomic
                   enabled:
                     default: false
-                    description: Whether to make one.
+                    description: Creates the NetworkPolicy.
                     type: boolean
                 type: object
                 x-kubernetes-validations:
-                - message: 'TIM-C102 networkPolicy: clientFrom needs enabled: true,
-                    else everybody may still connect'
+                - message: 'TIM-C102 networkPolicy: clientFrom has no effect without
+                    enabled: true'
                   rule: self.enabled || !has(self.clientFrom) || size(self.clientFrom)
                     == 0
               partitioning:
-                description: Which database holds which slots.
+                description: Assignment of slots to databases.
                 properties:
                   layout:
                     description: |-
-                      The partition map that a new cluster begins with: each range reaches from its lower bound to the next. Read once;
-                      later edits move nothing and set the condition LayoutDiffers. Absent: the databases share the slots evenly.
+                      Initial partition map. Each range ends where the next one starts. Applied only at cluster creation: later
+                      edits move no data and set the LayoutDiffers condition. By default, slots are divided evenly among the
+                      databases.
                     items:
                       description: A range of slots, by its lower bound, and the database
                         that holds it.
@@ -426,24 +430,24 @@ spec:
                     x-kubernetes-list-type: map
                     x-kubernetes-validations:
                     - message: 'TIM-C108 partitioning.layout: exactly one range must
-                        begin at slot 0, else the first slots belong to nobody'
+                        begin at slot 0, so that every slot has a database'
                       rule: size(self) == 0 || self.exists_one(r, r.from == 0)
                 type: object
               pod:
                 default:
                   terminationGracePeriodSeconds: 360
-                description: Settings of the pods.
+                description: Pod settings.
                 properties:
                   overlay:
                     description: |-
-                      A partial pod template (`metadata`, `spec`), merged over the operator's as a strategic merge: containers, volumes
-                      and environment by name, everything else by key. The node's container is called `node`.
+                      Partial pod template (`metadata`, `spec`) applied to the operator's template as a strategic merge. Containers,
+                      volumes and environment variables merge by name, other fields by key. The node container is named `node`.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   resources:
-                    description: 'Resources of the node''s container. It requests
-                      `cpu: 100m` and `memory: 128Mi` unless that resource is named
-                      here.'
+                    description: |-
+                      Compute resources of the node container. Requests default to `cpu: 100m` and `memory: 128Mi` unless that
+                      resource is set here.
                     properties:
                       limits:
                         additionalProperties:
@@ -453,7 +457,7 @@ spec:
                             allows you to have, for example, a JSON field that can
                             accept a name or number.
                           x-kubernetes-int-or-string: true
-                        description: What may not be exceeded.
+                        description: Resource limits.
                         maxProperties: 8
                         type: object
                       requests:
@@ -464,7 +468,7 @@ spec:
                             allows you to have, for example, a JSON field that can
                             accept a name or number.
                           x-kubernetes-int-or-string: true
-                        description: What is reserved.
+                        description: Resource requests.
                         maxProperties: 8
                         type: object
                     type: object
@@ -479,7 +483,7 @@ spec:
                 type: object
               replicas:
                 default: 1
-                description: How many nodes are wanted. 0 stops all of them and keeps
+                description: Desired number of nodes. 0 stops all nodes and keeps
                   the data. `kubectl scale` and an HPA write this field.
                 format: int32
                 maximum: 1000
@@ -490,27 +494,27 @@ spec:
                     whenDeleted: Retain
                     whenScaled: Retain
                   size: 1Gi
-                description: 'The volume of each node: control group state, and SQLite
-                  files where no databases are declared.'
+                description: Per-node volume. Holds the control group (Raft) state
+                  and, if no databases are declared, the SQLite files.
                 properties:
                   retain:
                     default:
                       whenDeleted: Retain
                       whenScaled: Retain
-                    description: What happens to volumes that are not needed any more.
+                    description: Retention policy for unused volumes.
                     properties:
                       whenDeleted:
                         default: Retain
                         description: |-
-                          When the TimCluster is deleted. The Secret with the storage key goes with the volumes only where `databases` is
-                          empty: declared databases stay, and cannot be read without it.
+                          Policy when the TimCluster is deleted. The storage key Secret is deleted with the volumes only if `databases`
+                          is empty, because declared databases outlive the cluster and are unreadable without the key.
                         enum:
                         - Retain
                         - Delete
                         type: string
                       whenScaled:
                         default: Retain
-                        description: When `replicas` is lowered.
+                        description: Policy when `replicas` is reduced.
                         enum:
                         - Retain
                         - Delete
@@ -518,13 +522,14 @@ spec:
                     type: object
                   size:
                     default: 1Gi
-                    description: Size of the volume; it can grow where the class allows
-                      expansion, never shrink.
+                    description: Volume size. Can be increased if the StorageClass
+                      allows expansion, but never decreased.
                     maxLength: 16
                     pattern: ^[1-9][0-9]{0,9}(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$
                     type: string
                   storageClassName:
-                    description: 'Class of the volume. Absent: the default class.'
+                    description: StorageClass of the volume. Immutable. If unset,
+                      the default class is used.
                     maxLength: 253
                     type: string
                 type: object
@@ -538,11 +543,12 @@ spec:
                   rule: has(self.storageClassName) == has(oldSelf.storageClassName)
                     && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               telemetry:
-                description: Where traces, metrics and logs go.
+                description: Export of traces, metrics and logs.
                 properties:
                   otlpEndpoint:
-                    description: 'OTLP/gRPC endpoint such as `http://collector:4317`.
-                      Absent: the standard OTEL_* variables, else nothing is sent.'
+                    description: |-
+                      OTLP/gRPC endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without them,
+                      export is disabled.
                     maxLength: 512
                     pattern: ^(https?://.+)?$
                     type: string
@@ -550,12 +556,12 @@ spec:
               tls:
                 default:
                   mode: SelfManaged
-                description: Where certificates come from.
+                description: Node certificate management.
                 properties:
                   mode:
                     default: SelfManaged
-                    description: 'SelfManaged: the operator keeps a CA for this cluster,
-                      issues and renews the nodes'' certificates.'
+                    description: With SelfManaged, the operator maintains a CA for
+                      the cluster and issues and renews node certificates.
                     enum:
                     - SelfManaged
                     type: string
@@ -564,8 +570,8 @@ spec:
             x-kubernetes-validations:
             - messageExpression: '''TIM-C102 replicas must be 0 or more (is %d)''.format([self.replicas])'
               rule: self.replicas >= 0
-            - messageExpression: '"TIM-C107 databases: SQLite lives on one node''s
-                disk, so replicas must be 1 (is %d). try: replicas: 1, or give databases
+            - messageExpression: '"TIM-C107 databases: SQLite is local to one node,
+                so replicas must be 1 (is %d). try: replicas: 1, or give databases
                 a PostgreSQL or MySQL DSN".format([self.replicas])'
               rule: has(self.databases) && size(self.databases) > 0 || self.replicas
                 <= 1
@@ -580,27 +586,26 @@ spec:
                 self.partitioning.layout.all(r, has(self.databases) && self.databases.exists(d,
                 d.name == r.database))'
             - messageExpression: '''TIM-C109 drain.timeoutSeconds + 30 must be at
-                most pod.terminationGracePeriodSeconds (%d + 30 > %d), else Kubernetes
-                kills a node that still drains''.format([self.drain.timeoutSeconds,
-                self.pod.terminationGracePeriodSeconds])'
+                most pod.terminationGracePeriodSeconds (%d + 30 > %d), or Kubernetes
+                may kill a draining node''.format([self.drain.timeoutSeconds, self.pod.terminationGracePeriodSeconds])'
               rule: self.drain.timeoutSeconds + 30 <= self.pod.terminationGracePeriodSeconds
           status:
-            description: What is known of a cluster.
+            description: Observed state of the cluster.
             properties:
               availableReplicas:
                 default: 0
-                description: Nodes that serve and are not draining.
+                description: Number of ready nodes that are not draining.
                 format: int32
                 type: integer
               certificates:
-                description: The nodes' certificates.
+                description: Expiry and renewal of node certificates.
                 properties:
                   notAfter:
-                    description: When the first of them ends.
+                    description: Earliest expiry time of any node certificate.
                     format: date-time
                     type: string
                   renewAt:
-                    description: When they are renewed.
+                    description: Time of the next renewal.
                     format: date-time
                     type: string
                 required:
@@ -608,7 +613,7 @@ spec:
                 - renewAt
                 type: object
               conditions:
-                description: The state, for machines.
+                description: Standard Kubernetes status conditions.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -659,34 +664,34 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               currentRevision:
-                description: Revision that all nodes had last.
+                description: Last revision that was rolled out to all nodes.
                 maxLength: 64
                 type: string
               nodes:
-                description: The nodes.
+                description: Status of each node.
                 items:
-                  description: One node.
+                  description: Status of one node.
                   properties:
                     drain:
-                      description: Its drain, while there is one.
+                      description: Progress of the current drain.
                       properties:
                         deadline:
-                          description: When the node stops at the latest, if `onTimeout`
+                          description: Time by which the node is stopped if `onTimeout`
                             is Force.
                           format: date-time
                           type: string
                         initialConnections:
                           default: 0
-                          description: Connections at the beginning.
+                          description: Connections open when the drain started.
                           format: int64
                           type: integer
                         remainingConnections:
                           default: 0
-                          description: Connections left.
+                          description: Connections still open.
                           format: int64
                           type: integer
                         startedAt:
-                          description: When it began.
+                          description: Start time of the drain.
                           format: date-time
                           type: string
                       required:
@@ -698,16 +703,16 @@ spec:
                       maxLength: 63
                       type: string
                     revision:
-                      description: Revision it runs.
+                      description: Revision that the node runs.
                       maxLength: 64
                       type: string
                     serving:
                       default: false
-                      description: Whether it takes clients.
+                      description: Whether the node accepts clients.
                       type: boolean
                     state:
                       default: Pending
-                      description: Where it is in its life.
+                      description: Lifecycle state of the node.
                       enum:
                       - Pending
                       - Joining
@@ -718,7 +723,7 @@ spec:
                       - Failed
                       type: string
                     uid:
-                      description: Identity of this life of the pod or process.
+                      description: Unique ID of this pod or process instance.
                       maxLength: 64
                       type: string
                   required:
@@ -730,33 +735,35 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: The generation of the spec that this status speaks of.
+                description: Spec generation that this status reflects.
                 format: int64
                 type: integer
               partitions:
                 description: The partition map, as the nodes report it.
                 properties:
                   activeRepartition:
-                    description: The TimRepartition at work.
+                    description: Name of the running TimRepartition.
                     maxLength: 63
                     type: string
                   epoch:
                     default: 0
-                    description: 'Epoch of the map: the highest of its ranges.'
+                    description: Highest epoch of any range in the map.
                     format: int64
                     type: integer
                   map:
-                    description: The ranges, while there are at most 64.
+                    description: Ranges in the map. Omitted if there are more than
+                      64.
                     items:
                       description: A range of the map.
                       properties:
                         database:
-                          description: Database that holds it.
+                          description: Database that stores the range.
                           maxLength: 40
                           type: string
                         epoch:
                           default: 0
-                          description: Number of the range's last change.
+                          description: Epoch (version number) of the range's last
+                            change.
                           format: int64
                           type: integer
                         from:
@@ -773,7 +780,7 @@ spec:
                     - from
                     x-kubernetes-list-type: map
                   queuedRepartitions:
-                    description: Those that wait for it.
+                    description: Names of the queued TimRepartitions.
                     items:
                       maxLength: 63
                       type: string
@@ -786,7 +793,7 @@ spec:
                     type: integer
                 type: object
               phase:
-                description: What is going on.
+                description: Summary of the cluster state.
                 enum:
                 - Pending
                 - ScalingOut
@@ -801,39 +808,39 @@ spec:
                 - Deleting
                 type: string
               phaseReason:
-                description: Why the phase is what it is.
+                description: Reason for the current phase.
                 maxLength: 512
                 type: string
               readyReplicas:
                 default: 0
-                description: Nodes that serve.
+                description: Number of ready nodes.
                 format: int32
                 type: integer
               replicas:
                 default: 0
-                description: Nodes that exist.
+                description: Current number of nodes.
                 format: int32
                 type: integer
               selector:
-                description: Label selector of the pods, for /scale.
+                description: Pod label selector for the scale subresource.
                 maxLength: 512
                 type: string
               targetImage:
-                description: Image that the nodes shall run.
+                description: Desired node image.
                 maxLength: 512
                 type: string
               updateRevision:
-                description: Revision (image and configuration) that the spec asks
-                  for.
+                description: Desired revision (image and configuration).
                 maxLength: 64
                 type: string
               updatedReplicas:
                 default: 0
-                description: Nodes of the wanted revision.
+                description: Number of nodes at the desired revision.
                 format: int32
                 type: integer
               version:
-                description: Version that all nodes run; moves when the last one does.
+                description: Version running on all nodes. Changes after the last
+                  node is updated.
                 maxLength: 256
                 type: string
             type: object
@@ -842,9 +849,9 @@ spec:
         title: TimCluster
         type: object
         x-kubernetes-validations:
-        - message: 'TIM-C106 metadata.name must have at most 40 characters, lower-case
-            letters, digits and ''-'', beginning with a letter: names of pods and
-            Services derive from it'
+        - message: TIM-C106 metadata.name must start with a letter and have at most
+            40 lower-case letters, digits or '-', because pod and Service names derive
+            from it
           rule: size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
     served: true
     storage: true
@@ -877,18 +884,19 @@ spec:
     - jsonPath: .spec.clusterRef.name
       name: Cluster
       type: string
-    - description: How far it is.
+    - description: Current phase of the repartition.
       jsonPath: .status.phase
       name: Phase
       type: string
-    - description: Of the copy; -1 unknown, 100 only after its end.
+    - description: Percentage copied; -1 if unknown. Reaches 100 only when the copy
+        is complete.
       jsonPath: .status.progress.percent
       name: Percent
       type: integer
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: What it waits for.
+    - description: Reason for the current phase.
       jsonPath: .status.phaseReason
       name: Reason
       priority: 1
@@ -896,23 +904,22 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: One movement of data between databases of a TimCluster, while
-          people chat.
+        description: An online data migration between the databases of a TimCluster.
         properties:
           spec:
-            description: One movement of data between databases. Everything but `cancel`
-              is immutable.
+            description: An online data migration between databases. All fields except
+              `cancel` are immutable.
             properties:
               cancel:
                 default: false
-                description: 'Give up: the copy is removed, the source stays as it
-                  is. Too late once switched over.'
+                description: Cancels the repartition, deleting the copy and leaving
+                  the source unchanged. Has no effect after the cutover.
                 type: boolean
               clusterRef:
-                description: The TimCluster, in the same namespace.
+                description: TimCluster to repartition, in the same namespace.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the TimCluster.
                     maxLength: 40
                     minLength: 1
                     type: string
@@ -922,25 +929,25 @@ spec:
               cutover:
                 default:
                   policy: Automatic
-                description: When to switch over.
+                description: Policy for the cutover to the target database.
                 properties:
                   policy:
                     default: Automatic
-                    description: 'Automatic: as soon as the copy is verified; cleaning
-                      follows at once.'
+                    description: With Automatic, the cutover starts as soon as the
+                      copy is verified, and source cleanup follows immediately.
                     enum:
                     - Automatic
                     type: string
                 type: object
               operation:
-                description: What to do; exactly one.
+                description: Operation to perform. Set exactly one.
                 properties:
                   split:
-                    description: Cut a range in two and move the upper part to another
-                      database.
+                    description: Splits a range in two and moves the upper part to
+                      another database.
                     properties:
                       at:
-                        description: 'Where to cut: first slot of the part that moves.'
+                        description: 'Split point: the first slot to move.'
                         items:
                           maximum: 1048575
                           minimum: 1
@@ -950,15 +957,15 @@ spec:
                         type: array
                         x-kubernetes-list-type: atomic
                       from:
-                        description: Lower bound of the range to cut, as `status.partitions`
-                          of the TimCluster shows it.
+                        description: First slot of the range to split, as listed in
+                          the TimCluster's `status.partitions`.
                         maximum: 1048575
                         minimum: 0
                         type: integer
                       targets:
-                        description: Where that part goes.
+                        description: Target database for the moved slots.
                         items:
-                          description: A database that takes over a part.
+                          description: Target database for the moved slots.
                           properties:
                             database:
                               description: Name of a database in `spec.databases`
@@ -979,14 +986,14 @@ spec:
                     - targets
                     type: object
                     x-kubernetes-validations:
-                    - message: TIM-C102 split.at must lie above split.from, inside
-                        the range
+                    - message: TIM-C102 split.at must be greater than split.from and
+                        inside the range
                       rule: self.at.all(a, a > self.from)
                     - message: TIM-C102 split needs one target for each slot in at
                       rule: size(self.at) == size(self.targets)
                 type: object
                 x-kubernetes-validations:
-                - message: 'TIM-C105 operation: exactly one of [split] is needed'
+                - message: 'TIM-C105 operation: exactly one of [split] is required'
                   rule: has(self.split)
             required:
             - clusterRef
@@ -997,18 +1004,17 @@ spec:
                 (spec.cancel: true). try: delete it and create another'
               rule: self.clusterRef == oldSelf.clusterRef && self.operation == oldSelf.operation
                 && self.cutover == oldSelf.cutover
-            - message: 'TIM-C104 cancel cannot be taken back. try: create another
-                TimRepartition'
+            - message: 'TIM-C104 cancel cannot be undone. try: create another TimRepartition'
               rule: '!oldSelf.cancel || self.cancel'
           status:
-            description: How far a repartition is.
+            description: Observed state of the repartition.
             properties:
               completionTime:
-                description: When it ended.
+                description: Time at which the operation finished.
                 format: date-time
                 type: string
               conditions:
-                description: The state, for machines.
+                description: Standard Kubernetes status conditions.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -1059,39 +1065,39 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               cutover:
-                description: The switch.
+                description: Cutover status.
                 properties:
                   attempts:
                     default: 0
-                    description: How often it was tried.
+                    description: Number of cutover attempts.
                     format: int32
                     type: integer
                   lastWritePauseMillis:
                     default: 0
-                    description: How long writes waited the last time.
+                    description: Write pause during the last attempt, in milliseconds.
                     format: int64
                     type: integer
                   switchedAt:
-                    description: When it succeeded.
+                    description: Time of the successful cutover.
                     format: date-time
                     type: string
                 type: object
               fencingEpoch:
-                description: Epoch that the switch installs.
+                description: Epoch that takes effect at the cutover.
                 format: int64
                 type: integer
               observedGeneration:
-                description: The generation of the spec that this status speaks of.
+                description: Spec generation that this status reflects.
                 format: int64
                 type: integer
               operationId:
-                description: 'Idempotency key at the nodes: starting twice starts
-                  once.'
+                description: Idempotency key that prevents the nodes from starting
+                  the operation twice.
                 maxLength: 64
                 type: string
               phase:
                 default: Pending
-                description: How far it is.
+                description: Current phase of the repartition.
                 enum:
                 - Pending
                 - PreparingTargets
@@ -1106,27 +1112,29 @@ spec:
                 - Failed
                 type: string
               phaseReason:
-                description: What it waits for, or why it ended.
+                description: Reason for the current phase, such as the cause of a
+                  delay or failure.
                 maxLength: 512
                 type: string
               pointOfNoReturn:
                 default: false
-                description: Whether it can no longer be cancelled.
+                description: True once the repartition can no longer be cancelled.
                 type: boolean
               progress:
-                description: All ranges together.
+                description: Overall progress.
                 properties:
                   percent:
-                    description: Of the copy; -1 unknown, 100 only after its end.
+                    description: Percentage copied; -1 if unknown. Reaches 100 only
+                      when the copy is complete.
                     format: int32
                     type: integer
                 required:
                 - percent
                 type: object
               ranges:
-                description: The ranges it ends with.
+                description: Progress of each resulting range.
                 items:
-                  description: One range and how far it is.
+                  description: Progress of one range.
                   properties:
                     from:
                       description: First slot.
@@ -1134,7 +1142,7 @@ spec:
                       type: integer
                     mismatches:
                       default: 0
-                      description: Differences found.
+                      description: Mismatches found during verification.
                       format: int64
                       type: integer
                     rowsCopied:
@@ -1144,7 +1152,7 @@ spec:
                       type: integer
                     rowsEstimated:
                       default: 0
-                      description: Rows expected; -1 unknown.
+                      description: Estimated number of rows; -1 if unknown.
                       format: int64
                       type: integer
                     rowsVerified:
@@ -1153,11 +1161,11 @@ spec:
                       format: int64
                       type: integer
                     source:
-                      description: Database that had it.
+                      description: Source database.
                       maxLength: 40
                       type: string
                     target:
-                      description: Database that gets it.
+                      description: Target database.
                       maxLength: 40
                       type: string
                   required:
@@ -1171,7 +1179,7 @@ spec:
                 - from
                 x-kubernetes-list-type: map
               startTime:
-                description: When the nodes took it on.
+                description: Time at which the nodes accepted the operation.
                 format: date-time
                 type: string
             type: object

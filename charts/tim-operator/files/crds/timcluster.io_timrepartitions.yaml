@@ -19,18 +19,18 @@ spec:
     - jsonPath: .spec.clusterRef.name
       name: Cluster
       type: string
-    - description: How far it is.
+    - description: Current phase of the repartition.
       jsonPath: .status.phase
       name: Phase
       type: string
-    - description: Of the copy; -1 unknown, 100 only after its end.
+    - description: Percentage copied; -1 if unknown. Reaches 100 only when the copy is complete.
       jsonPath: .status.progress.percent
       name: Percent
       type: integer
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: What it waits for.
+    - description: Reason for the current phase.
       jsonPath: .status.phaseReason
       name: Reason
       priority: 1
@@ -38,20 +38,20 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: One movement of data between databases of a TimCluster, while people chat.
+        description: An online data migration between the databases of a TimCluster.
         properties:
           spec:
-            description: One movement of data between databases. Everything but `cancel` is immutable.
+            description: An online data migration between databases. All fields except `cancel` are immutable.
             properties:
               cancel:
                 default: false
-                description: 'Give up: the copy is removed, the source stays as it is. Too late once switched over.'
+                description: Cancels the repartition, deleting the copy and leaving the source unchanged. Has no effect after the cutover.
                 type: boolean
               clusterRef:
-                description: The TimCluster, in the same namespace.
+                description: TimCluster to repartition, in the same namespace.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the TimCluster.
                     maxLength: 40
                     minLength: 1
                     type: string
@@ -61,23 +61,23 @@ spec:
               cutover:
                 default:
                   policy: Automatic
-                description: When to switch over.
+                description: Policy for the cutover to the target database.
                 properties:
                   policy:
                     default: Automatic
-                    description: 'Automatic: as soon as the copy is verified; cleaning follows at once.'
+                    description: With Automatic, the cutover starts as soon as the copy is verified, and source cleanup follows immediately.
                     enum:
                     - Automatic
                     type: string
                 type: object
               operation:
-                description: What to do; exactly one.
+                description: Operation to perform. Set exactly one.
                 properties:
                   split:
-                    description: Cut a range in two and move the upper part to another database.
+                    description: Splits a range in two and moves the upper part to another database.
                     properties:
                       at:
-                        description: 'Where to cut: first slot of the part that moves.'
+                        description: 'Split point: the first slot to move.'
                         items:
                           maximum: 1048575.0
                           minimum: 1.0
@@ -87,14 +87,14 @@ spec:
                         type: array
                         x-kubernetes-list-type: atomic
                       from:
-                        description: Lower bound of the range to cut, as `status.partitions` of the TimCluster shows it.
+                        description: First slot of the range to split, as listed in the TimCluster's `status.partitions`.
                         maximum: 1048575.0
                         minimum: 0.0
                         type: integer
                       targets:
-                        description: Where that part goes.
+                        description: Target database for the moved slots.
                         items:
-                          description: A database that takes over a part.
+                          description: Target database for the moved slots.
                           properties:
                             database:
                               description: Name of a database in `spec.databases` of the TimCluster.
@@ -114,13 +114,13 @@ spec:
                     - targets
                     type: object
                     x-kubernetes-validations:
-                    - message: TIM-C102 split.at must lie above split.from, inside the range
+                    - message: TIM-C102 split.at must be greater than split.from and inside the range
                       rule: self.at.all(a, a > self.from)
                     - message: TIM-C102 split needs one target for each slot in at
                       rule: size(self.at) == size(self.targets)
                 type: object
                 x-kubernetes-validations:
-                - message: 'TIM-C105 operation: exactly one of [split] is needed'
+                - message: 'TIM-C105 operation: exactly one of [split] is required'
                   rule: has(self.split)
             required:
             - clusterRef
@@ -129,17 +129,17 @@ spec:
             x-kubernetes-validations:
             - message: 'TIM-C104 a TimRepartition cannot be changed, only cancelled (spec.cancel: true). try: delete it and create another'
               rule: self.clusterRef == oldSelf.clusterRef && self.operation == oldSelf.operation && self.cutover == oldSelf.cutover
-            - message: 'TIM-C104 cancel cannot be taken back. try: create another TimRepartition'
+            - message: 'TIM-C104 cancel cannot be undone. try: create another TimRepartition'
               rule: '!oldSelf.cancel || self.cancel'
           status:
-            description: How far a repartition is.
+            description: Observed state of the repartition.
             properties:
               completionTime:
-                description: When it ended.
+                description: Time at which the operation finished.
                 format: date-time
                 type: string
               conditions:
-                description: The state, for machines.
+                description: Standard Kubernetes status conditions.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -176,38 +176,38 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               cutover:
-                description: The switch.
+                description: Cutover status.
                 properties:
                   attempts:
                     default: 0
-                    description: How often it was tried.
+                    description: Number of cutover attempts.
                     format: int32
                     type: integer
                   lastWritePauseMillis:
                     default: 0
-                    description: How long writes waited the last time.
+                    description: Write pause during the last attempt, in milliseconds.
                     format: int64
                     type: integer
                   switchedAt:
-                    description: When it succeeded.
+                    description: Time of the successful cutover.
                     format: date-time
                     type: string
                 type: object
               fencingEpoch:
-                description: Epoch that the switch installs.
+                description: Epoch that takes effect at the cutover.
                 format: int64
                 type: integer
               observedGeneration:
-                description: The generation of the spec that this status speaks of.
+                description: Spec generation that this status reflects.
                 format: int64
                 type: integer
               operationId:
-                description: 'Idempotency key at the nodes: starting twice starts once.'
+                description: Idempotency key that prevents the nodes from starting the operation twice.
                 maxLength: 64
                 type: string
               phase:
                 default: Pending
-                description: How far it is.
+                description: Current phase of the repartition.
                 enum:
                 - Pending
                 - PreparingTargets
@@ -222,27 +222,27 @@ spec:
                 - Failed
                 type: string
               phaseReason:
-                description: What it waits for, or why it ended.
+                description: Reason for the current phase, such as the cause of a delay or failure.
                 maxLength: 512
                 type: string
               pointOfNoReturn:
                 default: false
-                description: Whether it can no longer be cancelled.
+                description: True once the repartition can no longer be cancelled.
                 type: boolean
               progress:
-                description: All ranges together.
+                description: Overall progress.
                 properties:
                   percent:
-                    description: Of the copy; -1 unknown, 100 only after its end.
+                    description: Percentage copied; -1 if unknown. Reaches 100 only when the copy is complete.
                     format: int32
                     type: integer
                 required:
                 - percent
                 type: object
               ranges:
-                description: The ranges it ends with.
+                description: Progress of each resulting range.
                 items:
-                  description: One range and how far it is.
+                  description: Progress of one range.
                   properties:
                     from:
                       description: First slot.
@@ -250,7 +250,7 @@ spec:
                       type: integer
                     mismatches:
                       default: 0
-                      description: Differences found.
+                      description: Mismatches found during verification.
                       format: int64
                       type: integer
                     rowsCopied:
@@ -260,7 +260,7 @@ spec:
                       type: integer
                     rowsEstimated:
                       default: 0
-                      description: Rows expected; -1 unknown.
+                      description: Estimated number of rows; -1 if unknown.
                       format: int64
                       type: integer
                     rowsVerified:
@@ -269,11 +269,11 @@ spec:
                       format: int64
                       type: integer
                     source:
-                      description: Database that had it.
+                      description: Source database.
                       maxLength: 40
                       type: string
                     target:
-                      description: Database that gets it.
+                      description: Target database.
                       maxLength: 40
                       type: string
                   required:
@@ -287,7 +287,7 @@ spec:
                 - from
                 x-kubernetes-list-type: map
               startTime:
-                description: When the nodes took it on.
+                description: Time at which the nodes accepted the operation.
                 format: date-time
                 type: string
             type: object
