@@ -266,7 +266,7 @@ mod tests {
     fn a_bad_ring_is_refused_and_no_secret_is_in_the_message() {
         for (text, part) in [
             (ring("k3", &[("k1", ONE)]), "primary \"k3\""),
-            (ring("k1", &[("k1", ONE), ("k1", TWO)]), "twice"),
+            (ring("k1", &[("k1", ONE), ("k1", TWO)]), "duplicate key"),
             (ring("k1", &[("k1", "c2hvcnQ=")]), "32 bytes"),
             (ring("k1", &[("k1", "%%%")]), "32 bytes"),
             (

@@ -55,9 +55,9 @@ fn an_unknown_method_is_none() {
 #[test]
 fn what_is_no_message_is_refused_at_its_first_bytes() {
     for (bytes, wanted) in [
-        (&b"GET / HTTP/1.1"[..], "begins with 0x47"),
-        (&[0x82, 0x22, 0, 0], "begins with 0x82 0x22"),
-        (&[0x82, 0x01, 0, 0], "begins with 0x82 0x01"),
+        (&b"GET / HTTP/1.1"[..], "starts with 0x47"),
+        (&[0x82, 0x22, 0, 0], "starts with 0x82 0x22"),
+        (&[0x82, 0x01, 0, 0], "starts with 0x82 0x01"),
         (&[0x82, 0x21, 0, 0xff, 0x01], "255 bytes"),
         (&[0x82, 0x21, 0, 1, b'a', 0x1e], "unknown type code 14"),
     ] {
