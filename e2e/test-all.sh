@@ -87,7 +87,9 @@ install_tier() {
 
 tests_tier() {
     local filter='not (binary(=conformance) | binary(=suite) | binary(=kubernetes) | test(=write_files))'
-    [ -n "${TIM_TEST_FULL:-}" ] || filter+=' & not test(/^\w+::\w+::one_node::/)'
+    # Single-node variants of three-node scenarios, the simulator's checks of itself, and the long gossip simulation.
+    local full_only='test(/^\w+::\w+::one_node::/) | (package(tim-simulator) & test(/is_found$|_trace$/)) | test(in_ten_minutes_at)'
+    [ -n "${TIM_TEST_FULL:-}" ] || filter+=" & not ($full_only)"
     export TIM_TEST_PROGRAMS=$BINARIES TIM_TEST_PYTHON=/usr/bin/python3 TIM_TEST_AXE=$TOOLS/browser/node_modules/axe-core/axe.min.js
     # The ignored tests are those that need a browser or another language, and `write_files`, which rewrites the CRDs.
     step "unit, simulation, process and browser tests" nextest --run-ignored all --filterset "$filter"
