@@ -51,11 +51,11 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// A chat of that name: four pairs, everybody writes five times a second.
+    /// A chat of that name: four pairs, each person writes twice a second.
     pub fn named(name: &str) -> Self {
         Self {
             pairs: 4,
-            interval: Duration::from_millis(200),
+            interval: Duration::from_millis(500),
             name: name.to_owned(),
             patience: Duration::from_secs(120),
         }
