@@ -216,14 +216,18 @@ impl World {
             && later.all(|(_, healthy)| *healthy)
     }
 
-    /// Enters a state and waits for its verdict; what was said instead when that does not come in time.
-    fn enter(&self, state: &State) -> Result<(), Value> {
+    /// Enters a state and waits for its verdict; on timeout, returns the verdicts seen instead.
+    fn enter(&self, state: &State) -> Result<(), Vec<String>> {
         (state.enter)(self);
         let changed = Instant::now();
         let mut status = self.look();
+        let mut seen = Vec::new();
         while !state.is_told(&status) {
+            let fields = ["verdict", "code", "reason", "meaning"];
+            seen.push(fields.map(|field| status[field].to_string()).join(" "));
+            seen.dedup();
             if changed.elapsed() > TIMEOUT {
-                return Err(status);
+                return Err(seen);
             }
             status = self.look();
         }
@@ -287,6 +291,8 @@ fn a_fresh_start_is_progress(place: &Place) -> Value {
 #[test]
 fn every_state_has_its_verdict_and_none_is_healthy_while_messages_fail() {
     let mut world = World::start();
+    // A new cluster is HEALTHY before all three nodes are Raft voters, and the expected verdicts assume three.
+    world.await_health("startup");
     for state in &STATES {
         world.probe.be_quiet(state.fails);
         let told = world.enter(state);
