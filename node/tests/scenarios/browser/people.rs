@@ -62,9 +62,11 @@ pub(crate) async fn say(page: &Page, text: &str) {
 /// The browser has nothing to complain about, and nobody but the node was asked for anything.
 pub(crate) fn nothing_is_wrong(cluster: &Cluster, page: &Page) {
     let mut troubles = page.troubles();
-    // Where a test kills the node, the browser logs each attempt to reach it.
-    troubles
-        .retain(|trouble| !(trouble.contains("WebSocket connection to") && trouble.contains("net::ERR_")));
+    // Where a test kills the node, the browser logs each attempt to reach it: refused, or cancelled by a logout.
+    let outcomes = ["net::ERR_", "closed before the connection is established"];
+    troubles.retain(|trouble| {
+        !(trouble.contains("WebSocket connection to") && outcomes.iter().any(|text| trouble.contains(text)))
+    });
     assert_eq!(troubles, Vec::<String>::new());
     let authority = format!("://127.0.0.1:{}/", cluster.nodes[0].client_port);
     let requests = page.requests();
