@@ -36,6 +36,7 @@ pub struct Sessions {
     pub login_interval_seconds: u64,
     /// When a recent session blocks a new login, its client is pinged and must respond within this time or is
     /// disconnected, in milliseconds. The login waits 1.5 s, so with longer values it gets 4111 and has to retry.
+    /// The session's node gets half this time to respond, and at least 500 ms.
     pub login_probe_timeout_millis: u32,
     /// Scope of delivery cursors. With `per_device_class`, each device class (`termtyp`) receives every message. With
     /// `per_account`, a message confirmed by one device is not redelivered to any other, as in upstream tim.

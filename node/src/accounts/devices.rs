@@ -17,8 +17,14 @@ use tim_core::time::Moment;
 const ENDING_LIMIT_MS: u64 = 1_500;
 /// How often it looks meanwhile.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
-/// A node or owner that has not answered after this time keeps nobody from logging in.
-const ANSWER_LIMIT: Duration = Duration::from_millis(500);
+/// Lower bound of [`peer_timeout`].
+const PEER_TIMEOUT_MIN: Duration = Duration::from_millis(500);
+
+/// A node that does not respond within this time cannot block a login.
+fn peer_timeout(node: &Node) -> Duration {
+    let probe_timeout = Duration::from_millis(node.config.sessions.login_probe_timeout_millis.into());
+    PEER_TIMEOUT_MIN.max(probe_timeout / 2)
+}
 
 /// The limits as the configuration says them.
 pub(crate) fn limits(config: &tim_config::Sessions) -> DeviceLimits {
@@ -86,7 +92,7 @@ fn refusal(node: &Node, too_many: TooManyDevices) -> Refusal {
 
 /// What the registry says.
 async fn known(node: &Node, account: &AccountId) -> Vec<SessionEntry> {
-    let found = tokio::time::timeout(ANSWER_LIMIT, node.look_up(account)).await;
+    let found = tokio::time::timeout(peer_timeout(node), node.look_up(account)).await;
     found.unwrap_or_default()
 }
 
@@ -108,7 +114,7 @@ async fn gone(
             return sessions;
         }
         let asking = node.peers.gone_sessions(name, &sessions, answer_limit_ms);
-        let gone = tokio::time::timeout(ANSWER_LIMIT, asking).await;
+        let gone = tokio::time::timeout(peer_timeout(node), asking).await;
         gone.ok().flatten().unwrap_or(sessions)
     });
     let gone = futures::future::join_all(asked).await;
@@ -122,7 +128,7 @@ async fn gone(
         .collect();
     if !forgotten.is_empty() {
         // Whether or not it arrives: entries that are not renewed expire.
-        let _ = tokio::time::timeout(ANSWER_LIMIT, node.forget_sessions(account, forgotten)).await;
+        let _ = tokio::time::timeout(peer_timeout(node), node.forget_sessions(account, forgotten)).await;
     }
     gone
 }

@@ -120,6 +120,17 @@ impl Administered {
         (code, serde_json::from_slice(&body).unwrap_or_default())
     }
 
+    /// Waits until a node's presence lookup finds the account.
+    pub async fn await_online(&self, node: usize, account: &str) {
+        let path = format!("/accounts/{account}/sessions");
+        let online = async {
+            while self.call(node, &self.read, ("GET", &path), Value::Null).await.1["online"] != true {
+                tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+            }
+        };
+        tokio::time::timeout(super::PATIENCE, online).await.unwrap();
+    }
+
     /// Registers over the API; the id.
     pub async fn register(&self, name: &str) -> String {
         let body = json!({"name": name, "password": "secret", "domain": DOMAIN});

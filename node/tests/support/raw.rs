@@ -75,6 +75,46 @@ impl Raw {
     pub async fn connect_at(port: u16, path: &str) -> Self {
         let url = format!("ws://127.0.0.1:{port}{path}");
         let (socket, _) = tokio_tungstenite::connect_async(url).await.unwrap();
+        Self::on(socket)
+    }
+
+    /// Connects with a fixed, small receive buffer, so that the kernel accepts little that the test does not read.
+    pub async fn connect_with_small_window(port: u16) -> Self {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.set_recv_buffer_size(4 << 10).unwrap();
+        let stream = socket.connect(([127, 0, 0, 1], port).into()).await.unwrap();
+        let url = format!("ws://127.0.0.1:{port}/tim");
+        let upgraded = tokio_tungstenite::client_async(url, MaybeTlsStream::Plain(stream)).await;
+        Self::on(upgraded.unwrap().0)
+    }
+
+    /// Waits until a large frame has filled the receive buffer and the node has stopped writing.
+    pub async fn await_stall(&self) {
+        let MaybeTlsStream::Plain(stream) = self.socket.get_ref() else {
+            panic!("not a plain connection");
+        };
+        let (node, client) = (stream.peer_addr().unwrap(), stream.local_addr().unwrap());
+        let addresses = format!(":{:04X} 0100007F:{:04X} ", node.port(), client.port());
+        // The node's end of the connection runs the zero-window probe timer, number 4, once nothing more can be sent.
+        let is_stalled = |line: &str| {
+            let timer = line.split_whitespace().nth(5);
+            line.contains(&addresses) && timer.is_some_and(|timer| timer.starts_with("04:"))
+        };
+        let stalled = async {
+            while !std::fs::read_to_string("/proc/net/tcp")
+                .unwrap()
+                .lines()
+                .any(is_stalled)
+            {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::time::timeout(PATIENCE, stalled)
+            .await
+            .expect("a stall in time");
+    }
+
+    pub fn on(socket: WebSocketStream<MaybeTlsStream<TcpStream>>) -> Self {
         Self {
             socket,
             encoding: Encoding::Thrift,

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support;
+use crate::support::administered::Administered;
 use crate::support::databases::Databases;
 use crate::support::raw::{self, Raw};
 use crate::support::stream::big_frame;
@@ -82,15 +83,16 @@ async fn the_oldest_session_yields_and_is_told(nodes: usize) {
 }
 
 async fn a_login_a_moment_after_another_is_refused(nodes: usize) {
-    let sessions =
-        "login_interval_seconds = 5\ntoken_lifetime_seconds = 60\nlogin_probe_timeout_millis = 60000";
-    let (cluster, name) = (&cluster(nodes, sessions).await, "bob");
-    cluster.register(0, name).await;
+    let sessions = "[sessions]\nlogin_interval_seconds = 8\nlogin_timeout_millis = 60000\ntoken_lifetime_seconds = 60\nlogin_probe_timeout_millis = 60000";
+    let admin = Administered::start_steady(nodes, sessions).await;
+    let (cluster, name) = (&admin.cluster, "bob");
+    let account = cluster.register(0, name).await;
     let port = cluster.nodes[0].client_port;
     let token = raw::post(port, Command::Token, Encoding::Json, &raw::auth(name, "secret")).await;
-    let begun = Instant::now();
     let (mut first, ack) = log_in(cluster, 0, &device(name, 1)).await;
     assert!(ack.ok);
+    // A session reaches the presence registry after its login is acknowledged.
+    admin.await_online(1, &account).await;
     // It is not used up by a login that is to come later.
     let auth = TimAuth {
         token: token.n.map(Token::Text),
@@ -113,17 +115,13 @@ async fn a_login_a_moment_after_another_is_refused(nodes: usize) {
         .and_then(|(_, rest)| rest.strip_suffix(" ms"))
         .and_then(|wait| wait.parse().ok())
         .unwrap_or_else(|| panic!("no time to wait in: {info}"));
-    assert!(wait <= 5_000);
+    assert!(wait <= 8_000);
+    // The wait that the error states is sufficient.
+    raw::while_there(&mut [&mut first], tokio::time::sleep(Duration::from_millis(wait))).await;
     second.encoding = Encoding::Thrift;
-    loop {
-        second.send_struct(Command::Auth, &auth).await;
-        let ack = raw::while_there(&mut [&mut first], second.ack(Command::Auth)).await;
-        if ack.ok {
-            break;
-        }
-        assert_eq!(refusal(&ack).0, 4111);
-    }
-    assert!(begun.elapsed() >= Duration::from_millis(4_500));
+    second.send_struct(Command::Auth, &auth).await;
+    let ack = raw::while_there(&mut [&mut first], second.ack(Command::Auth)).await;
+    assert!(ack.ok, "{ack:?}");
     is_out(&mut first).await;
 }
 
@@ -170,15 +168,15 @@ async fn who_has_changed_networks_is_let_in(nodes: usize) {
     )
     .await;
     let (_, bob) = cluster.friends("alice", "bob").await;
-    // Its connection stands, and nobody answers there any more, nor reads what is on its way.
-    let (_lost, ack) = log_in(&cluster, 1, &device("bob", 1)).await;
-    assert!(ack.ok);
+    // The old connection stays open, but never reads or responds, and the node's send buffer for it is full.
+    let mut lost = Raw::connect_with_small_window(cluster.nodes[1 % nodes].client_port).await;
+    lost.login("bob", "secret").await;
     let mut alice = cluster.login(0, "alice").await;
-    let file = vec![7; 7 << 20];
-    for _ in 0..2 {
-        alice.send(big_frame(Command::BigBinary, &bob, &file)).await;
-        alice.ping().await;
-    }
+    alice
+        .send(big_frame(Command::BigBinary, &bob, &vec![7; 7 << 20]))
+        .await;
+    // While data is still flowing, the node treats the connection as slow, not dead.
+    lost.await_stall().await;
     let (mut client, ack) = log_in(&cluster, 0, &device("bob", 1)).await;
     assert!(ack.ok, "{ack:?}");
     client.ping().await;
