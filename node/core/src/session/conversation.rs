@@ -47,7 +47,7 @@ pub(super) struct Channel {
 struct Handed {
     seq: Seq,
     confirmed: bool,
-    /// Offered often enough: it waits for the next login, and is not handed on again before.
+    /// Offered often enough: it is sent again only at the next login or request for offline messages.
     given_up: bool,
 }
 
@@ -169,8 +169,16 @@ impl Channel {
 
     /// What was handed on and not confirmed counts as not handed on, with all behind it.
     pub(super) fn roll_back(&mut self) {
-        let is_open = |handed: &Handed| !handed.confirmed && !handed.given_up;
-        if let Some(place) = self.handed.iter().position(is_open) {
+        self.roll_back_to(|handed| !handed.confirmed && !handed.given_up);
+    }
+
+    /// Makes the first abandoned entry, and everything after it, undelivered again.
+    pub(super) fn retry_abandoned(&mut self) {
+        self.roll_back_to(|handed| handed.given_up && !handed.confirmed);
+    }
+
+    fn roll_back_to(&mut self, is_first: impl Fn(&Handed) -> bool) {
+        if let Some(place) = self.handed.iter().position(is_first) {
             self.handed.truncate(place);
             self.position = Some(self.handed.back().map_or(self.confirmed, |last| last.seq));
         }

@@ -407,6 +407,28 @@ fn one_message_that_is_never_confirmed_holds_nothing_up() {
 }
 
 #[test]
+fn abandoned_message_is_returned_by_a_request_for_offline_messages() {
+    let config = Config::default();
+    let (mut rig, _) = Rig::ready(config, &[(CHAT, 0, 0)]);
+    let begun = rig.now;
+    rig.push(1..=2, 0);
+    rig.at(begun + config.confirm_timeout_ms);
+    rig.confirm(2);
+    for step in 2..=u64::from(config.max_sends) {
+        rig.at(begun + step * config.confirm_timeout_ms);
+    }
+    assert_eq!(rig.session.entries_in_memory(), 0, "message 1 is abandoned");
+    rig.event(Event::OfflineRequested);
+    assert_eq!(rig.undelivered(&[(CHAT, 0, 2)]), [fetch(0, 10)]);
+    let effects = rig.fetched(vec![entry(1), entry(2)], 0, 2);
+    let [Effect::SendOffline { sync_id, entries }] = &effects[..] else {
+        panic!("{effects:?}");
+    };
+    assert_eq!(entries[0].1, entry(1));
+    assert_eq!(rig.confirm(*sync_id), [moved(0, 2), Effect::SendOfflineEnd]);
+}
+
+#[test]
 fn what_was_offered_alone_in_vain_lets_the_next_one_through() {
     let config = Config::default();
     let (mut rig, _) = Rig::ready(config, &[(CHAT, 0, 0)]);

@@ -16,6 +16,9 @@ impl Session {
             self.offline = Offline::Searching(until);
             self.schedule(until);
             self.silent = false;
+            for channel in self.channels.values_mut() {
+                channel.retry_abandoned();
+            }
             if !self.search.is_running() {
                 self.search.want(now);
                 self.search_if_due(now, effects);
