@@ -20,7 +20,10 @@ export class Conversation {
 
   /** Takes in a message with a number, unless it is there: the server may give one twice. Whether it was new. */
   add(message) {
-    if (this.byNumber(message.mid)) return false;
+    const known = this.byNumber(message.mid);
+    if (known && known.id === message.id) return false;
+    // Another ID under the same number: the database lost the earlier message in a failover.
+    this.#drop(known);
     this.#insert(message);
     return true;
   }

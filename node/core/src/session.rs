@@ -114,6 +114,8 @@ pub enum Event {
     },
     /// [`Effect::MoveCursor`] was not answered.
     CursorFailed(ConversationId),
+    /// The database has lost commits of this conversation, typically in a failover to an asynchronous replica.
+    CommitsLost(ConversationId),
     /// The node drains: nothing new is handed on, confirmations are still taken.
     StopDelivery,
     /// The drain was called off: everything goes on.

@@ -1,19 +1,36 @@
 //! Moving delivered cursors: everything that was confirmed within a moment in one transaction per database.
 
 use super::Databases;
-use super::reads::tell;
+use super::reads::{commits_lost, tell};
 use crate::mailbox::Mailbox;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq};
 use tim_core::session::Event;
-use tim_store::{Advanced, CursorAdvance};
+use tim_store::{Advanced, CursorAdvance, PositionQuery};
 
 /// How long confirmations are gathered. Until then a device that breaks off is given its last messages again, which it
 /// knows by their ids; in return a transaction carries the confirmations of many.
 const GATHER: Duration = Duration::from_millis(50);
 /// Most cursors in one transaction.
 const CURSORS_PER_TRANSACTION: usize = 2_000;
+/// For this long after a failed transaction, cursors are checked against their conversation's head. The failure may have been a
+/// failover that lost the confirmed entries, and a cursor beyond the head would hide the next messages.
+const CHECK_HEADS_FOR: Duration = Duration::from_mins(1);
+
+/// When a cursor transaction on one database last failed.
+#[derive(Debug, Default)]
+pub(super) struct LastFailure(parking_lot::Mutex<Option<Instant>>);
+
+impl LastFailure {
+    fn record(&self) {
+        *self.0.lock() = Some(Instant::now());
+    }
+
+    fn is_recent(&self) -> bool {
+        self.0.lock().is_some_and(|at| at.elapsed() < CHECK_HEADS_FOR)
+    }
+}
 
 /// A cursor to be moved.
 #[derive(Debug)]
@@ -63,7 +80,39 @@ impl Databases {
         });
     }
 
-    async fn move_cursors(self: &Arc<Self>, name: &DatabaseName, jobs: Vec<MoveJob>) {
+    /// Returns the jobs whose entries exist in the database, and answers the others.
+    async fn within_heads(&self, name: &DatabaseName, jobs: Vec<MoveJob>) -> Vec<MoveJob> {
+        let query = |job: &MoveJob| PositionQuery {
+            conversation: job.conversation,
+            epoch: job.epoch,
+            account: job.account.clone(),
+        };
+        let queries: Vec<PositionQuery> = jobs.iter().map(query).collect();
+        let positions = self.positions(name, &queries).await;
+        if positions.is_none() {
+            self.queues(name).cursor_failure.record();
+        }
+        let mut positions = positions.into_iter().flatten();
+        let is_within = |job: &MoveJob| {
+            let event = match positions.next() {
+                Some(Ok(position)) if job.to > position.head => commits_lost(name, job.conversation),
+                // A fence that rejects the read rejects the move too.
+                Some(_) => return true,
+                None => Event::CursorFailed(job.conversation),
+            };
+            tell(&job.mailbox, event);
+            false
+        };
+        jobs.into_iter().filter(is_within).collect()
+    }
+
+    async fn move_cursors(self: &Arc<Self>, name: &DatabaseName, mut jobs: Vec<MoveJob>) {
+        if self.queues(name).cursor_failure.is_recent() {
+            jobs = Box::pin(self.within_heads(name, jobs)).await;
+            if jobs.is_empty() {
+                return;
+            }
+        }
         let advances: Vec<CursorAdvance> = jobs
             .iter()
             .map(|job| CursorAdvance {
@@ -83,10 +132,15 @@ impl Databases {
             }
             Err(_) => None,
         };
+        if answers.is_none() {
+            self.queues(name).cursor_failure.record();
+        }
         let mut answers = answers.into_iter().flatten();
         for job in jobs {
             let answer = answers.next();
-            if let (true, Some(Ok(Advanced::Elsewhere(cursor)))) = (job.last, &answer) {
+            if let (true, Some(Ok(Advanced::Elsewhere(cursor)))) = (job.last, &answer)
+                && *cursor > job.from
+            {
                 self.move_on(job, *cursor);
                 continue;
             }
@@ -95,6 +149,10 @@ impl Databases {
                     conversation: job.conversation,
                     cursor: job.to,
                 },
+                // Cursors only move forward.
+                Some(Ok(Advanced::Elsewhere(cursor))) if cursor < job.from => {
+                    commits_lost(name, job.conversation)
+                }
                 Some(Ok(Advanced::Elsewhere(cursor))) => Event::CursorMoved {
                     conversation: job.conversation,
                     cursor,

@@ -74,6 +74,7 @@ struct Queues {
     checks: Arc<Batcher<UndeliveredJob>>,
     fetches: Arc<Batcher<FetchJob>>,
     cursors: Arc<Batcher<MoveJob>>,
+    cursor_failure: cursors::LastFailure,
 }
 
 impl Default for Queues {
@@ -84,6 +85,7 @@ impl Default for Queues {
             fetches: Arc::new(Batcher::new(reads::FETCH_WORKERS)),
             // One at a time: each transaction carries everything that was confirmed meanwhile.
             cursors: Arc::new(Batcher::new(1)),
+            cursor_failure: cursors::LastFailure::default(),
         }
     }
 }

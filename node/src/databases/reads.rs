@@ -36,6 +36,12 @@ pub(super) fn tell(mailbox: &Mailbox, event: Event) {
     let _ = mailbox.post(Input::Core(Box::new(event)));
 }
 
+/// Logs that a database no longer has what a session has seen, and returns the event that resets the session.
+pub(super) fn commits_lost(database: &DatabaseName, conversation: ConversationId) -> Event {
+    tracing::warn!(%database, %conversation, "the database has lost commits; delivery resumes at its cursor");
+    Event::CommitsLost(conversation)
+}
+
 impl Databases {
     /// Reads entries of a conversation in order; the answer is posted.
     pub(crate) fn fetch_entries(
@@ -89,6 +95,10 @@ impl Databases {
             self.need_map.notify_one();
             return None;
         };
+        // In a room, the head is the last entry that the account sees, which a session may have passed.
+        if position.windows.is_none() && job.after.is_some_and(|after| after > position.head) {
+            return Some(commits_lost(name, job.conversation));
+        }
         let cursor = match job.after {
             Some(_) => position.cursor(&job.account, job.class),
             None => Box::pin(self.begins_at(name, job, &position)).await?,

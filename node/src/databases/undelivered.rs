@@ -220,7 +220,7 @@ impl Databases {
         stands
     }
 
-    async fn positions(
+    pub(super) async fn positions(
         &self,
         name: &DatabaseName,
         queries: &[PositionQuery],

@@ -74,6 +74,7 @@ mod operation {
     mod certificates;
     mod databases;
     mod failures;
+    mod lost_commits;
     mod telemetry;
     mod three_nodes;
 }

@@ -40,6 +40,10 @@ pub(super) struct Channel {
     pub(super) moving_until: Option<Moment>,
     /// Something failed; not before this moment again.
     pub(super) retry_at: Option<Moment>,
+    /// Sequence number and timestamp of the highest entry delivered or passed over.
+    newest: Option<(Seq, i64)>,
+    /// Set after a reset: delivery resumes at the database's cursor, but no later than this.
+    resume_by: Option<Seq>,
 }
 
 /// An entry that was handed on; or a run that was passed over, by its last place.
@@ -52,6 +56,39 @@ struct Handed {
 }
 
 impl Channel {
+    /// A channel that has forgotten its position and reads it from the database again.
+    pub(super) fn resuming_by(seq: Seq) -> Self {
+        Self {
+            resume_by: Some(seq),
+            ..Self::default()
+        }
+    }
+
+    /// As [`Self::resuming_by`], where the history is probably intact: notices that were settled stay so.
+    pub(super) fn rechecking(&self, seq: Seq) -> Self {
+        Self {
+            settled: self.settled,
+            ..Self::resuming_by(seq)
+        }
+    }
+
+    /// Whether only the database may set the position. A cursor that came with a message may predate the reset.
+    pub(super) fn was_reset(&self) -> bool {
+        self.resume_by.is_some()
+    }
+
+    /// Whether the entry reuses a sequence number. Timestamps increase within a conversation, so an entry that is newer than
+    /// the highest one seen, yet numbered no higher, proves that commits were lost.
+    pub(super) fn is_contradicted_by(&self, entry: &Entry) -> bool {
+        self.newest
+            .is_some_and(|(seq, timestamp_ns)| entry.seq <= seq && entry.timestamp_ns > timestamp_ns)
+    }
+
+    /// Whether the position has passed the entry without this session seeing it or any later one.
+    pub(super) fn has_passed_unseen(&self, entry: &Entry) -> bool {
+        self.is_past(entry) && self.newest.is_none_or(|(seq, _)| seq < entry.seq)
+    }
+
     /// Begins at a cursor, if it has not begun.
     pub(super) fn begin(&mut self, cursor: Seq) {
         if self.position.is_none() {
@@ -69,7 +106,10 @@ impl Channel {
         if is_new && self.position.is_none() {
             self.settled = position.settled;
         }
-        self.begin(position.cursor);
+        self.begin(
+            self.resume_by
+                .map_or(position.cursor, |seq| seq.min(position.cursor)),
+        );
         self.cursor = self.cursor.max(position.cursor);
         self.wanted = self.wanted.max(position.head);
     }
@@ -105,7 +145,12 @@ impl Channel {
     }
 
     /// The next entry is handed on; `confirmed` at once when nothing will be confirmed for it.
-    pub(super) fn hand_on(&mut self, seq: Seq, confirmed: bool) {
+    pub(super) fn hand_on(&mut self, entry: &Entry, confirmed: bool) {
+        self.newest = self.newest.max(Some((entry.seq, entry.timestamp_ns)));
+        self.advance(entry.seq, confirmed);
+    }
+
+    fn advance(&mut self, seq: Seq, confirmed: bool) {
         self.position = Some(seq);
         self.wanted = self.wanted.max(seq);
         match self.handed.back_mut() {
@@ -126,7 +171,7 @@ impl Channel {
             .position
             .is_some_and(|position| from <= position && position < to)
         {
-            self.hand_on(to, true);
+            self.advance(to, true);
         }
     }
 

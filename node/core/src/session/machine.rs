@@ -2,6 +2,7 @@
 
 mod accepted;
 mod hand_on;
+mod lost_commits;
 mod offline;
 mod search;
 
@@ -87,6 +88,10 @@ impl Session {
                 entries,
                 cursor,
             } => {
+                if let Some(first) = entries.first() {
+                    self.reset_if_reused(conversation, first);
+                    self.recheck_if_unseen(now, conversation, first, effects);
+                }
                 self.arrived(now, conversation, entries, cursor, effects);
             }
             Event::Accepted {
@@ -95,7 +100,11 @@ impl Session {
                 cursor,
                 repeated,
             } => {
-                self.accepted(now, conversation, entry, cursor, repeated, effects);
+                self.reset_if_reused(conversation, &entry);
+                self.accepted(now, conversation, Arc::clone(&entry), cursor, repeated, effects);
+                if !repeated {
+                    self.recheck_if_unseen(now, conversation, &entry, effects);
+                }
             }
             Event::Fetched {
                 position,
@@ -132,6 +141,7 @@ impl Session {
             Event::CursorFailed(conversation) => self.later(now, conversation, |channel| {
                 channel.moving_until = None;
             }),
+            Event::CommitsLost(conversation) => self.commits_lost(now, conversation, effects),
             Event::StopDelivery => self.stopped = true,
             Event::ResumeDelivery => {
                 self.stopped = false;

@@ -1,4 +1,5 @@
 mod echoes;
+mod lost_commits;
 mod outage;
 mod settled;
 mod too_large;

@@ -93,11 +93,21 @@ impl Unconfirmed {
     /// Takes one entry out of what waits, because its content is gone; whether it was there. An offline batch waits on
     /// without it: the next one follows its confirmation.
     pub(super) fn forget(&mut self, conversation: &ConversationId, seq: Seq) -> bool {
+        self.forget_where(|of, entry| of == conversation && entry.seq == seq)
+    }
+
+    /// Stops waiting for confirmations of a conversation's entries and echoes.
+    pub(super) fn forget_conversation(&mut self, conversation: &ConversationId) {
+        self.forget_where(|of, _| of == conversation);
+        self.echoes.retain(|echo| echo.conversation != *conversation);
+    }
+
+    fn forget_where(&mut self, matches: impl Fn(&ConversationId, &Entry) -> bool) -> bool {
         let before = self.entries;
         for frame in &mut self.frames {
             let (entries, bytes) = (&mut self.entries, &mut self.bytes);
             frame.entries.retain(|(of, entry)| {
-                let is_other = of != conversation || entry.seq != seq;
+                let is_other = !matches(of, entry);
                 if !is_other {
                     *entries -= 1;
                     *bytes -= entry.body.len();

@@ -29,7 +29,7 @@ impl Session {
         channel.wanted = channel.wanted.max(last.seq);
         if mutations.ignore_cursor() {
             channel.begin(Seq(first.seq.0 - 1));
-        } else if let Some(cursor) = cursor.filter(|_| may_begin) {
+        } else if let Some(cursor) = cursor.filter(|_| may_begin && !channel.was_reset()) {
             channel.begin(cursor);
         }
         for entry in entries {
@@ -192,7 +192,7 @@ impl Session {
             return false;
         }
         if !channel.shows(entry, &self.account, is_owed) {
-            channel.hand_on(entry.seq, true);
+            channel.hand_on(entry, true);
             if entry.sender == self.account {
                 self.owed.passed_over(conversation, entry.seq);
             }
@@ -208,7 +208,7 @@ impl Session {
             self.blocked = true;
             return false;
         }
-        channel.hand_on(entry.seq, false);
+        channel.hand_on(entry, false);
         self.owed.shown(conversation, entry.seq);
         self.write(now, conversation, entry.clone(), answers, effects);
         true

@@ -148,7 +148,7 @@ impl Session {
                 break;
             }
             passed_over |= !shown;
-            channel.hand_on(entry.seq, !shown);
+            channel.hand_on(&entry, !shown);
             if shown {
                 self.owed.shown(conversation, entry.seq);
                 sending.batch.push((conversation, entry));

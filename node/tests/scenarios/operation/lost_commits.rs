@@ -1,0 +1,68 @@
+//! A database returns to an earlier state under connected clients, as in a failover to an asynchronous replica.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::support::database::{Kind, Server};
+use crate::support::raw::Raw;
+use crate::support::{Cluster, PATIENCE};
+use std::time::{Duration, Instant};
+
+const TABLES: [&str; 3] = ["tim_conversation", "tim_message", "tim_member"];
+
+/// Runs the statements in one transaction.
+fn psql(dsn: &str, statements: &str) -> String {
+    let mut command = std::process::Command::new("psql");
+    let output = command.args([dsn, "-qtAc", statements]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Sends the texts and waits until each is echoed, delivered and durably confirmed. Returns their numbers.
+async fn exchange(dsn: &str, clients: &mut [Raw; 2], to: &str, texts: &[&str]) -> Vec<i64> {
+    let mut numbers = Vec::new();
+    for text in texts {
+        clients[0].say(to, text).await;
+        for client in &mut *clients {
+            let message = client.message().await;
+            assert_eq!(message.data_string.as_deref(), Some(*text));
+            numbers.extend(message.mid);
+        }
+    }
+    clients[0].ping().await;
+    let last = numbers.last().unwrap();
+    let deadline = Instant::now() + PATIENCE;
+    while psql(
+        dsn,
+        &format!("SELECT count(*) FROM tim_member WHERE position = {last}"),
+    )
+    .trim()
+        != "2"
+    {
+        assert!(Instant::now() < deadline, "the cursors do not reach {last}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    numbers
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn messages_after_lost_commits_are_acknowledged_and_delivered() {
+    let server = Server::start(Kind::Postgres).unwrap();
+    let dsn = server.dsn(&server.create_database().unwrap());
+    let mut cluster = Cluster::prepare(1, &["d0"]);
+    std::fs::write(cluster.directory.path().join("dsn/d0"), &dsn).unwrap();
+    cluster.run_all().await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    let mut clients = [cluster.login(0, "alice").await, cluster.login(0, "bob").await];
+    for client in &mut clients {
+        client.offline().await;
+    }
+
+    exchange(&dsn, &mut clients, &bob, &["kept"]).await;
+    let save = TABLES.map(|table| format!("CREATE TABLE old_{table} AS TABLE {table};"));
+    psql(&dsn, &save.concat());
+    let lost = exchange(&dsn, &mut clients, &bob, &["lost 1", "lost 2"]).await;
+    let restore = TABLES.map(|table| format!("DELETE FROM {table}; INSERT INTO {table} TABLE old_{table};"));
+    psql(&dsn, &restore.concat());
+    let later = exchange(&dsn, &mut clients, &bob, &["new 1", "new 2", "new 3"]).await;
+    assert_eq!(later[..lost.len()], lost, "the numbers are reused");
+}
