@@ -61,6 +61,28 @@ pub(super) fn ask<S: Subject>(connection: &mut Connection, nodes: TimNodes) -> R
     Ok(())
 }
 
+/// Takes a query without a type. It is about `First` if one of its leading IDs names such an object, and about `Second` otherwise.
+pub(super) fn ask_either<First: Subject, Second: Subject>(connection: &mut Connection, nodes: TimNodes) {
+    let leading = nodes.nodelist.iter().flatten().take(READ_AT_ONCE).cloned();
+    let found = First::read(
+        Arc::clone(&connection.node),
+        leading.filter_map(First::id).collect(),
+    );
+    connection.begin(Box::pin(async move {
+        let is_first = found.await.map(|found| !found.is_empty());
+        let continuation: Continuation = Box::new(move |connection| {
+            let asked = is_first.and_then(|is_first| match is_first {
+                true => ask::<First>(connection, nodes),
+                false => ask::<Second>(connection, nodes),
+            });
+            if let Err(refusal) = asked {
+                refusal.answer(connection, Command::Nodes.tim_type());
+            }
+        });
+        continuation
+    }));
+}
+
 /// Leaves out fields until what is told of one fits into a frame of the client.
 fn shorten<S: Subject>(found: &mut Found<S::Bean>, frame_bytes_max: usize) {
     let mut expendable = S::EXPENDABLE.iter();

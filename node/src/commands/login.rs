@@ -39,6 +39,9 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
                 accepted(connection, logged_in, auth, encoding, begun);
                 if let Some(live) = &mut connection.live {
                     live.learn(&connection.node, &frame);
+                    if connection.is_tomcat && encoding == Encoding::Thrift {
+                        live.use_small_frames(&connection.node);
+                    }
                 }
             }
             Err(refusal) => refused(connection, refusal, encoding, begun),

@@ -27,6 +27,13 @@ pub(super) fn begin(connection: &mut Connection, nodes: TimNodes) {
         node_kind::ROOM_INFO => information::ask::<room_info::Rooms>(connection, nodes),
         node_kind::MODIFY_USER => change(connection, nodes),
         node_kind::MODIFY_ROOM => room_info::change(connection, nodes),
+        // atim never sets the type.
+        0 if nodes.usermap.is_some() => change(connection, nodes),
+        0 if nodes.roommap.is_some() => room_info::change(connection, nodes),
+        0 if nodes.nodelist.is_some() => {
+            information::ask_either::<room_info::Rooms, Profiles>(connection, nodes);
+            Ok(())
+        }
         other => Err(Refusal::field(
             ErrorCode::Parameters,
             format!("nodes.ntype: {other}; valid: 4, 5, 6, 7"),

@@ -76,6 +76,8 @@ pub(crate) struct Connection {
     /// Set where the login came at a bad time.
     turned_away: Option<Box<TurnedAway>>,
     probe: Probe,
+    /// The handshake came from Tomcat's WebSocket client, which atim uses.
+    pub(crate) is_tomcat: bool,
     /// Where the client is, as its socket says.
     pub(crate) address: IpAddr,
     /// Its place among all connections, given back with it.
@@ -146,6 +148,7 @@ impl Connection {
             close_by: None,
             turned_away: None,
             probe: Probe::default(),
+            is_tomcat: false,
             begun: None,
             arriving: None,
             asking: Asking::default(),

@@ -105,6 +105,7 @@ fn websocket(node: Arc<Node>, arrival: &Arrival, upgrade: Upgrade) -> Response {
     let login_bytes_max = node.config.limits.login_frame_bytes_max as usize;
     arrival.flow.begin_frames(frame_bytes_max, login_bytes_max);
     let mut connection = Box::new(Connection::new(node, arrival, place));
+    connection.is_tomcat = upgrade.is_tomcat;
     if is_full {
         connection.turn_away(Refusal::overloaded(FULL).text());
     }

@@ -8,7 +8,7 @@ use super::listener::ClientStream;
 use axum::body::Body;
 use axum::extract::OptionalFromRequestParts;
 use axum::http::request::Parts;
-use axum::http::{Request, Response};
+use axum::http::{HeaderMap, Request, Response, header};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use std::convert::Infallible;
@@ -20,6 +20,18 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 pub(super) struct Upgrade {
     granted: Response<Body>,
     on_upgrade: OnUpgrade,
+    pub(super) is_tomcat: bool,
+}
+
+/// Recognises the handshake of Tomcat's client as atim configures it. Browsers send a `User-Agent`. timgo sends `Origin` after
+/// the key, which tells the two apart behind proxies that write `Connection: upgrade` in lower case.
+fn is_tomcat(headers: &HeaderMap) -> bool {
+    let place = |wanted| headers.keys().position(|name| name == wanted);
+    !headers.contains_key(header::USER_AGENT)
+        && headers
+            .get(header::CONNECTION)
+            .is_some_and(|value| value == "upgrade")
+        && place(&header::ORIGIN).is_some_and(|origin| Some(origin) < place(&header::SEC_WEBSOCKET_KEY))
 }
 
 impl Upgrade {
@@ -54,8 +66,10 @@ impl<S: Sync> OptionalFromRequestParts<S> for Upgrade {
         *request.headers_mut() = parts.headers.clone();
         let granted = create_response_with_body(&request, Body::empty).ok();
         let on_upgrade = parts.extensions.remove();
-        Ok(granted
-            .zip(on_upgrade)
-            .map(|(granted, on_upgrade)| Self { granted, on_upgrade }))
+        Ok(granted.zip(on_upgrade).map(|(granted, on_upgrade)| Self {
+            granted,
+            on_upgrade,
+            is_tomcat: is_tomcat(&parts.headers),
+        }))
     }
 }

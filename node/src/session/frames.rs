@@ -1,12 +1,13 @@
 //! Frames to a client, in the form that it takes.
 
+use super::truncate;
 use bytes::Bytes;
 use std::sync::Arc;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId};
 use tim_peer::envelope::{Envelope, EnvelopeError};
 use tim_wire::frame::server_frame;
-use tim_wire::{Command, Encoding, TimAck, TimMessage, TimNodes, WireStruct, message_list_payload};
+use tim_wire::{Command, Encoding, TimAck, TimNodes, WireStruct, message_list_payload};
 
 const PING: &[u8] = &[Command::Ping.number()];
 const OFFLINE_END: &[u8] = &[Command::OfflineEnd.number()];
@@ -24,31 +25,13 @@ pub(crate) struct Form {
 }
 
 impl Form {
-    /// A message as the client takes it: one that is too large comes without what is in it. So its user learns that there is one, and
-    /// from whom.
+    /// Truncates a message that is too large for the client.
     fn fitting(self, payload: Bytes) -> Bytes {
-        let fits = |payload: &Bytes| payload.len() + AROUND_MESSAGE_BYTES <= self.frame_bytes_max;
-        if fits(&payload) {
-            return payload;
-        }
-        let Ok(message) = TimMessage::decode_payload(&payload, self.encoding) else {
-            return payload;
-        };
-        let without_data = TimMessage {
-            data_string: None,
-            data_binary: None,
-            ..message
-        };
-        let shorter = without_data.encode_payload(self.encoding);
-        if fits(&shorter) {
-            return shorter;
-        }
-        let bare = TimMessage {
-            extend: None,
-            extra: None,
-            ..without_data
-        };
-        bare.encode_payload(self.encoding)
+        truncate::message(
+            payload,
+            self.encoding,
+            self.frame_bytes_max.saturating_sub(AROUND_MESSAGE_BYTES),
+        )
     }
 }
 
@@ -206,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn who_takes_only_small_frames_gets_a_large_message_without_what_is_in_it() {
+    fn who_takes_only_small_frames_gets_a_large_message_truncated() {
         let to = AccountId::new("b".repeat(64)).unwrap();
         let large = |bytes: usize| TimMessage {
             data_string: Some("x".repeat(bytes)),
@@ -227,7 +210,7 @@ mod tests {
             let payload = ServerFrame::parse(live).unwrap().payload;
             let message = TimMessage::decode_payload(&payload, Encoding::Thrift).unwrap();
             assert!(message.mid.is_some() && message.from_tid.is_some() && message.extend.is_some());
-            shortened.push(message.data_string.is_none());
+            shortened.push(message.data_string.unwrap().ends_with(truncate::MARKER));
         }
         assert!(shortened.is_sorted() && !shortened[0] && shortened[399]);
         let wide = TimMessage {

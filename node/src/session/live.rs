@@ -1,7 +1,9 @@
 //! The part of a connection that exists only after login.
 
 use super::deliveries::Deliveries;
-use super::{CloseReason, Envelope, Input, PendingQueue, Routes, Sender, SharedMeter, Traces, frames};
+use super::{
+    CloseReason, Envelope, Input, PendingQueue, Routes, Sender, SharedMeter, Traces, frames, truncate,
+};
 use crate::edge::Outbox;
 use crate::mailbox::Mailbox;
 use crate::node::Node;
@@ -126,9 +128,10 @@ impl Live {
                 out.close(CloseReason::LoggedOut);
             }
             Input::Stream { frame, form } => {
-                let frame = frame.bytes(form, self.encoding);
+                let (room, frame) = (frame.room().as_str(), frame.bytes(form, self.encoding));
                 if !self.takes(&frame) {
-                    node.metrics.frames_dropped.add(1, &[]);
+                    let notice = truncate::dropped(Command::Stream, Some(room), frame.len(), self.form());
+                    node.metrics.frames_dropped.add(1 + out.push_stream(notice), &[]);
                     return;
                 }
                 let dropped = out.push_stream(frame);
@@ -167,11 +170,16 @@ impl Live {
         self.handle(node, mailbox, event, out);
     }
 
+    /// The handshake has identified atim's WebSocket library: keeps frames small for the whole session.
+    pub(crate) fn use_small_frames(&mut self, node: &Node) {
+        self.frame_bytes_max = node.config.limits.atim_frame_bytes_max as usize;
+        self.may_be_atim = false;
+    }
+
     /// A request came in. Those of atim show that it is one, and every request for a list does so before that is answered.
     pub(crate) fn learn(&mut self, node: &Node, frame: &ClientFrame) {
         if frame.has_rest() {
-            self.frame_bytes_max = node.config.limits.atim_frame_bytes_max as usize;
-            self.may_be_atim = false;
+            self.use_small_frames(node);
         } else if self.may_be_atim && frame.command() != Some(Command::Auth) {
             // A login that shows nothing proves nothing.
             self.frame_bytes_max = usize::MAX;
@@ -187,20 +195,22 @@ impl Live {
         }
     }
 
-    /// Whether the client takes a frame of that size. One of a stream, or another that is not stored, it is not sent otherwise.
+    /// Whether the client takes a frame of that size.
     fn takes(&self, frame: &Bytes) -> bool {
         frame.len() <= self.frame_bytes_max
     }
 
     fn relayed(&mut self, node: &Node, relayed: &super::Relayed, out: &mut Outbox) {
         match relayed.frame(self.encoding) {
-            Ok(frame) if self.takes(&frame) => {
-                let dropped = out.push_relayed(frame);
+            Ok(frame) => {
+                let dropped = match self.takes(&frame) {
+                    true => out.push_relayed(frame),
+                    false => 1 + out.push_relayed(truncate::relayed(relayed, frame, self.form())),
+                };
                 if dropped > 0 {
                     node.metrics.frames_dropped.add(dropped, &[]);
                 }
             }
-            Ok(_) => node.metrics.frames_dropped.add(1, &[]),
             Err(error) => tracing::debug!(%error, "a relayed message is dropped"),
         }
     }

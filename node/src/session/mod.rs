@@ -13,6 +13,7 @@ mod sender;
 mod small_readers;
 mod stream_frame;
 mod table;
+mod truncate;
 mod whereabouts;
 
 pub(crate) use live::Live;

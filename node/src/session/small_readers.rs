@@ -1,8 +1,7 @@
 //! Clients that take no large frames, and have shown it only by closing their connection over one.
 //!
-//! Nearly all clients of atim show it with their login (see [`Live::learn`](super::Live::learn)). A few logins in a hundred fill
-//! Java's buffer to the last byte; then the next requests show it, but what has waited for the client may come before them. When such a
-//! client comes back to this node it is given what waits in a form that it takes, until a request shows what it is.
+//! atim is normally recognised by its handshake or by the padding of its login (see [`Live::learn`](super::Live::learn)). Both can fail
+//! behind a proxy that rewrites headers. When such a client reconnects to this node, it gets small frames until a request identifies it.
 
 use moka::sync::Cache;
 use std::time::Duration;

@@ -30,6 +30,10 @@ impl StreamFrame {
         }
     }
 
+    pub(crate) fn room(&self) -> &VirtualRoomId {
+        &self.room
+    }
+
     /// What is written to a client.
     pub(crate) fn bytes(&self, form: Form, encoding: Encoding) -> Bytes {
         let bytes = match (form, encoding) {

@@ -46,6 +46,7 @@ mod administration {
 mod conversations {
     //! What people say to each other, on one node and on three.
 
+    mod atim;
     mod damaged_messages;
     mod one_node;
     mod retention;

@@ -1,0 +1,120 @@
+//! Requests as the Java client atim sends them.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::support::Cluster;
+use crate::support::raw::Raw;
+use tim_wire::frame::SMALL_FRAME_BYTES;
+use tim_wire::structs::{business, node_kind};
+use tim_wire::{Command, Encoding, TimNodes, TimReq, TimRoomBean, TimUserBean, WireStruct};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio_tungstenite::tungstenite::protocol::Role;
+use tokio_tungstenite::{MaybeTlsStream, WebSocketStream};
+
+const ORIGIN: &str = "Origin: https://example.org\r\n";
+const KEY: &str = "Sec-WebSocket-Key: 89tQYTX6jyQgQdIykpeYXQ==\r\n";
+
+/// Logs in without padding, after a handshake that starts with `headers`.
+async fn log_in(cluster: &Cluster, name: &str, headers: [&str; 2]) -> Raw {
+    let address = ("127.0.0.1", cluster.nodes[0].client_port);
+    let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
+    let request = format!(
+        "GET /tim HTTP/1.1\r\n{}Connection: upgrade\r\nSec-WebSocket-Version: 13\r\nHost: localhost\r\nUpgrade: websocket\r\n\r\n",
+        headers.concat()
+    );
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut response = Vec::new();
+    while !response.ends_with(b"\r\n\r\n") {
+        response.push(stream.read_u8().await.unwrap());
+    }
+    let socket = WebSocketStream::from_raw_socket(MaybeTlsStream::Plain(stream), Role::Client, None);
+    let mut client = Raw::on(socket.await);
+    client.login(name, "secret").await;
+    client
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn oversized_frames_are_truncated_or_reported_whatever_the_login_length() {
+    let cluster = Cluster::start(1, &["d0"]).await;
+    let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
+    // timgo behind nginx differs from atim only in the order of these two headers.
+    let mut timgo = log_in(&cluster, "alice", [KEY, ORIGIN]).await;
+    let text = "字".repeat(3_000);
+    timgo.say(&bob_id, &text).await;
+    assert_eq!(timgo.message().await.data_string.unwrap(), text);
+
+    let mut atim = log_in(&cluster, "bob", [ORIGIN, KEY]).await;
+    atim.is_like_atim = true;
+    let message = atim.offline().await.remove(0);
+    let received = message.data_string.unwrap();
+    let start = received.strip_suffix("… [truncated]").unwrap();
+    assert!(text.starts_with(start) && start.len() > SMALL_FRAME_BYTES - 512);
+    assert!(message.extend.unwrap()["tim.truncated"].parse::<usize>().unwrap() > text.len());
+
+    timgo.send_big(Command::BigString, &bob_id, text.as_bytes()).await;
+    let received = String::from_utf8(atim.big(Command::BigString).await.1).unwrap();
+    assert!(text.starts_with(received.strip_suffix("... [truncated]").unwrap()));
+    timgo
+        .send_big(Command::BigBinary, &bob_id, &vec![7; 100_000])
+        .await;
+    let notice = atim.ack(Command::BigBinary).await;
+    assert_eq!(
+        (notice.error.unwrap().code, notice.n),
+        (Some(4114), Some(alice_id))
+    );
+}
+
+async fn query(client: &mut Raw, id: &str) -> TimNodes {
+    let query = TimNodes {
+        nodelist: Some(vec![id.to_owned()]),
+        ..TimNodes::default()
+    };
+    client.send_struct(Command::Nodes, &query).await;
+    TimNodes::decode_payload(&client.frame(Command::Nodes).await.payload, Encoding::Thrift).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn profile_requests_without_a_type_are_inferred_from_their_content() {
+    let cluster = Cluster::start(1, &["d0"]).await;
+    let account = cluster.register(0, "alice").await;
+    let mut client = cluster.login(0, "alice").await;
+    let create = TimReq {
+        rtype: Some(business::NEW_ROOM),
+        node: Some("old".to_owned()),
+        req_int: Some(2),
+        ..TimReq::default()
+    };
+    client.send_struct(Command::Business, &create).await;
+    let room = client.ack(Command::Business).await.n.unwrap();
+    let new = Some("new".to_owned());
+    let profile = TimUserBean {
+        name: new.clone(),
+        ..TimUserBean::default()
+    };
+    let details = TimRoomBean {
+        topic: new.clone(),
+        ..TimRoomBean::default()
+    };
+    for (usermap, roommap) in [
+        (Some([(String::new(), profile)].into()), None),
+        (None, Some([(room.clone(), details)].into())),
+    ] {
+        let change = TimNodes {
+            usermap,
+            roommap,
+            ..TimNodes::default()
+        };
+        client.send_struct(Command::Nodes, &change).await;
+        assert!(client.ack(Command::Nodes).await.ok);
+    }
+    let users = query(&mut client, &account).await;
+    assert_eq!(
+        (users.ntype, &users.usermap.unwrap()[&account].name),
+        (node_kind::USER_INFO, &new)
+    );
+    let rooms = query(&mut client, &room).await;
+    assert_eq!(
+        (rooms.ntype, &rooms.roommap.unwrap()[&room].topic),
+        (node_kind::ROOM_INFO, &new)
+    );
+}
