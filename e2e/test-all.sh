@@ -79,7 +79,11 @@ nextest() {
 }
 
 # shared_servers DIRECTORY NAME ARGUMENT...: runs a test binary whose tests share servers, in one process.
-shared_servers() { timeout 1800 env --chdir="$1" "$BINARIES/tests/$2" --quiet "${@:3}"; }
+shared_servers() {
+    local skip=(--skip ::full_)
+    [ -z "${TIM_TEST_FULL:-}" ] || skip=()
+    timeout 1800 env --chdir="$1" "$BINARIES/tests/$2" --quiet "${skip[@]}" "${@:3}"
+}
 
 install_tier() {
     step "check disk space" make_room && step "install prerequisites" e2e/install-prerequisites
@@ -87,8 +91,8 @@ install_tier() {
 
 tests_tier() {
     local filter='not (binary(=conformance) | binary(=suite) | binary(=kubernetes) | test(=write_files))'
-    # Single-node variants of three-node scenarios, the simulator's checks of itself, and the long gossip simulation.
-    local full_only='test(/^\w+::\w+::one_node::/) | (package(tim-simulator) & test(/is_found$|_trace$/)) | test(in_ten_minutes_at)'
+    # Single-node variants of three-node scenarios, the simulator's checks of itself, the long gossip simulation, and `full_*`.
+    local full_only='test(/^\w+::\w+::one_node::/) | (package(tim-simulator) & test(/is_found$|_trace$/)) | test(in_ten_minutes_at) | test(/(^|::)full_/)'
     [ -n "${TIM_TEST_FULL:-}" ] || filter+=" & not ($full_only)"
     export TIM_TEST_PROGRAMS=$BINARIES TIM_TEST_PYTHON=/usr/bin/python3 TIM_TEST_AXE=$TOOLS/browser/node_modules/axe-core/axe.min.js
     # The ignored tests are those that need a browser or another language, and `write_files`, which rewrites the CRDs.
