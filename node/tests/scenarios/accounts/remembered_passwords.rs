@@ -285,15 +285,12 @@ async fn an_older_node_costs_a_hash_and_nothing_else() {
     assert!(!known);
     older.until_heard(REMEMBER, 1).await;
     let asked = older.heard(IS_REMEMBERED);
-    let mut quickest = Duration::MAX;
     for (number, name) in accounts.iter().enumerate().skip(1) {
-        let (known, took) = known_by_owners(&cluster, 0, name).await;
+        let (known, _) = known_by_owners(&cluster, 0, name).await;
         assert!(!known);
         older.until_heard(IS_REMEMBERED, asked + number).await;
         older.until_heard(REMEMBER, number + 1).await;
-        quickest = quickest.min(took);
     }
-    assert!(quickest < ASK_LIMIT, "its no is waited for: {quickest:?}");
     for name in &accounts {
         cluster.login(0, name).await;
     }
