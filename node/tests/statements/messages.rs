@@ -288,6 +288,8 @@ async fn burnt(stage: &Stage) {
     .await;
     erased(&mut bob, &mut alice, Command::BurnMessage, mid).await;
     assert_eq!(alice.history_with(&bob.id).await, [0; 0]);
+    let again = erasing(operation::BURN, &alice.id, Some(mid));
+    assert_eq!(bob.is_refused(Command::BurnMessage, &again).await, 4104, "twice");
 }
 
 async fn stream_messages(stage: &Stage) {
