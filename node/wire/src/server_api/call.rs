@@ -72,16 +72,17 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// Another password.
+    /// Another password. The Thrift declaration names the positions fromnode, domain, oldpwd, newpwd, but upstream tim and its
+    /// client tssgo both pass them in the order below.
     pub struct ModifyPwd {
         /// Whose.
         optional 1 "fromnode" node: String,
-        /// The domain.
-        optional 2 "domain" domain: String,
         /// The present one.
-        optional 3 "oldpwd" oldpwd: String,
+        optional 2 "oldpwd" oldpwd: String,
         /// The new one.
-        optional 4 "newpwd" newpwd: String,
+        optional 3 "newpwd" newpwd: String,
+        /// The domain.
+        optional 4 "domain" domain: String,
     }
 }
 
