@@ -302,9 +302,23 @@ async fn let_push(caller: &Caller<Admin>, given: WithRoom, may: bool) -> Result<
     Ok(Ack::named(&told))
 }
 
-/// Has a connection ask by itself; the answer goes to it as well.
+/// Has a connection ask by itself; the answer goes to it as well. `wsid` 0 means every connection of `fromnode`.
 async fn subscribe(caller: &Caller<Admin>, given: VirtualRoomSub, number: i32) -> Result<Ack, Problem> {
-    let session = connection(given.wsid, "wsid")?;
+    let (sessions, concerned) = match given.wsid.unwrap_or_default() {
+        0 => {
+            let account = account("fromnode", given.node)?;
+            let online = Box::pin(operations::sessions(&caller.node, &account)).await?;
+            if online.is_empty() {
+                return Err(Problem::field("fromnode", "the account has no open connection"));
+            }
+            let sessions = online.into_iter().map(|entry| entry.session).collect();
+            (sessions, Concerned::from(&account))
+        }
+        _ => {
+            let session = connection(given.wsid, "wsid")?;
+            (vec![session], Concerned::default().connection(session))
+        }
+    };
     let room = text("vNode", given.room)?;
     let id = operations::virtual_room("vNode", &room)?;
     let asked = TimReq {
@@ -321,9 +335,12 @@ async fn subscribe(caller: &Caller<Admin>, given: VirtualRoomSub, number: i32) -
         if number == virtual_room::SUBSCRIBE {
             operations::find_virtual_room(&node, id).await?;
         }
-        operations::send_as(node, session, frame).await
+        for session in sessions {
+            operations::send_as(Arc::clone(&node), session, frame.clone()).await?;
+        }
+        Ok(())
     };
-    let concerned = Concerned::default().connection(session).room(&room);
+    let concerned = concerned.room(&room);
     caller.change("subscribe_connection", concerned, work).await?;
     Ok(Ack::named(&room))
 }

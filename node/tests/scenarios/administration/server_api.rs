@@ -153,7 +153,7 @@ async fn accounts_are_made_changed_and_logged_in_by_token() {
             session.close().await;
         }
     }
-    let change = |old: &str, new: &str| texts(&[&alice, DOMAIN, old, new]);
+    let change = |old: &str, new: &str| texts(&[&alice, old, new, DOMAIN]);
     assert_eq!(client.refused("ModifyPwd", change("wrong", "new")), 4112);
     client.done("ModifyPwd", change("secret", "new"));
     client.done("ModifyPwd", change("", "newer"));
@@ -561,6 +561,13 @@ async fn virtual_rooms_are_made_subscribed_to_and_removed() {
     of_bob.frame(Command::BigBinaryStream).await;
     client.done("VirtualroomUnSub", connection(&room));
     assert!(of_bob.ack(Command::VirtualRoom).await.ok);
+    // Without a connection ID, the account's sessions subscribe.
+    let by_account =
+        |account: &String| Value::Struct(vec![(1, Value::I64(0)), (2, account.into()), (4, (&room).into())]);
+    client.done("VirtualroomSub", by_account(&bob));
+    assert!(of_bob.ack(Command::VirtualRoom).await.ok);
+    of_bob.send_struct(Command::Stream, &stream).await;
+    of_bob.frame(Command::Stream).await;
     client.done("VirtualroomDelAuth", texts(&[&alice, DOMAIN, &room, &bob]));
     client.done("VirtualroomRemove", texts(&[&alice, DOMAIN, &room]));
     assert_eq!(client.refused("VirtualroomSub", connection(&room)), 4104);
