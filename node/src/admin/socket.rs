@@ -4,7 +4,7 @@
 //! One frame after the other, in the task of the connection. What is to be told waits in a bounded queue of its own; who
 //! is further behind is closed, and nobody else waits for it.
 
-use super::access::{Concerned, Interface, Observed, address};
+use super::access::{Concerned, Credential, Interface, Observed, address};
 use super::problem::Problem;
 use super::routes::AdminState;
 use crate::mailbox::Mailbox;
@@ -104,6 +104,7 @@ struct Talk {
     begun: Instant,
     /// The console user, once it has given its password.
     name: Option<String>,
+    credential: Option<Credential>,
     /// Who has pushed into which room: told once, as frames are many.
     audited: HashSet<(AccountId, VirtualRoomId)>,
     watcher: Option<Watcher>,
@@ -130,6 +131,7 @@ impl Talk {
             mailbox: Arc::default(),
             begun: Instant::now(),
             name: None,
+            credential: None,
             audited: HashSet::new(),
             watcher: None,
         }
@@ -183,6 +185,14 @@ impl Talk {
     }
 
     async fn handle(&mut self, socket: &mut WebSocket, happened: Happened) -> Result<(), End> {
+        let access = &self.state.access;
+        if self
+            .credential
+            .as_ref()
+            .is_some_and(|used| !access.is_current(used))
+        {
+            return Err(End(Some((POLICY, "the credential was removed or changed"))));
+        }
         match happened {
             Happened::TooLate => Err(End(Some((POLICY, "authentication timed out")))),
             Happened::News(None) => Err(End(Some((TOO_SLOW, "presence events were dropped")))),
@@ -247,7 +257,8 @@ impl Talk {
             .access
             .by_password(&self.node, (&name, &password), self.from);
         match Box::pin(fits).await {
-            Ok(()) => {
+            Ok(credential) => {
+                self.credential = Some(credential);
                 Concerned::default().log(&name, "open_websocket", "done");
                 self.name = Some(name);
                 AdmAck {

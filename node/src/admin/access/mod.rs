@@ -53,6 +53,14 @@ struct Known {
     trouble: Option<Report>,
 }
 
+/// The configured credential that a connection authenticated with. Long-lived connections check it with [`Access::is_current`].
+#[derive(Debug)]
+pub(super) enum Credential {
+    /// The SHA-256 of a token with the `admin` role.
+    Token([u8; 32]),
+    User(tim_config::ConsoleUser),
+}
+
 /// The door to the administrators' interfaces.
 #[derive(Debug)]
 pub(crate) struct Access {
@@ -178,6 +186,18 @@ impl Access {
         &self.config
     }
 
+    /// Returns whether a credential is still configured, with the same secret and role.
+    pub(super) fn is_current(&self, credential: &Credential) -> bool {
+        let known = self.known.load();
+        match credential {
+            Credential::Token(sha256) => known
+                .tokens
+                .iter()
+                .any(|token| token.sha256 == *sha256 && token.role == Role::Admin),
+            Credential::User(configured) => known.users.iter().any(|user| user.configured == *configured),
+        }
+    }
+
     /// Who presents a token.
     fn by_token(
         &self,
@@ -217,7 +237,7 @@ impl Access {
         node: &Node,
         (name, password): (&str, &str),
         from: IpAddr,
-    ) -> Result<(), Problem> {
+    ) -> Result<Credential, Problem> {
         let known = self.known.load_full();
         if known
             .by_token(password)
@@ -225,12 +245,13 @@ impl Access {
             .map(|(name, role)| (name.as_str(), *role))
             == Some((name, Role::Admin))
         {
-            return Ok(self.may_be_right(node, password, from)?);
+            self.may_be_right(node, password, from)?;
+            return Ok(Credential::Token(Sha256::digest(password.as_bytes()).into()));
         }
         self.failures.look(from, &node.metrics)?;
         let user = known.users.iter().find(|user| user.configured.name == name);
-        if user.is_some_and(|user| user.is_known_by(&self.password_tags, password)) {
-            return Ok(());
+        if let Some(user) = user.filter(|user| user.is_known_by(&self.password_tags, password)) {
+            return Ok(Credential::User(user.configured.clone()));
         }
         // What is certainly wrong counts before it waits for a hash: of many guesses at once none is free.
         let is_wrong = user.is_none_or(User::is_verified);
@@ -241,11 +262,11 @@ impl Access {
         let fits = node
             .accounts
             .fits(Asker::client(from), password.to_owned(), stored);
-        if fits.await? {
-            if let Some(user) = user {
-                user.fits(&self.password_tags, password);
-            }
-            return Ok(());
+        if fits.await?
+            && let Some(user) = user
+        {
+            user.fits(&self.password_tags, password);
+            return Ok(Credential::User(user.configured.clone()));
         }
         if !is_wrong {
             let _ = self.failures.take(from, &node.metrics);

@@ -9,7 +9,7 @@ mod machine;
 mod methods;
 mod people;
 
-use super::access::{Access, Caller, Interface, Observed};
+use super::access::{Access, Caller, Credential, Interface, Observed};
 use super::problem::Problem;
 use crate::edge::{BoundListener, TlsSource};
 use crate::node::Node;
@@ -72,7 +72,15 @@ async fn talk(mut stream: impl AsyncRead + AsyncWrite + Unpin, from: IpAddr, doo
     let idle = Duration::from_millis(door.node.config.listeners.server_api.idle_timeout_millis);
     let mut machine = Machine::new(door.access.config().body_bytes_max as usize);
     let mut buffer = vec![0; READ_BYTES];
+    let mut credential: Option<Credential> = None;
     loop {
+        if credential
+            .as_ref()
+            .is_some_and(|used| !door.access.is_current(used))
+        {
+            tracing::info!("closing a server API connection whose credential was removed or changed");
+            return;
+        }
         let (answer, ends) = match machine.step() {
             Step::Wait => {
                 match tokio::time::timeout(idle, stream.read(&mut buffer)).await {
@@ -89,7 +97,13 @@ async fn talk(mut stream: impl AsyncRead + AsyncWrite + Unpin, from: IpAddr, doo
             }
             Step::Authenticate(message, bean) => {
                 let outcome = Box::pin(authenticate(door, bean, from)).await;
-                let outcome = outcome.map_err(|problem| problem.wire());
+                let outcome = match outcome {
+                    Ok((name, used)) => {
+                        credential = Some(used);
+                        Ok(name)
+                    }
+                    Err(problem) => Err(problem.wire()),
+                };
                 (
                     machine.authenticated(&message, outcome, door.node.server_mark),
                     false,
@@ -109,14 +123,14 @@ async fn talk(mut stream: impl AsyncRead + AsyncWrite + Unpin, from: IpAddr, doo
     }
 }
 
-async fn authenticate(door: &Door, bean: AuthBean, from: IpAddr) -> Result<String, Problem> {
+async fn authenticate(door: &Door, bean: AuthBean, from: IpAddr) -> Result<(String, Credential), Problem> {
     let (name, password) = (
         bean.username.unwrap_or_default(),
         bean.password.unwrap_or_default(),
     );
     let fits = door.access.by_password(&door.node, (&name, &password), from);
     match Box::pin(fits).await {
-        Ok(()) => Ok(name),
+        Ok(credential) => Ok((name, credential)),
         Err(problem) => {
             Observed::refused(Interface::ServerApi, &door.node, (None, from), problem.name());
             Err(problem)

@@ -5,6 +5,7 @@
 use crate::support::PATIENCE;
 use crate::support::administered::Administered;
 use crate::support::raw::{self, Raw};
+use crate::support::thrift_client::{ThriftClient, texts};
 use bytes::Bytes;
 use futures::{SinkExt as _, StreamExt as _};
 use std::collections::{BTreeMap, BTreeSet};
@@ -326,4 +327,32 @@ async fn who_does_not_read_is_closed_and_the_others_hear_everything() {
     tokio::time::timeout(PATIENCE, rest)
         .await
         .expect("the end in time");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn open_connections_end_when_their_credential_is_removed() {
+    let server_api = "enabled = true\nidle_timeout_millis = 60000";
+    let it =
+        Administered::start_with_server_api(1, "tim_2_1_websocket = true\ntim_2_0_api = true", server_api)
+            .await;
+    let port = it.cluster.nodes[0].server_api_port;
+    let mut console = Console::known(&it, 0).await;
+    let mut as_user = ThriftClient::authenticated(port);
+    let mut with_token = ThriftClient::connect(port);
+    with_token.auth("admin", &it.admin);
+
+    let file = it.cluster.directory.path().join("administrators.toml");
+    let before = std::fs::read_to_string(&file).unwrap();
+    crate::support::replace_file(&file, before.split_once("[[users]]").unwrap().0);
+    let reloaded = async {
+        while it.post_with("/timOnline", &[], b"").await.0 != 401 {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, reloaded).await.unwrap();
+
+    assert!(as_user.try_call("SysBlockList", &texts(&[])).is_err());
+    console.send(vec![11]).await;
+    assert!(matches!(console.told().await, Told::Closed(Some(1008))));
+    with_token.call("SysBlockList", texts(&[])).unwrap();
 }
