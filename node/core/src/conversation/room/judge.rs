@@ -337,6 +337,10 @@ impl Operation<'_> {
         if self.room.private && !is_manager {
             return Err(Refusal::NotAllowed);
         }
+        // Any account may add others to an open room, except one that the room has banned.
+        if self.row(self.sender).standing.is_banned() {
+            return Err(Refusal::Blocked);
+        }
         let row = self.row(self.target);
         if row.standing.is_member() {
             return Err(Refusal::AlreadyMember);
