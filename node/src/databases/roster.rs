@@ -1,9 +1,11 @@
 //! Whom an account knows: its list of conversations, and what stands in each of them.
 
 use super::Databases;
+use std::collections::HashSet;
 use tim_catalogue::Report;
-use tim_core::conversation::{Relation, Relations, Side};
+use tim_core::conversation::{Relation, Relations, Side, may_send_as_vouched};
 use tim_core::id::{AccountId, ConversationId};
+use tim_core::placement;
 use tim_store::{AccountList, Listed, ListedConversation};
 
 /// An account that another one has, or had, something to do with.
@@ -55,6 +57,30 @@ impl Databases {
             .collect();
         known.sort_by(|one, other| one.account.cmp(&other.account));
         Ok(known)
+    }
+
+    /// Returns those of `accounts` that have blocked `sender`.
+    pub(crate) async fn blockers_of(
+        &self,
+        sender: &AccountId,
+        accounts: &[AccountId],
+    ) -> Result<HashSet<AccountId>, Report> {
+        let conversations: Vec<ConversationId> = accounts
+            .iter()
+            .map(|account| placement::direct_conversation(sender, account))
+            .collect();
+        let states = self
+            .of_each(
+                &conversations,
+                |conversation| &conversation.0[..],
+                |database, asked| async move { database.open_conversations(&asked).await },
+            )
+            .await?;
+        let blockers = accounts
+            .iter()
+            .zip(states)
+            .filter(|(account, state)| may_send_as_vouched(state, sender, account).is_err());
+        Ok(blockers.map(|(account, _)| account.clone()).collect())
     }
 
     /// The list of conversations of an account.
