@@ -63,9 +63,9 @@ pub(crate) async fn room(
     request: TimReq,
 ) -> Result<RoomId, Refusal> {
     node.accounts.users.refuse_room_changes()?;
-    let asked = rooms::check(&node.ids, actor, number, request)?;
+    let mut asked = rooms::check(&node.ids, actor, number, request)?;
     exists(node, actor).await?;
-    Box::pin(rooms::prepare(node, &asked)).await?;
+    Box::pin(rooms::prepare(node, &mut asked)).await?;
     let room = asked.room.clone();
     Box::pin(submit(node, actor, asked.draft())).await?;
     Ok(room)
@@ -195,7 +195,12 @@ pub(crate) async fn tell_presence(
     accounts: Vec<AccountId>,
     presence: &TimPresence,
 ) -> Result<(), Refusal> {
-    for (account, sessions) in node.look_up_all(accounts).await {
+    let mut found = node.look_up_all(accounts).await;
+    let sender = presence.from_tid.as_ref();
+    if let Some(sender) = sender.and_then(|tid| AccountId::new(&tid.node).ok()) {
+        Box::pin(super::presence::remove_blockers(node, &sender, &mut found)).await?;
+    }
+    for (account, sessions) in found {
         if sessions.is_empty() {
             continue;
         }

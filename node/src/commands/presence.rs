@@ -93,19 +93,38 @@ async fn tell(
         Targets::Friends => lists::friends_of(node, account).await?,
         Targets::Named(accounts) => accounts,
     };
-    let found = node.look_up_all(accounts).await;
+    let mut found = node.look_up_all(accounts).await;
     // Who is online exists; only the others are looked for.
     let absent: Vec<AccountId> = found
         .iter()
         .filter(|(_, sessions)| named && sessions.is_empty())
         .map(|(account, _)| account.clone())
         .collect();
+    // A block ends a friendship, but not one that an external user database defines.
+    if named || node.accounts.users.refuse_friends().is_err() {
+        Box::pin(remove_blockers(node, account, &mut found)).await?;
+    }
     send(node, &found, &presence);
     if node.accounts.all_exist(node, absent).await? {
         Ok(())
     } else {
         Err(Refusal::plain(ErrorCode::Account, "no_such_account"))
     }
+}
+
+/// Keeps the recipients that are online and have not blocked the sender. The sender gets no error for the others, because some
+/// clients exit when a presence fails.
+pub(super) async fn remove_blockers(
+    node: &Node,
+    sender: &AccountId,
+    found: &mut Vec<(AccountId, Vec<SessionEntry>)>,
+) -> Result<(), Refusal> {
+    found.retain(|(_, sessions)| !sessions.is_empty());
+    let online: Vec<AccountId> = found.iter().map(|(account, _)| account.clone()).collect();
+    let blockers = node.databases.blockers_of(sender, &online).await;
+    let blockers = blockers.map_err(|report| Refusal::database(&report))?;
+    found.retain(|(account, _)| !blockers.contains(account));
+    Ok(())
 }
 
 /// One frame per receiver, which names that receiver alone.

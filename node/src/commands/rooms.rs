@@ -1,5 +1,5 @@
 //! Command 41, operations on rooms: who is in them. Whether an operation is allowed is judged by the room's home; here is
-//! only what needs no room: ids that can be none, accounts that do not exist, and the lists of conversations, which are
+//! only what needs no room: ids that can be none, accounts that do not exist, blocks between accounts, and the lists of conversations, which are
 //! supersets and so are written before.
 
 use super::message::{self, Draft};
@@ -10,7 +10,7 @@ use crate::node::Node;
 use crate::session::{Envelope, Pending, frames};
 use bytes::Bytes;
 use std::sync::Arc;
-use tim_core::conversation::{self, Operation, RoomBody, RoomCreation, RoomOperation, RoomProfile};
+use tim_core::conversation::{self, Operation, Room, RoomBody, RoomCreation, RoomOperation, RoomProfile};
 use tim_core::id::{AccountId, ContentHash, RoomId};
 use tim_core::placement;
 use tim_store::{Listed, ListedConversation, Listing};
@@ -29,6 +29,7 @@ const IN_ROOM: i32 = 3;
 pub(super) struct Asked {
     pub(super) room: RoomId,
     pub(super) operation: RoomOperation,
+    sender: AccountId,
     /// Whom it concerns.
     target: AccountId,
     /// Whose list of conversations must name the room first.
@@ -37,12 +38,22 @@ pub(super) struct Asked {
     is_stranger: bool,
     body: Bytes,
     content_hash: ContentHash,
+    /// The body and hash of the same notice without the sender's text, if it has any.
+    without_text: Option<(Bytes, ContentHash)>,
 }
 
 impl Asked {
     /// Whether something has to be looked up or written before the room's home is asked.
     fn needs_preparation(&self) -> bool {
-        self.lists.is_some() || self.is_stranger
+        let sends_text = self.notifies_target() && self.without_text.is_some();
+        self.lists.is_some() || self.is_stranger || sends_text
+    }
+
+    fn notifies_target(&self) -> bool {
+        matches!(
+            self.operation,
+            RoomOperation::Pull | RoomOperation::Kick | RoomOperation::Refuse
+        )
     }
 
     pub(super) fn draft(self) -> Draft {
@@ -70,7 +81,7 @@ pub(super) fn begin(connection: &mut Connection, rtype: i32, mut request: TimReq
     let Some(live) = &connection.live else { return };
     let changes = connection.node.accounts.users.refuse_room_changes();
     let asked = changes.and_then(|()| check(&connection.node.ids, &Actor::of(live), rtype, request));
-    let asked = match asked {
+    let mut asked = match asked {
         Ok(asked) => asked,
         Err(refusal) => return refuse(connection, rtype, names, refusal),
     };
@@ -79,7 +90,7 @@ pub(super) fn begin(connection: &mut Connection, rtype: i32, mut request: TimReq
     }
     let node = Arc::clone(&connection.node);
     connection.begin(Box::pin(async move {
-        let prepared = Box::pin(prepare(&node, &asked)).await;
+        let prepared = Box::pin(prepare(&node, &mut asked)).await;
         let continuation: Continuation = Box::new(move |connection| match prepared {
             Ok(()) => message::enqueue(connection, asked.draft(), Span::none()),
             Err(refusal) => refuse(connection, rtype, names, refusal),
@@ -127,8 +138,12 @@ pub(super) fn check(ids: &IdScheme, actor: &Actor, rtype: i32, request: TimReq) 
     };
     let mut notice = TimMessage::direct(target.as_str(), operation::BUSINESS);
     notice.room_tid = Some(Tid::of(room.as_str()));
-    notice.data_string = request.req_str.filter(|text| !text.is_empty());
     let to = Some(Tid::of(target.as_str()));
+    let text = request.req_str.filter(|text| !text.is_empty());
+    let without_text = text
+        .is_some()
+        .then(|| Envelope::seal(notice.clone(), &actor.tid, to.clone(), None));
+    notice.data_string = text;
     let (body, content_hash) = Envelope::seal(notice, &actor.tid, to, None);
     Ok(Asked {
         room,
@@ -139,9 +154,11 @@ pub(super) fn check(ids: &IdScheme, actor: &Actor, rtype: i32, request: TimReq) 
             _ => None,
         },
         is_stranger: matches!(operation, RoomOperation::Pull | RoomOperation::Ban),
+        sender: actor.account.clone(),
         target,
         body,
         content_hash,
+        without_text,
     })
 }
 
@@ -169,16 +186,18 @@ fn creation(ids: &IdScheme, actor: &Actor, request: TimReq) -> Result<Asked, Ref
     Ok(Asked {
         room,
         operation: RoomOperation::Create,
+        sender: actor.account.clone(),
         target: actor.account.clone(),
         lists: Some(actor.account.clone()),
         is_stranger: false,
         body,
         content_hash: ContentHash::default(),
+        without_text: None,
     })
 }
 
 /// What must be there, and stand in lists, before the room's home is asked.
-pub(super) async fn prepare(node: &Node, asked: &Asked) -> Result<(), Refusal> {
+pub(super) async fn prepare(node: &Node, asked: &mut Asked) -> Result<(), Refusal> {
     if asked.is_stranger && !node.accounts.exists(node, &asked.target).await? {
         return Err(Refusal::plain(ErrorCode::Account, "no_such_account"));
     }
@@ -186,9 +205,10 @@ pub(super) async fn prepare(node: &Node, asked: &Asked) -> Result<(), Refusal> {
     if asked.operation != RoomOperation::Create {
         // Rooms that are not there leave no trace in lists.
         let found = node.databases.rooms(std::slice::from_ref(&asked.room)).await;
-        if found.map_err(database)?.iter().all(Option::is_none) {
+        let Some(room) = found.map_err(database)?.pop().flatten() else {
             return Err(judged(asked.operation, conversation::Refusal::NoSuchRoom));
-        }
+        };
+        Box::pin(apply_blocks(node, asked, &room)).await?;
     }
     let Some(account) = &asked.lists else {
         return Ok(());
@@ -202,6 +222,31 @@ pub(super) async fn prepare(node: &Node, asked: &Asked) -> Result<(), Refusal> {
         Listing::Listed => Ok(()),
         Listing::Deleted => Err(Refusal::plain(ErrorCode::Account, "no_such_account")),
     }
+}
+
+/// Applies blocks between accounts to an operation that notifies other accounts. An invitation or join request fails if all its
+/// recipients have blocked the sender. Otherwise a block only removes the sender's text: a member cannot avoid removal by
+/// blocking a manager, and one manager's block does not close the room.
+async fn apply_blocks(node: &Node, asked: &mut Asked, room: &Room) -> Result<(), Refusal> {
+    let recipients = match asked.operation {
+        RoomOperation::Join if room.private && !room.cancelled => room.leaders(),
+        _ if asked.notifies_target() => vec![asked.target.clone()],
+        _ => return Ok(()),
+    };
+    let blockers = node.databases.blockers_of(&asked.sender, &recipients).await;
+    let blockers = blockers.map_err(|report| Refusal::database(&report))?;
+    if blockers.is_empty() {
+        return Ok(());
+    }
+    let is_request = matches!(asked.operation, RoomOperation::Pull | RoomOperation::Join);
+    if is_request && blockers.len() == recipients.len() {
+        return Err(Refusal::judged(conversation::Refusal::Blocked));
+    }
+    if let Some((body, content_hash)) = asked.without_text.take() {
+        asked.body = body;
+        asked.content_hash = content_hash;
+    }
+    Ok(())
 }
 
 /// tim's number of an operation; nothing for what no operation of command 41 is.

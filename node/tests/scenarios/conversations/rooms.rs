@@ -294,10 +294,9 @@ async fn nobody_is_written_to_by_whom_they_have_blocked(nodes: usize) {
     people.at("b").send_struct(Command::Business, &block).await;
     assert!(people.at("b").ack(Command::Business).await.ok);
     people.at("a").notice(business::BLOCK_ROSTER).await;
-    // Whoever has made an open room may take anybody in.
+    // The blocker can still choose to join.
     let room = people.room("a", OPEN).await;
-    people.done("a", business::PULL_ROOM, &room, Some("b")).await;
-    people.at("b").notice(business::PULL_ROOM).await;
+    people.join("b", &room).await;
     for kind in [operation::NORMAL, operation::STREAM] {
         let mut private = TimMessage::direct(people.id("b"), kind);
         private.room_tid = Some(Tid::of(room.as_str()));
