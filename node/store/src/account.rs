@@ -9,6 +9,7 @@ use crate::admit::{Admitted, BY_ACCOUNT};
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::keys::RowKey;
 use crate::queries::Query;
 use crate::read;
 use crate::schema::ACCOUNT;
@@ -28,6 +29,33 @@ pub struct Account {
     pub created_ns: i64,
     /// The profile in the caller's own form; empty for a fresh account.
     pub profile: Vec<u8>,
+    /// When its sessions and login tokens were last revoked, in Unix milliseconds; 0 if never.
+    pub revoked_ms: i64,
+}
+
+/// A value that rises whenever an account's access is revoked. A session or login token records the stamp under which it was
+/// granted and is revoked once the account has a higher one. Stamps are only compared with each other, never with a clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SecurityStamp(i64);
+
+impl SecurityStamp {
+    /// Includes the creation time, so that an external ID that is deleted and returns does not revive its old tokens.
+    fn of(created_ns: i64, revoked_ms: i64) -> Self {
+        Self(revoked_ms.max(created_ns / 1_000_000))
+    }
+}
+
+impl Account {
+    /// Returns the current security stamp.
+    #[must_use]
+    pub fn security_stamp(&self) -> SecurityStamp {
+        SecurityStamp::of(self.created_ns, self.revoked_ms)
+    }
+
+    /// Raises the security stamp, even if `now_ms` comes from a clock that is behind.
+    pub fn revoke_access(&mut self, now_ms: i64) {
+        self.revoked_ms = now_ms.max(self.security_stamp().0.saturating_add(1));
+    }
 }
 
 /// What the database has under an account's id.
@@ -62,12 +90,34 @@ pub enum Created {
     Exists,
 }
 
-/// The sealed form of the credential. New fields go to the end, with a default.
+/// The sealed form of the credential. `revoked_ms` follows it in rows that have been revoked; older nodes ignore those bytes.
 #[derive(Serialize, Deserialize)]
 struct Credential {
     id: AccountId,
     password_hash: String,
     created_ns: i64,
+}
+
+impl Credential {
+    fn encode(account: &Account) -> postcard::Result<Vec<u8>> {
+        let credential = Self {
+            id: account.id.clone(),
+            password_hash: account.password_hash.clone(),
+            created_ns: account.created_ns,
+        };
+        match account.revoked_ms {
+            0 => postcard::to_stdvec(&credential),
+            revoked_ms => postcard::to_stdvec(&(credential, revoked_ms)),
+        }
+    }
+
+    /// Returns the credential and `revoked_ms`.
+    fn decode(plain: &[u8]) -> postcard::Result<(Self, i64)> {
+        match postcard::take_from_bytes(plain)? {
+            (credential, []) => Ok((credential, 0)),
+            (credential, rest) => Ok((credential, postcard::from_bytes(rest)?)),
+        }
+    }
 }
 
 impl Database {
@@ -154,6 +204,24 @@ impl Database {
         .await
     }
 
+    /// Returns the security stamps of accounts in one query, without reading their profiles. An account that is missing or
+    /// deleted has none.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn security_stamps(
+        &self,
+        accounts: &[(AccountId, Epoch)],
+    ) -> Result<Vec<Admitted<Option<SecurityStamp>>>, StoreError> {
+        self.transact(Access::Read, &|mut transaction| {
+            Box::pin(async move {
+                let found = transaction.security_stamps(accounts).await?;
+                Ok((transaction, found))
+            })
+        })
+        .await
+    }
+
     /// Changes an account under its lock, so that of two changes neither is lost. `change` says whether there is
     /// something to write. The account as it is afterwards; `None` if there is none.
     ///
@@ -190,13 +258,7 @@ impl Database {
 
     fn account_row(&self, account: &Account, version: i64) -> Result<Row, StoreError> {
         let key = self.keys().account(&account.id);
-        let credential = Credential {
-            id: account.id.clone(),
-            password_hash: account.password_hash.clone(),
-            created_ns: account.created_ns,
-        };
-        let credential =
-            postcard::to_stdvec(&credential).map_err(|_| self.damaged_account("encoding failed"))?;
+        let credential = Credential::encode(account).map_err(|_| self.damaged_account("encoding failed"))?;
         let seal = |column, plain: &[u8]| {
             let place = Place {
                 table: &ACCOUNT,
@@ -223,33 +285,47 @@ impl Database {
         column: usize,
     ) -> Result<Option<(Account, i64)>, StoreError> {
         let key = self.keys().account(id);
-        let credential = row
-            .try_get_by_index::<Vec<u8>>(column)
-            .map_err(|error| self.error(error))?;
-        if credential.is_empty() {
+        let Some((credential, revoked_ms)) = self.opened_credential(&key, row, column)? else {
             return Ok(None);
-        }
-        let open = |column, place| {
-            let sealed = row
-                .try_get_by_index::<Vec<u8>>(place)
-                .map_err(|error| self.error(error))?;
-            let place = Place {
-                table: &ACCOUNT,
-                column,
-                keys: &[&key],
-            };
-            self.open_sealed(place, sealed)
         };
-        let credential: Credential = postcard::from_bytes(&open("credential", column)?)
-            .map_err(|_| self.damaged_account("cannot decode the encrypted payload"))?;
+        let profile = row.try_get_by_index::<Vec<u8>>(column + 1);
+        let place = Place {
+            table: &ACCOUNT,
+            column: "profile",
+            keys: &[&key],
+        };
         let account = Account {
             id: credential.id,
             password_hash: credential.password_hash,
             created_ns: credential.created_ns,
-            profile: open("profile", column + 1)?,
+            profile: self.open_sealed(place, profile.map_err(|error| self.error(error))?)?,
+            revoked_ms,
         };
         let version = row.try_get_by_index(column + 2);
         Ok(Some((account, version.map_err(|error| self.error(error))?)))
+    }
+
+    /// Decrypts the credential in `column` and returns it with `revoked_ms`; `None` for a deleted account.
+    fn opened_credential(
+        &self,
+        key: &RowKey,
+        row: &QueryResult,
+        column: usize,
+    ) -> Result<Option<(Credential, i64)>, StoreError> {
+        let sealed = row
+            .try_get_by_index::<Vec<u8>>(column)
+            .map_err(|error| self.error(error))?;
+        if sealed.is_empty() {
+            return Ok(None);
+        }
+        let place = Place {
+            table: &ACCOUNT,
+            column: "credential",
+            keys: &[key],
+        };
+        Credential::decode(&self.open_sealed(place, sealed)?)
+            .map(Some)
+            .map_err(|_| self.damaged_account("cannot decode the encrypted payload"))
     }
 
     fn damaged_account(&self, reason: &'static str) -> StoreError {
@@ -262,6 +338,35 @@ impl Database {
 }
 
 impl Transaction {
+    async fn security_stamps(
+        &mut self,
+        accounts: &[(AccountId, Epoch)],
+    ) -> Result<Vec<Admitted<Option<SecurityStamp>>>, StoreError> {
+        let wanted = self.database.wanted_accounts(accounts);
+        let query = |transaction: &Self, keys| {
+            let engine = transaction.engine();
+            Query::over(keys, summary("SELECT", ACCOUNT.name), || {
+                format!(
+                    "SELECT k.place, a.credential FROM {keys} {join} tim_account a \
+                     ON a.slot = k.slot AND a.account = k.account",
+                    keys = key_rows(engine, &BY_ACCOUNT),
+                    join = join(engine),
+                )
+            })
+        };
+        let (rows, mut found) = self
+            .admit_each::<Option<SecurityStamp>, 1>(&wanted, query)
+            .await?;
+        for row in rows {
+            let place = read::place(&row, 0).map_err(|error| self.database.error(error))?;
+            let opened = self.database.opened_credential(&wanted[place].keys[0], &row, 1)?;
+            found[place] =
+                Ok(opened
+                    .map(|(credential, revoked_ms)| SecurityStamp::of(credential.created_ns, revoked_ms)));
+        }
+        Ok(found)
+    }
+
     /// The account and the version of its row.
     async fn account(&self, id: &AccountId, suffix: &str) -> Result<Option<(Account, i64)>, StoreError> {
         let text = format!(

@@ -1,18 +1,20 @@
-//! Login tokens: made by one node, taken by any other, once.
+//! Login tokens: made by one node, taken by any other, once. The row of a used token can stay, to resume its session.
 //!
 //! A token stands in the partition of its own hash and is found by its value alone; whose it is, is sealed in its row.
 
 use tim_core::id::Epoch;
 use tim_core::placement;
 
+use crate::admit::Admitted;
+use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
 use crate::keys::RowKey;
 use crate::schema::{ACCOUNT_BLOCK, OUTBOX, TOKEN};
 use crate::seal::Place;
-use crate::statement::Cell;
+use crate::statement::{Cell, Row};
 use crate::store::Database;
-use crate::transaction::summary;
+use crate::transaction::{Transaction, summary};
 
 /// Where it is sealed whose a token is.
 fn owner_of<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
@@ -23,7 +25,33 @@ fn owner_of<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
     }
 }
 
+/// The part of a token's row that [`Database::change_tokens`] can change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TokenRow {
+    /// Whose it is, in the caller's own form.
+    pub owner: Vec<u8>,
+    /// When it expires, in Unix milliseconds.
+    pub expires_ms: i64,
+    /// Whether a client has logged in with it.
+    pub used: bool,
+}
+
+/// Changes a row and returns whether to write it.
+pub type TokenChange<'a> = dyn Fn(&mut TokenRow) -> bool + Send + Sync + 'a;
+
 impl Database {
+    fn token_row(&self, token: &[u8], row: &TokenRow, version: i64) -> Result<Row, StoreError> {
+        let key = self.keys().token(token);
+        Ok(vec![
+            Cell::Number(i64::from(placement::slot(token).0)),
+            Cell::bytes(&key),
+            Cell::Number(row.expires_ms),
+            Cell::Number(i64::from(row.used)),
+            Cell::Bytes(self.seal(owner_of(&[&key]), &row.owner)?),
+            Cell::Number(version),
+        ])
+    }
+
     /// Stores a token; it can be taken until `expires_ms` (Unix milliseconds). `owner` says whose it is, in the caller's own
     /// form. The epoch is that of the token's own range.
     ///
@@ -36,16 +64,12 @@ impl Database {
         owner: &[u8],
         expires_ms: i64,
     ) -> Result<(), StoreError> {
-        let key = self.keys().token(token);
-        let sealed = self.seal(owner_of(&[&key]), owner)?;
-        let row = &vec![
-            Cell::Number(i64::from(placement::slot(token).0)),
-            Cell::bytes(&key),
-            Cell::Number(expires_ms),
-            Cell::Number(0),
-            Cell::Bytes(sealed),
-            Cell::Number(1),
-        ];
+        let unused = TokenRow {
+            owner: owner.to_vec(),
+            expires_ms,
+            used: false,
+        };
+        let row = &self.token_row(token, &unused, 1)?;
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
                 transaction.admit_one(token, epoch, Access::Write).await?;
@@ -56,8 +80,7 @@ impl Database {
         .await
     }
 
-    /// Whose a token is that could be taken just now. It only reads: clients present the token that they have used whenever
-    /// their connection broke.
+    /// Whose a token is that could be taken just now.
     ///
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database.
@@ -67,17 +90,43 @@ impl Database {
         token: &[u8],
         now_ms: i64,
     ) -> Result<Option<Vec<u8>>, StoreError> {
+        self.token_owner(epoch, token, false, now_ms).await
+    }
+
+    /// Returns the owner of a token that has been used and has not expired.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn find_used_token(
+        &self,
+        epoch: Epoch,
+        token: &[u8],
+        now_ms: i64,
+    ) -> Result<Option<Vec<u8>>, StoreError> {
+        self.token_owner(epoch, token, true, now_ms).await
+    }
+
+    async fn token_owner(
+        &self,
+        epoch: Epoch,
+        token: &[u8],
+        used: bool,
+        now_ms: i64,
+    ) -> Result<Option<Vec<u8>>, StoreError> {
         let slot = placement::slot(token).0 as i32;
         let key = self.keys().token(token);
         let sealed = self
             .transact(Access::Read, &move |mut transaction| {
                 Box::pin(async move {
                     transaction.admit_one(token, epoch, Access::Read).await?;
-                    let text = "SELECT owner FROM tim_token WHERE slot = ? AND token = ? \
-                                AND used = 0 AND expires_ms > ?";
+                    let text = format!(
+                        "SELECT owner FROM tim_token WHERE slot = ? AND token = ? \
+                         AND used = {} AND expires_ms > ?",
+                        u8::from(used)
+                    );
                     let values = vec![slot.into(), key.to_vec().into(), now_ms.into()];
                     let rows = transaction
-                        .rows(summary("SELECT", TOKEN.name), text, values)
+                        .rows(summary("SELECT", TOKEN.name), &text, values)
                         .await?;
                     let sealed = rows
                         .first()
@@ -112,6 +161,50 @@ impl Database {
                     transaction.note_change(&TOKEN, &[Cell::Number(i64::from(slot)), Cell::bytes(&key)], 2);
                 }
                 Ok((transaction, taken == 1))
+            })
+        })
+        .await
+    }
+
+    /// Changes distinct tokens under their row locks, in one transaction. Returns each row as it is afterwards, expired or not,
+    /// and `None` for a token without a row.
+    ///
+    /// # Errors
+    /// Any of the database. After [`StoreError::CommitInDoubt`] the rows may be changed.
+    pub async fn change_tokens(
+        &self,
+        tokens: &[(Vec<u8>, Epoch)],
+        change: &TokenChange<'_>,
+    ) -> Result<Vec<Admitted<Option<TokenRow>>>, StoreError> {
+        let uses: &Vec<_> = &tokens
+            .iter()
+            .map(|(token, epoch)| (placement::slot(token), *epoch))
+            .collect();
+        // One lock order for all nodes, to avoid deadlocks.
+        let mut order: Vec<usize> = (0..tokens.len()).collect();
+        order.sort_by_key(|place| &tokens[*place].0);
+        let order = &order;
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                let admitted = transaction.admit(uses, Access::Write).await?;
+                let mut answers: Vec<Admitted<Option<TokenRow>>> =
+                    admitted.into_iter().map(|one| one.map(|()| None)).collect();
+                let mut changed = Vec::new();
+                for &place in order {
+                    let token = tokens[place].0.as_slice();
+                    if answers[place].is_ok()
+                        && let Some((mut row, version)) = transaction.lock_token(token).await?
+                    {
+                        if change(&mut row) {
+                            changed.push(transaction.database.token_row(token, &row, version + 1)?);
+                        }
+                        answers[place] = Ok(Some(row));
+                    }
+                }
+                if !changed.is_empty() {
+                    transaction.upsert(&TOKEN, changed).await?;
+                }
+                Ok((transaction, answers))
             })
         })
         .await
@@ -164,5 +257,33 @@ impl Database {
             })
         })
         .await
+    }
+}
+
+impl Transaction {
+    /// Locks a token's row and returns it with its version.
+    async fn lock_token(&self, token: &[u8]) -> Result<Option<(TokenRow, i64)>, StoreError> {
+        let key = self.database.keys().token(token);
+        let lock = if self.engine() == Engine::Sqlite {
+            ""
+        } else {
+            " FOR UPDATE"
+        };
+        let text = format!(
+            "SELECT owner, expires_ms, used, version FROM tim_token WHERE slot = ? AND token = ?{lock}"
+        );
+        let values = vec![(placement::slot(token).0 as i32).into(), key.to_vec().into()];
+        let rows = self.rows(summary("SELECT", TOKEN.name), &text, values).await?;
+        let Some(row) = rows.first() else {
+            return Ok(None);
+        };
+        let error = |error: sea_orm::DbErr| self.database.error(error);
+        let sealed = row.try_get_by_index::<Vec<u8>>(0).map_err(error)?;
+        let found = TokenRow {
+            owner: self.database.open_sealed(owner_of(&[&key]), sealed)?,
+            expires_ms: row.try_get_by_index::<i64>(1).map_err(error)?,
+            used: row.try_get_by_index::<i16>(2).map_err(error)? != 0,
+        };
+        Ok(Some((found, row.try_get_by_index::<i64>(3).map_err(error)?)))
     }
 }

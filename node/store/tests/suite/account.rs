@@ -1,6 +1,6 @@
 //! Accounts and login tokens.
 
-use tim_store::{Account, AccountRow, Block, BlockCursor, BlockQuery, Created};
+use tim_store::{Account, AccountRow, Block, BlockCursor, BlockQuery, Created, TokenRow};
 
 use futures::StreamExt;
 
@@ -13,6 +13,8 @@ on_every_engine!(
     a_token_is_taken_exactly_once,
     a_token_needs_its_value_and_its_time,
     expired_tokens_are_swept,
+    concurrent_changes_of_a_token_see_each_other,
+    security_stamp_rises_with_each_revocation,
     an_account_is_blocked_until_its_time,
     blocks_are_listed_page_by_page,
 );
@@ -23,6 +25,7 @@ fn alice() -> Account {
         password_hash: "$argon2id$v=19$abc".to_owned(),
         created_ns: 42,
         profile: Vec::new(),
+        revoked_ms: 0,
     }
 }
 
@@ -162,6 +165,58 @@ async fn a_token_needs_its_value_and_its_time(engine: Engine) {
     let found = database.find_token(EPOCH, b"secret", 999).await.unwrap();
     assert_eq!(found.as_deref(), Some(&b"alice"[..]));
     assert!(database.take_token(EPOCH, b"secret", 999).await.unwrap());
+}
+
+async fn concurrent_changes_of_a_token_see_each_other(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let nodes = [fresh.node().await, fresh.node().await, fresh.node().await];
+    nodes[0].put_token(EPOCH, b"secret", b"a", 1_000).await.unwrap();
+    assert_eq!(nodes[0].find_used_token(EPOCH, b"secret", 0).await.unwrap(), None);
+    let tokens = [(b"unknown".to_vec(), EPOCH), (b"secret".to_vec(), EPOCH)];
+    let extend = |row: &mut TokenRow| {
+        row.owner.push(b'+');
+        row.expires_ms += 1_000;
+        row.used = true;
+        true
+    };
+    let changes = nodes.iter().map(|node| node.change_tokens(&tokens, &extend));
+    for changed in futures::future::join_all(changes).await {
+        assert!(matches!(changed.unwrap()[..], [Ok(None), Ok(Some(_))]));
+    }
+    let found = nodes[1].find_used_token(EPOCH, b"secret", 3_999).await.unwrap();
+    assert_eq!(found.as_deref(), Some(&b"a+++"[..]));
+    assert_eq!(
+        nodes[1].find_used_token(EPOCH, b"secret", 4_000).await.unwrap(),
+        None
+    );
+    assert_eq!(nodes[1].find_token(EPOCH, b"secret", 0).await.unwrap(), None);
+}
+
+async fn security_stamp_rises_with_each_revocation(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    database.create_account(EPOCH, &alice()).await.unwrap();
+    let id = alice().id;
+    let asked = [(id.clone(), EPOCH), (account("unknown"), EPOCH)];
+    let mut before = alice().security_stamp();
+    // The second clock is behind the first.
+    for now_ms in [5_000, 1_000] {
+        let revoke = move |account: &mut Account| {
+            account.revoke_access(now_ms);
+            true
+        };
+        let revoked = database.change_account(EPOCH, &id, &revoke).await.unwrap();
+        let stamp = revoked.unwrap().security_stamp();
+        assert!(stamp > before);
+        let rename = |account: &mut Account| {
+            account.profile.push(1);
+            true
+        };
+        database.change_account(EPOCH, &id, &rename).await.unwrap();
+        let stamps = database.security_stamps(&asked).await.unwrap();
+        assert_eq!(stamps, [Ok(Some(stamp)), Ok(None)], "other changes keep it");
+        before = stamp;
+    }
 }
 
 async fn expired_tokens_are_swept(engine: Engine) {
