@@ -46,7 +46,7 @@ pub mod store;
 pub mod token;
 mod transaction;
 
-pub use account::{Account, AccountRow, Created};
+pub use account::{Account, AccountRow, Created, SecurityStamp};
 pub use admit::Admitted;
 pub use append::batch_result;
 pub use block::{Block, BlockCursor, BlockQuery};
@@ -67,3 +67,4 @@ pub use retention::{Keep, Retention, WalkCursor, Walked};
 pub use room::StandingQuery;
 pub use roster::{AccountList, ClassEntry, ListEntry, Listed, ListedConversation, Listing};
 pub use store::{Database, Store, StoreConfig};
+pub use token::TokenRow;

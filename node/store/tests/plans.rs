@@ -128,6 +128,7 @@ async fn fill(database: &Database) -> Vec<Pair> {
                 password_hash: "hash".to_owned(),
                 created_ns: NOW_NS,
                 profile: Vec::new(),
+                revoked_ms: 0,
             };
             database.create_account(EPOCH, &made).await.unwrap();
             let token = [id.as_bytes(), b"-token"].concat();

@@ -32,6 +32,7 @@ fn made(id: &AccountId) -> Account {
         password_hash: "$argon2id$v=19$abc".to_owned(),
         created_ns: 42,
         profile: b"what alice says of herself".to_vec(),
+        revoked_ms: 0,
     }
 }
 

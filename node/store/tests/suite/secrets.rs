@@ -80,6 +80,7 @@ async fn nothing_that_people_wrote_is_readable(engine: Engine) {
         password_hash: CANARIES[3].to_owned(),
         created_ns: 1,
         profile: CANARIES[4].as_bytes().to_vec(),
+        revoked_ms: 0,
     };
     database.create_account(EPOCH, &one).await.unwrap();
     database

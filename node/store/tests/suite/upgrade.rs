@@ -164,6 +164,7 @@ fn person(name: &str) -> Account {
         password_hash: format!("$argon2id$v=19${name}"),
         created_ns: NOW_NS,
         profile: name.as_bytes().to_vec(),
+        revoked_ms: 0,
     }
 }
 

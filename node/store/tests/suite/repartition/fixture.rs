@@ -174,6 +174,7 @@ pub(super) async fn fill(store: &Store, pairs: &[Pair]) {
             password_hash: "hash".to_owned(),
             created_ns: 1,
             profile: vec![7],
+            revoked_ms: 0,
         };
         database.create_account(EPOCH, &made).await.unwrap();
         database
