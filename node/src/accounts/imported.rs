@@ -82,6 +82,7 @@ impl Accounts {
             password_hash,
             created_ns: crate::clock::wall_ns(),
             profile,
+            revoked_ms: 0,
         };
         let created = node.databases.create_account(&made).await;
         created.map_err(|report| Refusal::database(&report))

@@ -40,6 +40,7 @@ impl Accounts {
             password_hash: self.workers.hash(asker, password.to_owned()).await?,
             created_ns: crate::clock::wall_ns(),
             profile: Vec::new(),
+            revoked_ms: 0,
         };
         match node.databases.create_account(&account).await {
             Ok(Created::New) => {

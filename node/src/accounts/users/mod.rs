@@ -246,6 +246,7 @@ impl Accounts {
             password_hash: String::new(),
             created_ns: crate::clock::wall_ns(),
             profile: Vec::new(),
+            revoked_ms: 0,
         };
         let created = node.databases.create_account(&made).await;
         match created.map_err(|report| Refusal::database(&report))? {
