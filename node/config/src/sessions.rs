@@ -26,6 +26,11 @@ pub struct Sessions {
     pub undelivered_check_seconds: u64,
     /// Login token lifetime, in seconds.
     pub token_lifetime_seconds: u64,
+    /// Maximum time after a lost connection or node in which the same device can log in again with its used token, in
+    /// seconds. At least two thirds of this time are available. 0 makes tokens strictly single-use.
+    pub token_resume_seconds: u64,
+    /// Time after a token's first login at which it stops resuming sessions, in seconds. An open session continues.
+    pub token_resume_max_age_seconds: u64,
     /// Maximum sessions per account across the cluster. At the limit, the oldest session is evicted and its client is
     /// instructed not to reconnect.
     pub per_account_max: u32,
@@ -81,6 +86,8 @@ impl Default for Sessions {
             offline_batch_messages: 10,
             undelivered_check_seconds: 60,
             token_lifetime_seconds: 10,
+            token_resume_seconds: 300,
+            token_resume_max_age_seconds: 86_400,
             per_account_max: 1,
             per_device_class_max: 1,
             login_interval_seconds: 10,
@@ -156,17 +163,31 @@ impl Sessions {
             1..=90,
         )?;
         LoadError::in_range(
+            "sessions.virtual_room_idle_seconds",
+            self.virtual_room_idle_seconds,
+            1..=86_400,
+        )?;
+        self.validate_tokens()?;
+        self.validate_devices()?;
+        self.validate_commands()
+    }
+
+    fn validate_tokens(&self) -> Result<(), LoadError> {
+        LoadError::in_range(
             "sessions.token_lifetime_seconds",
             self.token_lifetime_seconds,
             1..=86_400,
         )?;
         LoadError::in_range(
-            "sessions.virtual_room_idle_seconds",
-            self.virtual_room_idle_seconds,
-            1..=86_400,
+            "sessions.token_resume_seconds",
+            self.token_resume_seconds,
+            0..=86_400,
         )?;
-        self.validate_devices()?;
-        self.validate_commands()
+        LoadError::in_range(
+            "sessions.token_resume_max_age_seconds",
+            self.token_resume_max_age_seconds,
+            1..=2_592_000,
+        )
     }
 
     fn validate_devices(&self) -> Result<(), LoadError> {
