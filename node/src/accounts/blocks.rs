@@ -6,7 +6,7 @@
 //! they came: later ones have asked the database, which also knows of blocks that were lifted without this node being
 //! told.
 
-use super::deletion;
+use super::{deletion, revocation};
 use crate::commands::Refusal;
 use crate::node::Node;
 use crate::peers::Ending;
@@ -83,7 +83,13 @@ pub(crate) async fn block(
     };
     let written = node.databases.block_account(&block).await;
     written.map_err(BlockError::Database)?;
-    Ok(tell_all(node, account, until_ms).await)
+    // Login tokens must not become valid again when the block ends.
+    let revoked = match until_ms > crate::clock::wall_ms() {
+        true => revocation::raise_stamp(node, account).await,
+        false => Ok(()),
+    };
+    let untold = tell_all(node, account, until_ms).await;
+    revoked.map(|()| untold).map_err(BlockError::Database)
 }
 
 /// Whether there is somebody to block. Users that are elsewhere have no row here before their first login.

@@ -1,13 +1,16 @@
 //! Logins of sessions.
 
+use super::grants::Grant;
 use super::login_tokens::wrong_token;
-use super::{Asker, devices};
+use super::token_sessions::Presented;
+use super::{Asker, Verified, devices, revocation};
 use crate::commands::Refusal;
 use crate::node::Node;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use tim_core::id::{AccountId, DeviceClass};
-use tim_wire::{ErrorCode, LoginToken, TimAuth};
+use tim_store::SecurityStamp;
+use tim_wire::{ErrorCode, TimAuth};
 
 /// Who logs in, once that is proved, and what others are told of it.
 #[derive(Debug)]
@@ -15,8 +18,10 @@ pub(super) struct Principal {
     pub(super) account: AccountId,
     pub(super) domain: Option<String>,
     pub(super) extend: Option<BTreeMap<String, String>>,
-    /// What it came with and can use once: taken when nothing else is in the way.
-    pub(super) token: Option<LoginToken>,
+    /// The stamp under which the credential was checked; `None` for the current one.
+    pub(super) stamp: Option<SecurityStamp>,
+    /// The login token, which is claimed only after every other check has passed.
+    pub(super) token: Option<Presented>,
 }
 
 impl Principal {
@@ -26,7 +31,15 @@ impl Principal {
             account,
             domain: auth.domain.clone(),
             extend: auth.extend.clone(),
+            stamp: None,
             token: None,
+        }
+    }
+
+    fn verified(verified: Verified, auth: &TimAuth) -> Self {
+        Self {
+            stamp: verified.stamp,
+            ..Self::new(verified.account, auth)
         }
     }
 }
@@ -39,6 +52,9 @@ pub(crate) struct LoggedIn {
     pub(crate) extend: Option<BTreeMap<String, String>>,
     /// When, by the account's own reckoning.
     pub(crate) logged_in_ms: u64,
+    pub(crate) grant: Grant,
+    /// Whether a used token resumed an earlier session.
+    pub(crate) is_resumed: bool,
 }
 
 /// Decides a login.
@@ -46,9 +62,8 @@ pub(crate) async fn log_in(node: &Node, auth: &TimAuth, from: IpAddr) -> Result<
     let asker = Asker::client(from);
     let token = auth.token.as_ref().filter(|token| !token.is_empty());
     let Some(token) = token else {
-        let denied = || Refusal::plain(ErrorCode::PermissionDenied, "wrong_password");
-        let account = by_password(node, auth, asker).await?.ok_or_else(denied)?;
-        return Box::pin(admit(node, auth, Principal::new(account, auth))).await;
+        let verified = by_password(node, auth, asker).await?.ok_or_else(denied)?;
+        return Box::pin(admit(node, auth, Principal::verified(verified, auth))).await;
     };
     let by_token = Box::pin(node.accounts.by_token(node, (auth, token), asker));
     if let Some(principal) = by_token.await? {
@@ -67,13 +82,17 @@ pub(crate) async fn log_in(node: &Node, auth: &TimAuth, from: IpAddr) -> Result<
         token: None,
         ..auth.clone()
     };
-    let account = by_password(node, &password_alone, asker).await?;
-    let account = account.ok_or_else(wrong_token)?;
-    Box::pin(admit(node, auth, Principal::new(account, auth))).await
+    let verified = by_password(node, &password_alone, asker).await?;
+    let verified = verified.ok_or_else(wrong_token)?;
+    Box::pin(admit(node, auth, Principal::verified(verified, auth))).await
+}
+
+fn denied() -> Refusal {
+    Refusal::plain(ErrorCode::PermissionDenied, "wrong_password")
 }
 
 /// Whose name and password these are; missing ones are nobody's.
-async fn by_password(node: &Node, auth: &TimAuth, asker: Asker) -> Result<Option<AccountId>, Refusal> {
+async fn by_password(node: &Node, auth: &TimAuth, asker: Asker) -> Result<Option<Verified>, Refusal> {
     match Box::pin(node.accounts.verify(node, auth, asker)).await {
         Err(refusal) if refusal.code == ErrorCode::Parameters => Ok(None),
         verified => verified,
@@ -86,24 +105,34 @@ async fn admit(node: &Node, auth: &TimAuth, principal: Principal) -> Result<Logg
         account,
         domain,
         extend,
+        stamp,
         token,
     } = principal;
     let blocked = node.databases.blocked_until(&account).await;
     if let Some(until_ms) = blocked.map_err(|report| Refusal::database(&report))? {
         return Err(Refusal::blocked(until_ms));
     }
+    let stamp = match stamp {
+        Some(stamp) => stamp,
+        None => revocation::current_stamp(node, &account)
+            .await?
+            .ok_or_else(denied)?,
+    };
+    if let Some(token) = &token {
+        Box::pin(token.check(node)).await?;
+    }
     let class = DeviceClass(auth.termtyp.unwrap_or(0));
     let logged_in_ms = Box::pin(devices::admit(node, &account, class)).await?;
-    if let Some(token) = token {
-        let taken = node.databases.take_token(token).await;
-        if !taken.map_err(|report| Refusal::database(&report))? {
-            return Err(wrong_token());
-        }
+    let grant = node.accounts.grants.grant(account.clone(), stamp);
+    if let Some(token) = &token {
+        Box::pin(token.claim(node, auth, &grant, stamp)).await?;
     }
     Ok(LoggedIn {
         account,
         domain,
         extend,
         logged_in_ms,
+        grant,
+        is_resumed: token.is_some_and(|token| token.previous.is_some()),
     })
 }

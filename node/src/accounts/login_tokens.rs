@@ -1,7 +1,9 @@
-//! Tokens that stand for a login: ours, which are good once, and those of another user system.
+//! Tokens that stand for a login: ours, which open one session, and those of another user system.
 
 use super::login::Principal;
-use super::{Accounts, Asker, jwt};
+use super::token_record::TokenRecord;
+use super::token_sessions::Presented;
+use super::{Accounts, Asker, Verified, jwt, revocation};
 use crate::commands::Refusal;
 use crate::node::Node;
 use crate::session::Sender;
@@ -11,14 +13,28 @@ use tim_wire::{ErrorCode, LoginToken, Tid, TimAuth, Token};
 impl Accounts {
     /// A login token for an account, and when it ends in Unix milliseconds. Domain and free map of the owner become those of
     /// the login.
-    pub(crate) async fn make_token(&self, node: &Node, owner: Tid) -> Result<(LoginToken, i64), Refusal> {
-        let owner = Sender::bounded(owner);
+    pub(crate) async fn make_token(
+        &self,
+        node: &Node,
+        verified: &Verified,
+        owner: Tid,
+    ) -> Result<(LoginToken, i64), Refusal> {
+        // An external user may not have logged in yet, and needs a row for the stamp.
+        if self.users.are_elsewhere() {
+            self.ensure(node, &verified.account).await?;
+        }
+        let stamp = match verified.stamp {
+            Some(stamp) => Some(stamp),
+            None => revocation::current_stamp(node, &verified.account).await?,
+        };
+        let stamp = stamp.ok_or_else(|| Refusal::plain(ErrorCode::Account, "no_such_account"))?;
+        let record = TokenRecord::new(Sender::bounded(owner), stamp);
         let token = LoginToken::from_random(crate::random::number());
         let lifetime_ms =
             i64::try_from(node.config.sessions.token_lifetime_seconds * 1_000).unwrap_or(i64::MAX);
         let expires_ms = crate::clock::wall_ms().saturating_add(lifetime_ms);
         node.databases
-            .put_token(token, &owner, expires_ms)
+            .put_token(token, &record, expires_ms)
             .await
             .map_err(|report| Refusal::database(&report))?;
         Ok((token, expires_ms))
@@ -39,7 +55,7 @@ impl Accounts {
         {
             return Box::pin(self.by_foreign_token(node, tokens, (auth, text), asker)).await;
         }
-        Box::pin(self.by_own_token(node, auth, token)).await
+        Box::pin(self.by_own_token(node, (auth, token), asker)).await
     }
 
     /// By a token of another user system; the account is made where there is none yet.
@@ -87,41 +103,54 @@ impl Accounts {
         }))
     }
 
-    /// By one of ours. Wrong ones are no guesses: nobody finds 52 random bits within their life, and clients whose connection
-    /// broke present the one that they have used. They cost the database no more than a look.
+    /// By one of ours: an unused one, or a used one that resumes its session.
     async fn by_own_token(
         &self,
         node: &Node,
-        auth: &TimAuth,
-        token: &Token,
+        (auth, token): (&TimAuth, &Token),
+        asker: Asker,
     ) -> Result<Option<Principal>, Refusal> {
         let Some(token) = token.login_token() else {
             return Ok(None);
         };
-        let found = node.databases.find_token(token).await;
-        let Some(owner) = found.map_err(|report| Refusal::database(&report))? else {
-            return Ok(None);
+        let unused = node.databases.find_token(token).await;
+        let record = match unused.map_err(|report| Refusal::database(&report))? {
+            Some(record) if !self.names_owner(node, auth, &record.owner) => return Err(wrong_token()),
+            Some(record) => record,
+            None => match Box::pin(self.find_resumable(node, (auth, token), asker)).await? {
+                Some(record) => record,
+                None => return Ok(None),
+            },
         };
-        if !self.names_owner(node, auth, &owner) {
-            return Err(wrong_token());
-        }
+        let TokenRecord { owner, state } = record;
         let account = AccountId::new(&owner.node).map_err(|_| wrong_token())?;
-        // Of users that are elsewhere a backend may ask for the token before their first login.
-        let usable = match self.users.are_elsewhere() {
-            true => self.ensure(node, &account).await?,
-            false => self.there(node, &account).await?,
-        };
-        if !usable {
-            return Err(wrong_token());
+        if self.users.are_elsewhere() {
+            let usable = match (state.stamp, &state.holder) {
+                // Older nodes issue tokens without a stamp, and without creating the row.
+                (None, _) => self.ensure(node, &account).await?,
+                // The external system may have removed the user since the first login.
+                (Some(_), Some(_)) => self.exists(node, &account).await?,
+                (Some(_), None) => true,
+            };
+            if !usable {
+                return Err(wrong_token());
+            }
         }
+        let current = revocation::current_stamp(node, &account).await?;
+        let current = current.ok_or_else(wrong_token)?;
         // What the token was made with was checked then, if anything was; the login says the rest.
         Ok(Some(Principal {
             account,
             domain: owner.domain.or_else(|| auth.domain.clone()),
             extend: owner.extend.or_else(|| auth.extend.clone()),
+            stamp: Some(current),
             // Not taken yet: who has named somebody else by mistake, is to come again later, or came while a database was away, has
             // another try.
-            token: Some(token),
+            token: Some(Presented {
+                token,
+                is_revoked: state.stamp.is_some_and(|stamp| stamp < current),
+                previous: state.holder,
+            }),
         }))
     }
 

@@ -1,16 +1,18 @@
-//! Another password, by whom it belongs to or by an administrator.
+//! Another password, by whom it belongs to or by an administrator. The same write revokes the account's sessions and login tokens.
 
 use super::passwords::Stored;
-use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, imported, parameters};
+use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, imported, online, parameters};
 use crate::commands::Refusal;
 use crate::node::Node;
-use tim_core::id::AccountId;
+use tim_core::id::{AccountId, SessionId};
 use tim_store::Account;
 
 /// Another password, asked for by whom knows the present one.
 #[derive(Debug)]
 pub(crate) struct Change<'a> {
     pub(crate) account: &'a AccountId,
+    /// The session that requests the change, which stays open.
+    pub(crate) session: Option<SessionId>,
     /// The domain that the account logs in with: part of what other engines have hashed.
     pub(crate) domain: &'a str,
     pub(crate) old: String,
@@ -42,12 +44,7 @@ impl Accounts {
             )));
         }
         let fresh = self.workers.hash(Asker::Administrator, new).await?;
-        let change = |account: &mut Account| {
-            account.password_hash.clone_from(&fresh);
-            true
-        };
-        let changed = node.databases.change_account(account, &change).await;
-        Ok(changed.map_err(|report| Refusal::database(&report))?.is_some())
+        Box::pin(replace_hash(node, account, (None, &fresh), None)).await
     }
 
     /// Changes a password for whom knows the present one. Credentials that were verified under the old one are
@@ -61,6 +58,7 @@ impl Accounts {
     ) -> Result<PasswordChange, Refusal> {
         let Change {
             account,
+            session,
             domain,
             old,
             new,
@@ -89,19 +87,45 @@ impl Accounts {
             return Ok(PasswordChange::WrongPassword);
         }
         let fresh = self.workers.hash(asker, new).await?;
-        let change = |account: &mut Account| {
-            // Of two changes that began with one password, one counts.
-            let present = account.password_hash == stored;
-            if present {
-                account.password_hash.clone_from(&fresh);
-            }
-            present
-        };
-        let changed = node.databases.change_account(account, &change).await;
-        let changed = changed.map_err(|report| Refusal::database(&report))?;
-        Ok(match changed {
-            Some(account) if account.password_hash == fresh => PasswordChange::Changed,
-            _ => PasswordChange::WrongPassword,
+        let replaced = replace_hash(node, account, (Some(stored.as_str()), &fresh), session);
+        Ok(match Box::pin(replaced).await? {
+            true => PasswordChange::Changed,
+            false => PasswordChange::WrongPassword,
         })
     }
+}
+
+/// Stores the `fresh` hash and logs out every session except `kept`. Returns false, and changes nothing, if the account does
+/// not exist or no longer has the `expected` hash.
+async fn replace_hash(
+    node: &Node,
+    account: &AccountId,
+    (expected, fresh): (Option<&str>, &str),
+    kept: Option<SessionId>,
+) -> Result<bool, Refusal> {
+    let change = |account: &mut Account| {
+        let is_expected = expected.is_none_or(|expected| account.password_hash == expected);
+        if is_expected {
+            fresh.clone_into(&mut account.password_hash);
+            account.revoke_access(crate::clock::wall_ms());
+        }
+        is_expected
+    };
+    let grants = &node.accounts.grants;
+    if let Some(session) = kept {
+        grants.begin_password_change(session);
+    }
+    let changed = node.databases.change_account(account, &change).await;
+    let stamp = changed.map(|account| {
+        let changed = account.filter(|account| account.password_hash == fresh);
+        changed.map(|account| account.security_stamp())
+    });
+    if let Some(session) = kept {
+        grants.end_password_change(session, stamp.as_ref().ok().copied().flatten());
+    }
+    let is_changed = stamp.map_err(|report| Refusal::database(&report))?.is_some();
+    if is_changed {
+        online::log_out(node, account, kept).await;
+    }
+    Ok(is_changed)
 }

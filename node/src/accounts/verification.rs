@@ -6,7 +6,23 @@ use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, imported, parameters, remembe
 use crate::commands::Refusal;
 use crate::node::Node;
 use tim_core::id::AccountId;
+use tim_store::{Account, SecurityStamp};
 use tim_wire::TimAuth;
+
+/// An authenticated account.
+#[derive(Debug)]
+pub(crate) struct Verified {
+    pub(crate) account: AccountId,
+    /// The stamp that was read together with the password hash, so that a password change during the check revokes the result.
+    /// `None` if no password of this cluster was checked; the current stamp applies then.
+    pub(crate) stamp: Option<SecurityStamp>,
+}
+
+impl From<AccountId> for Verified {
+    fn from(account: AccountId) -> Self {
+        Self { account, stamp: None }
+    }
+}
 
 impl Accounts {
     /// Whether a password fits a stored form; without one it takes as long and says no.
@@ -29,12 +45,13 @@ impl Accounts {
         node: &Node,
         auth: &TimAuth,
         asker: Asker,
-    ) -> Result<Option<AccountId>, Refusal> {
+    ) -> Result<Option<Verified>, Refusal> {
         if !self.callback_agrees(node, auth, asker).await? {
             return Ok(None);
         }
         if self.users.are_elsewhere() {
-            return Box::pin(self.verify_elsewhere(node, auth, asker)).await;
+            let account = Box::pin(self.verify_elsewhere(node, auth, asker)).await?;
+            return Ok(account.map(Verified::from));
         }
         let (id, password) = credentials(node, auth)?;
         let found = node
@@ -42,6 +59,7 @@ impl Accounts {
             .find_account(&id)
             .await
             .map_err(|report| Refusal::database(&report))?;
+        let stamp = found.as_ref().map(Account::security_stamp);
         let stored = found.map(|account| account.password_hash);
         // Of nobody's password as well: who is there must not be seen by the time it takes.
         let tag = self
@@ -53,12 +71,12 @@ impl Accounts {
         let is_tried = within_limit.is_ok() || self.remembered.may_be_tried(&id);
         if is_tried && self.remembered.knows(&id, &tag) {
             node.metrics.password_checked("node");
-            return Ok(Some(id));
+            return Ok(Some(Verified { account: id, stamp }));
         }
         within_limit?;
         if Box::pin(remembered::knows(node, &id, tag)).await && stored.is_some() {
             node.metrics.password_checked("owners");
-            return Ok(Some(id));
+            return Ok(Some(Verified { account: id, stamp }));
         }
         node.metrics.password_checked("hash");
         let domain = auth.domain.as_deref().unwrap_or_default();
@@ -74,7 +92,7 @@ impl Accounts {
             let stored = imported::renewed(node, &id, stored, (asker, password)).await;
             remembered::tell(node, &id, self.remembered.tag(&id, &stored, password));
         }
-        Ok(Some(id))
+        Ok(Some(Verified { account: id, stamp }))
     }
 
     /// Whose name and password these are, where others know that.

@@ -86,7 +86,7 @@ fn accepted(
     begun: Instant,
 ) {
     let node = Arc::clone(&connection.node);
-    let id = crate::random::session_id();
+    let id = logged_in.grant.session();
     let account = logged_in.account;
     let sender = Sender::new(Tid {
         domain: logged_in.domain,
@@ -117,6 +117,12 @@ fn accepted(
         live.forget(&node);
         return refused(connection, Refusal::blocked(until_ms), encoding, begun);
     }
+    // Likewise for a revocation. The credential may still be valid, which the client's next attempt shows.
+    if node.accounts.grants.was_revoked_since(&account, begun) {
+        live.forget(&node);
+        let refusal = Refusal::overloaded("the account was logged out during this login; log in again");
+        return refused(connection, refusal, encoding, begun);
+    }
     let answer = TimAck {
         t: Some(i64::from(node.server_mark)),
         n: Some(account.as_str().to_owned()),
@@ -125,11 +131,17 @@ fn accepted(
     };
     connection.out.push(frames::ack(&answer, encoding));
     connection.live = Some(Box::new(live));
+    connection.grant = Some(logged_in.grant);
     connection.logged_in();
     let entry = &registration.entry;
     node.comings
         .logged_in(&node, &account, (entry.logged_in_ms, entry.session));
     node.engine.session_opened(registration);
-    record(connection, "accepted", begun);
+    let outcome = if logged_in.is_resumed {
+        "resumed"
+    } else {
+        "accepted"
+    };
+    record(connection, outcome, begun);
     tracing::debug!(tim.session.id = id.0, "session opened");
 }

@@ -12,7 +12,7 @@ use tim_wire::{Command, ErrorCode, TimAck, TimReq};
 /// Takes the old and the new one.
 pub(super) fn change(connection: &mut Connection, request: TimReq) {
     let Some(live) = &connection.live else { return };
-    let (account, encoding) = (live.account.clone(), live.encoding);
+    let (account, session, encoding) = (live.account.clone(), live.id, live.encoding);
     let domain = live.sender.tid.domain.clone().unwrap_or_default();
     let (Some(old), Some(new)) = (request.req_str, request.req_str2) else {
         return unchanged(connection);
@@ -21,6 +21,7 @@ pub(super) fn change(connection: &mut Connection, request: TimReq) {
     connection.begin(Box::pin(async move {
         let change = Change {
             account: &account,
+            session: Some(session),
             domain: &domain,
             old,
             new,

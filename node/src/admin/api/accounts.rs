@@ -78,7 +78,7 @@ pub(super) struct Profile {
     extend: Option<BTreeMap<String, String>>,
 }
 
-/// A single-use login token.
+/// A login token for one session.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct LoginToken {
@@ -153,7 +153,7 @@ pub(super) async fn find(
     Ok(Json(Account { account }))
 }
 
-/// Resets an account's password. Existing sessions stay open; close them with a separate call.
+/// Resets an account's password. Closes its sessions and revokes its login tokens.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/password", tag = "accounts", security(("token" = ["admin"])),
     operation_id = "setPassword", params(("account" = String, Path, description = "Account ID.")), request_body = Password,
     responses((status = 204, description = "The password is set."), OrProblem))]
@@ -197,7 +197,7 @@ pub(super) async fn change_profile(
     Ok(Json(profile.into()))
 }
 
-/// Creates a single-use login token for an account, valid on any node.
+/// Creates a login token for one session of an account, valid on any node.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/tokens", tag = "accounts", security(("token" = ["admin"])),
     operation_id = "makeLoginToken", params(("account" = String, Path, description = "Account ID.")),
     responses((status = 201, description = "The token. It cannot be retrieved later.", body = LoginToken), OrProblem))]
@@ -206,7 +206,7 @@ pub(super) async fn make_token(
     Path(account): Path<String>,
 ) -> Result<(StatusCode, Json<LoginToken>), Problem> {
     let account = operations::account("account", &account)?;
-    let work = operations::make_token(Arc::clone(&caller.node), account.clone(), None);
+    let work = operations::make_token(Arc::clone(&caller.node), account.clone().into(), None);
     let (token, expires_unix_millis) = caller.change("make_login_token", Some(&account), work).await?;
     let made = LoginToken {
         token: token.text(),

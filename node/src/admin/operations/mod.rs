@@ -3,9 +3,9 @@
 pub(super) mod rooms;
 
 use super::problem::Problem;
-use crate::accounts::Asker;
 use crate::accounts::blocks::{self, BlockError};
 use crate::accounts::online::{self, LoggedOut, SentAs};
+use crate::accounts::{Asker, Verified, revocation};
 use crate::commands::{self, Actor, in_name_of};
 use crate::node::Node;
 use crate::system_messages::{self, TARGETS_MAX};
@@ -49,7 +49,7 @@ pub(super) async fn register(node: Arc<Node>, auth: TimAuth) -> Result<AccountId
 }
 
 /// Whose name and password these are.
-pub(super) async fn owner(node: &Node, auth: &TimAuth) -> Result<Option<AccountId>, Problem> {
+pub(super) async fn owner(node: &Node, auth: &TimAuth) -> Result<Option<Verified>, Problem> {
     Ok(Box::pin(node.accounts.verify(node, auth, Asker::Administrator)).await?)
 }
 
@@ -96,17 +96,17 @@ pub(super) async fn change_profile(
 /// A login token and when it ends, in Unix milliseconds. Its login is in that domain, or in the one that the client says.
 pub(super) async fn make_token(
     node: Arc<Node>,
-    account: AccountId,
+    verified: Verified,
     domain: Option<String>,
 ) -> Result<(LoginToken, i64), Problem> {
-    if !Box::pin(node.accounts.exists(&node, &account)).await? {
+    if !Box::pin(node.accounts.exists(&node, &verified.account)).await? {
         return Err(Problem::no_such_account());
     }
     let owner = Tid {
         domain,
-        ..Tid::of(account.as_str())
+        ..Tid::of(verified.account.as_str())
     };
-    Ok(Box::pin(node.accounts.make_token(&node, owner)).await?)
+    Ok(Box::pin(node.accounts.make_token(&node, &verified, owner)).await?)
 }
 
 /// Whether a block may end then, in Unix seconds.
@@ -168,12 +168,13 @@ pub(super) async fn sessions(node: &Node, account: &AccountId) -> Result<Vec<Ses
     Ok(found)
 }
 
-/// Ends the sessions of an account.
+/// Ends the sessions of an account and revokes its login tokens.
 pub(super) async fn log_out(node: Arc<Node>, account: AccountId) -> Result<LoggedOut, Problem> {
     if !Box::pin(node.accounts.exists(&node, &account)).await? {
         return Err(Problem::no_such_account());
     }
-    Ok(Box::pin(online::log_out(&node, &account)).await)
+    let ended = Box::pin(revocation::log_out(&node, &account)).await;
+    ended.map_err(Problem::database)
 }
 
 /// Has the sessions of accounts end whose clients are gone.

@@ -133,25 +133,26 @@ async fn result(caller: &Caller<Admin>, message: &Message, call: Call) -> Result
 async fn token(caller: &Caller<Admin>, given: AdmToken) -> Result<Ack, Problem> {
     let node = Arc::clone(&caller.node);
     let name = text("name", given.name)?;
-    let account = match given.admtype.unwrap_or(WITH_PASSWORD) {
+    let verified = match given.admtype.unwrap_or(WITH_PASSWORD) {
         WITH_PASSWORD => {
             let password = text("password", given.password)?;
             let auth = operations::credentials(name, password, given.domain.clone());
             match operations::owner(&node, &auth).await? {
-                Some(account) => account,
+                Some(verified) => verified,
                 None => return Ok(Ack::WrongPassword),
             }
         }
         BY_NAME => {
             let id = operations::id_of(&node, &name, given.domain.as_deref());
-            id.ok_or_else(Problem::no_such_account)?
+            id.ok_or_else(Problem::no_such_account)?.into()
         }
-        BY_NODE => operations::account("name", &name)?,
+        BY_NODE => operations::account("name", &name)?.into(),
         other => {
             return Err(Problem::field("admtype", &format!("{other}; valid: 0, 1, 2")));
         }
     };
-    let work = operations::make_token(node, account.clone(), given.domain);
+    let account = verified.account.clone();
+    let work = operations::make_token(node, verified, given.domain);
     let (token, _) = caller.change("make_login_token", Some(&account), work).await?;
     Ok(Ack::Token(account, token))
 }
@@ -173,7 +174,7 @@ async fn register(caller: &Caller<Admin>, given: AuthBean) -> Result<Ack, Proble
     ))
 }
 
-/// By position: account, domain, present password, new one. Without the present one it is set for somebody who has forgotten it.
+/// By position: account, present password, new one, domain. Without the present one it is set for somebody who has forgotten it.
 async fn change_password(caller: &Caller<Admin>, given: ModifyPwd) -> Result<Ack, Problem> {
     let whose = account("fromnode", given.node)?;
     let new = text("newpwd", given.newpwd)?;
@@ -187,6 +188,7 @@ async fn change_password(caller: &Caller<Admin>, given: ModifyPwd) -> Result<Ack
     let work = async move {
         let change = Change {
             account: &account,
+            session: None,
             domain: &domain,
             old,
             new,

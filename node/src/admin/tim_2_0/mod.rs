@@ -184,20 +184,21 @@ async fn try_token(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let node = Arc::clone(&caller.node);
     let name = input.text("name")?;
     let domain = input.optional_text("domain")?;
-    let account = match input
+    let verified = match input
         .optional_text("password")?
         .filter(|password| !password.is_empty())
     {
-        None => Box::pin(named(&node, &name, domain.as_deref())).await?,
+        None => Box::pin(named(&node, &name, domain.as_deref())).await?.into(),
         Some(password) => {
             let auth = operations::credentials(name, password, domain.clone());
             match operations::owner(&node, &auth).await? {
-                Some(account) => account,
+                Some(verified) => verified,
                 None => return Ok(Ack::WrongPassword),
             }
         }
     };
-    let work = operations::make_token(node, account.clone(), domain);
+    let account = verified.account.clone();
+    let work = operations::make_token(node, verified, domain);
     let (token, _) = caller.change("make_login_token", Some(&account), work).await?;
     Ok(Ack::Token(account, token))
 }

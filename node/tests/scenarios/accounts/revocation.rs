@@ -1,0 +1,108 @@
+//! Password changes end the account's other sessions.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
+
+use crate::support::Cluster;
+use crate::support::administered::{Administered, JSON};
+use crate::support::databases::Databases;
+use crate::support::raw::{DOMAIN, Raw};
+use crate::support::thrift_client::{ThriftClient, texts};
+use serde_json::json;
+use tim_core::id::AccountId;
+use tim_store::Account;
+use tim_wire::structs::business;
+use tim_wire::{Command, TimReq};
+
+/// Opens one session of alice on each node.
+async fn sessions(cluster: &Cluster, password: &str) -> Vec<Raw> {
+    let mut sessions = Vec::new();
+    for node in &cluster.nodes {
+        let mut session = Raw::connect(node.client_port).await;
+        session.login("alice", password).await;
+        sessions.push(session);
+    }
+    sessions
+}
+
+async fn assert_logged_out(sessions: Vec<Raw>) {
+    for mut session in sessions {
+        assert!(session.ack(Command::Logout).await.ok);
+        assert_eq!(session.closed().await, Some(1008));
+    }
+}
+
+async fn change_password(session: &mut Raw, old: &str, new: &str) {
+    let request = TimReq {
+        rtype: Some(business::MODIFY_AUTH),
+        req_str: Some(old.to_owned()),
+        req_str2: Some(new.to_owned()),
+        ..TimReq::default()
+    };
+    session.send_struct(Command::Business, &request).await;
+    assert!(session.ack(Command::Business).await.ok);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_kind_of_password_change_ends_sessions_on_all_nodes() {
+    let mut cluster = Cluster::prepare(3, &["d0", "d1"]).steady();
+    cluster.server_api = "enabled = true\nidle_timeout_millis = 60000".to_owned();
+    let more = "tim_2_0_api = true\n[sessions]\nper_account_max = 9\nper_device_class_max = 9";
+    let it = Administered::start_on(cluster, more).await;
+    let alice = it.register("alice").await;
+
+    let mut changer = it.cluster.login(1, "alice").await;
+    let others = sessions(&it.cluster, "secret").await;
+    change_password(&mut changer, "secret", "by client").await;
+    assert_logged_out(others).await;
+    changer.ping().await;
+
+    let mut open = sessions(&it.cluster, "by client").await;
+    open.push(changer);
+    let path = format!("/accounts/{alice}/password");
+    let reset = it.call(2, &it.admin, ("PUT", &path), json!({"password": "by REST"}));
+    assert_eq!(reset.await.0, 204);
+    assert_logged_out(open).await;
+
+    let open = sessions(&it.cluster, "by REST").await;
+    let reset = json!({"loginname": "alice", "domain": DOMAIN, "pwd": "by 2.0"}).to_string();
+    assert_eq!(it.post("/timResetAuth", JSON, &reset).await.1["ok"], true);
+    assert_logged_out(open).await;
+
+    let mut open = sessions(&it.cluster, "by 2.0").await;
+    let mut backend = ThriftClient::authenticated(it.cluster.nodes[0].server_api_port);
+    let wrong = texts(&[&alice, "wrong", "unused", DOMAIN]);
+    assert_eq!(backend.refused("ModifyPwd", wrong), 4112);
+    for session in &mut open {
+        session.ping().await;
+    }
+    // The last two are resets: without a domain, and to the current password.
+    for (old, new, domain) in [
+        ("by 2.0", "changed", DOMAIN),
+        ("", "reset", ""),
+        ("", "reset", DOMAIN),
+    ] {
+        backend.done("ModifyPwd", texts(&[&alice, old, new, domain]));
+        assert_logged_out(open).await;
+        open = sessions(&it.cluster, new).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_node_finds_a_revocation_that_it_was_not_notified_of() {
+    let cluster = Cluster::start(1, &["d0"]).await;
+    let alice = AccountId::new(cluster.register(0, "alice").await).unwrap();
+    cluster.register(0, "bob").await;
+    let mut changer = cluster.login(0, "bob").await;
+    change_password(&mut changer, "secret", "changed").await;
+
+    let open = sessions(&cluster, "secret").await;
+    // What a node writes that cannot reach this one.
+    let (database, epoch) = Databases::of(&cluster).await.at(alice.as_bytes());
+    let revoke = |account: &mut Account| {
+        account.revoke_access(0);
+        true
+    };
+    database.change_account(epoch, &alice, &revoke).await.unwrap();
+    assert_logged_out(open).await;
+    changer.ping().await;
+}

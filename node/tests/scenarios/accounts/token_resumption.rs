@@ -1,0 +1,232 @@
+//! Clients that reconnect by repeating their used login token, and the limits on that.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
+
+use crate::support::administered::Administered;
+use crate::support::databases::Databases;
+use crate::support::raw::{self, Raw, while_there};
+use crate::support::{Cluster, PATIENCE};
+use serde_json::{Value, json};
+use std::time::Duration;
+use tim_wire::{Command, Encoding, LoginToken, Tid, TimAuth, Token, WireStruct};
+
+/// Starts a cluster whose unused tokens outlast the test, with more lines for `[sessions]`.
+async fn start(nodes: usize, sessions: &str) -> Administered {
+    let more = format!("[sessions]\ntoken_lifetime_seconds = 600\n{sessions}");
+    Administered::start_steady(nodes, &more).await
+}
+
+/// Returns a login as timgo and atim send it: the token as text, with name and domain.
+async fn token_login(cluster: &Cluster, name: &str) -> TimAuth {
+    let port = cluster.nodes[0].client_port;
+    let issued = raw::post(port, Command::Token, Encoding::Thrift, &raw::auth(name, "secret")).await;
+    TimAuth {
+        pwd: None,
+        token: Some(Token::Text(issued.n.unwrap())),
+        ..raw::auth(name, "")
+    }
+}
+
+/// Returns the session, or the error code.
+async fn log_in(cluster: &Cluster, node: usize, auth: &TimAuth) -> Result<Raw, i32> {
+    let mut client = Raw::connect(cluster.nodes[node].client_port).await;
+    client.send_struct(Command::Auth, auth).await;
+    match client.login_answer().await.error {
+        None => Ok(client),
+        Some(error) => Err(error.code.unwrap()),
+    }
+}
+
+/// Drops a connection without a close frame and waits until its node has noticed.
+async fn lose_connection(it: &Administered, account: &str, client: Raw) {
+    drop(client);
+    let noticed = async {
+        loop {
+            let (code, online) = it.call(0, &it.read, ("GET", "/sessions"), Value::Null).await;
+            if code == 200 && !online.to_string().contains(account) {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, noticed).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn session_resumes_on_another_node_after_a_kill_until_logout() {
+    let mut it = Administered::start(3, "[sessions]\ntoken_lifetime_seconds = 600").await;
+    let (alice, bob) = (it.register("alice").await, it.register("bob").await);
+    let with_name = token_login(&it.cluster, "alice").await;
+    // As timjs sends it: a number, without name or domain.
+    let issued = token_login(&it.cluster, "bob").await.token.unwrap();
+    let bare = TimAuth {
+        token: Some(Token::Number(issued.login_token().unwrap().number())),
+        ..TimAuth::default()
+    };
+    let _on_killed_node = (
+        log_in(&it.cluster, 0, &with_name).await.unwrap(),
+        log_in(&it.cluster, 0, &bare).await.unwrap(),
+    );
+    it.cluster.kill(0);
+    let cluster = &it.cluster;
+
+    let (resource, termtyp) = (Some("laptop".to_owned()), Some(2));
+    let other_devices = [
+        TimAuth {
+            resource,
+            ..with_name.clone()
+        },
+        TimAuth {
+            termtyp,
+            ..with_name.clone()
+        },
+    ];
+    for other in &other_devices {
+        assert_eq!(log_in(cluster, 1, other).await.err(), Some(4115));
+    }
+    let mut of_alice = log_in(cluster, 1, &with_name).await.unwrap();
+    let mut of_bob = log_in(cluster, 2, &bare).await.unwrap();
+    of_alice.add_friend(&bob).await;
+    assert_eq!(of_bob.notice(4).await.from_tid.unwrap().node, alice);
+
+    let replay = while_there(&mut [&mut of_alice], log_in(cluster, 2, &with_name)).await;
+    assert_eq!(replay.err(), Some(4115), "the session is open");
+    of_alice.ping().await;
+    of_alice.close_with(1000).await;
+    assert_eq!(
+        log_in(cluster, 2, &with_name).await.err(),
+        Some(4115),
+        "logged out"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn administrators_revoke_used_and_unused_tokens() {
+    let it = start(1, "").await;
+    let cluster = &it.cluster;
+    for (name, method, path, body) in [
+        ("kicked", "DELETE", "/sessions", Value::Null),
+        ("reset", "PUT", "/password", json!({"password": "secret"})),
+        ("banned", "PUT", "/block", json!({"seconds": 600})),
+        ("deleted", "DELETE", "", Value::Null),
+    ] {
+        let account = it.register(name).await;
+        let (used, unused) = (token_login(cluster, name).await, token_login(cluster, name).await);
+        // The second round resumes the first.
+        for _ in 0..2 {
+            lose_connection(&it, &account, log_in(cluster, 0, &used).await.unwrap()).await;
+        }
+        let path = format!("/accounts/{account}{path}");
+        let (code, response) = it.call(0, &it.admin, (method, &path), body).await;
+        assert!(code < 300, "{name}: {response}");
+        if name == "banned" {
+            for auth in [&used, &unused, &raw::auth(name, "secret")] {
+                assert_eq!(log_in(cluster, 0, auth).await.err(), Some(4105));
+            }
+            assert!(it.call(0, &it.admin, ("DELETE", &path), Value::Null).await.0 < 300);
+        }
+        for auth in [&used, &unused] {
+            assert_eq!(log_in(cluster, 0, auth).await.err(), Some(4115), "{name}");
+        }
+        if name != "deleted" {
+            let fresh = token_login(cluster, name).await;
+            log_in(cluster, 0, &fresh).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn evicted_session_does_not_resume() {
+    let it = start(1, "login_interval_seconds = 0").await;
+    it.register("alice").await;
+    let auth = token_login(&it.cluster, "alice").await;
+    let mut evicted = log_in(&it.cluster, 0, &auth).await.unwrap();
+    let _newer = it.cluster.login(0, "alice").await;
+    evicted.ack(Command::Logout).await;
+    assert_eq!(log_in(&it.cluster, 0, &auth).await.err(), Some(4115));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_time_limit_ends_resumption() {
+    let refuses = async |limit: &str, wait_ms: u64| {
+        let it = start(1, limit).await;
+        let alice = it.register("alice").await;
+        let auth = token_login(&it.cluster, "alice").await;
+        lose_connection(&it, &alice, log_in(&it.cluster, 0, &auth).await.unwrap()).await;
+        tokio::time::sleep(Duration::from_millis(wait_ms)).await;
+        assert_eq!(log_in(&it.cluster, 0, &auth).await.err(), Some(4115), "{limit}");
+    };
+    tokio::join!(
+        refuses("token_resume_seconds = 0", 0),
+        refuses("token_resume_seconds = 1", 2_500),
+        refuses("token_resume_max_age_seconds = 1", 1_100),
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn guessing_stops_resumption_but_no_other_login() {
+    let it = start(1, "[limits]\nfailed_logins_per_address_per_minute = 1").await;
+    let alice = it.register("alice").await;
+    let auth = token_login(&it.cluster, "alice").await;
+    lose_connection(&it, &alice, log_in(&it.cluster, 0, &auth).await.unwrap()).await;
+    let guess = TimAuth {
+        token: Some(Token::Number(LoginToken::from_random(1).number())),
+        ..TimAuth::default()
+    };
+    for refused in [&guess, &guess, &auth] {
+        assert_eq!(log_in(&it.cluster, 0, refused).await.err(), Some(4115));
+    }
+    let fresh = token_login(&it.cluster, "alice").await;
+    log_in(&it.cluster, 0, &fresh).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn token_stored_by_the_previous_release_logs_in_and_resumes() {
+    let it = start(1, "").await;
+    let alice = it.register("alice").await;
+    let token = LoginToken::from_random(7);
+    let key = token.number().to_be_bytes();
+    let (database, epoch) = Databases::of(&it.cluster).await.at(&key);
+    let owner = Tid::of(alice.as_str()).encode_payload(Encoding::Thrift);
+    database.put_token(epoch, &key, &owner, i64::MAX).await.unwrap();
+    let auth = TimAuth {
+        token: Some(Token::Number(token.number())),
+        ..TimAuth::default()
+    };
+    lose_connection(&it, &alice, log_in(&it.cluster, 0, &auth).await.unwrap()).await;
+    log_in(&it.cluster, 0, &auth).await.unwrap();
+}
+
+/// The session outlives its first lease, and then its client stops responding without closing the connection.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_renewed_session_resumes_after_a_network_change() {
+    let it = start(2, "token_resume_seconds = 15").await;
+    it.register("alice").await;
+    let auth = token_login(&it.cluster, "alice").await;
+    let mut old = log_in(&it.cluster, 0, &auth).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(16)).await;
+    let replay = while_there(&mut [&mut old], log_in(&it.cluster, 1, &auth)).await;
+    assert_eq!(replay.err(), Some(4115), "the client responds");
+    log_in(&it.cluster, 1, &auth).await.unwrap();
+    assert_eq!(old.closed().await, Some(1001));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_session_on_a_frozen_node_ends_after_a_takeover() {
+    let it = start(
+        2,
+        "token_resume_seconds = 30\nper_account_max = 9\nper_device_class_max = 9",
+    )
+    .await;
+    it.register("alice").await;
+    let auth = token_login(&it.cluster, "alice").await;
+    let mut old = log_in(&it.cluster, 1, &auth).await.unwrap();
+    it.cluster.signal(1, "STOP");
+    let mut resumed = log_in(&it.cluster, 0, &auth).await.unwrap();
+    it.cluster.signal(1, "CONT");
+    old.ack(Command::Logout).await;
+    resumed.ping().await;
+    // The end of the old session leaves the new one's lease alone.
+    drop(resumed);
+    log_in(&it.cluster, 0, &auth).await.unwrap();
+}
