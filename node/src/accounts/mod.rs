@@ -6,6 +6,7 @@ mod callback;
 pub(crate) mod deletion;
 mod devices;
 mod existing;
+pub(crate) mod grants;
 pub(crate) mod imported;
 mod jwt;
 pub(crate) mod login;
@@ -16,12 +17,15 @@ mod passwords;
 mod registration;
 pub(crate) mod remembered;
 pub(crate) mod requests;
+pub(crate) mod revocation;
+pub(crate) mod token_record;
+pub(crate) mod token_sessions;
 mod users;
 mod verification;
 
 use crate::board::Board;
 use crate::commands::Refusal;
-use crate::edge::AddressRates;
+use crate::edge::{AddressRate, AddressRates};
 pub(crate) use asker::Asker;
 use aws_lc_rs::hmac;
 use blocks::BlockNews;
@@ -36,6 +40,7 @@ use std::sync::Arc;
 use tim_config::NodeConfig;
 use tim_wire::ErrorCode;
 use users::Users;
+pub(crate) use verification::Verified;
 
 /// Longest login name, domain and password in bytes.
 const CREDENTIAL_BYTES_MAX: usize = 256;
@@ -49,6 +54,10 @@ pub(crate) struct Accounts {
     pub(crate) deletion_news: DeletionNews,
     /// Blocks that this node was told of lately.
     pub(crate) block_news: BlockNews,
+    /// The stamps and login tokens of this node's sessions.
+    pub(crate) grants: Arc<grants::Grants>,
+    /// Unknown login tokens per client address. Separate from wrong passwords, so that stale tokens lock out no password login.
+    token_guesses: AddressRate,
     address_rates: AddressRates,
     /// Tokens of another user system, where such are taken.
     tokens: Option<jwt::Tokens>,
@@ -83,6 +92,11 @@ impl Accounts {
             workers: PasswordWorkers::start(passwords)?,
             remembered: Remembered::new(passwords, password_tags),
             block_news: BlockNews::default(),
+            grants: Arc::default(),
+            token_guesses: AddressRate::per_minute(
+                "limits.failed_logins_per_address_per_minute",
+                config.limits.failed_logins_per_address_per_minute,
+            ),
             address_rates: AddressRates::new(&config.limits),
             existing: Existing::default(),
             deletion_news: DeletionNews::default(),

@@ -39,9 +39,12 @@ pub(crate) struct LoggedOut {
     pub(crate) missing: Vec<NodeName>,
 }
 
-/// The sessions of an account on this node are told to stay away; how many.
-pub(crate) fn log_out_here(node: &Node, account: &AccountId) -> usize {
-    let sessions = node.local_accounts.sessions_of(account);
+/// The sessions of an account on this node, except `kept`, are told to stay away; how many.
+pub(crate) fn log_out_here(node: &Node, account: &AccountId, kept: Option<SessionId>) -> usize {
+    // First: a login in progress either sees this, or its session is found below.
+    node.accounts.grants.note_revocation(account);
+    let mut sessions = node.local_accounts.sessions_of(account);
+    sessions.retain(|session| Some(*session) != kept);
     for session in &sessions {
         // It may have ended by itself.
         let _ = node.sessions.post(*session, Input::LogOut);
@@ -49,10 +52,10 @@ pub(crate) fn log_out_here(node: &Node, account: &AccountId) -> usize {
     sessions.len()
 }
 
-/// Ends the sessions of an account on every node. It may log in again at once.
-pub(crate) async fn log_out(node: &Node, account: &AccountId) -> LoggedOut {
+/// Ends the sessions of an account on every node, except `kept` on this one. It may log in again at once.
+pub(super) async fn log_out(node: &Node, account: &AccountId, kept: Option<SessionId>) -> LoggedOut {
     let mut ended = LoggedOut {
-        sessions: log_out_here(node, account) as u64,
+        sessions: log_out_here(node, account, kept) as u64,
         missing: Vec::new(),
     };
     let asked = others(node).into_iter().map(|name| async move {

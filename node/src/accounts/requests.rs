@@ -39,15 +39,15 @@ pub(crate) async fn http_request(node: &Node, body: Bytes, from: IpAddr) -> Byte
 impl Accounts {
     async fn token(&self, node: &Node, auth: &TimAuth, from: IpAddr) -> Result<TimAck, Refusal> {
         let verified = Box::pin(self.verify(node, auth, Asker::client(from)));
-        let Some(account) = verified.await? else {
+        let Some(verified) = verified.await? else {
             return Err(Refusal::plain(ErrorCode::NoPass, "wrong_password"));
         };
         let owner = Tid {
             domain: auth.domain.clone(),
             extend: auth.extend.clone(),
-            ..Tid::of(account.as_str())
+            ..Tid::of(verified.account.as_str())
         };
-        let (token, _) = self.make_token(node, owner).await?;
+        let (token, _) = Box::pin(self.make_token(node, &verified, owner)).await?;
         // Both forms: clients of either generation find theirs.
         Ok(TimAck {
             t: Some(token.number()),

@@ -3,7 +3,9 @@
 use super::Databases;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, DatabaseName, Epoch};
-use tim_store::{Account, AccountRow, Created, Database, ListEntry, ListedConversation, Listing, StoreError};
+use tim_store::{
+    Account, AccountRow, Created, Database, ListEntry, ListedConversation, Listing, SecurityStamp, StoreError,
+};
 
 /// How often an operation is repeated with a newer map before it fails.
 const MAP_ATTEMPTS: u32 = 20;
@@ -68,6 +70,17 @@ impl Databases {
     pub(crate) async fn find_accounts(&self, accounts: &[AccountId]) -> Result<Vec<AccountRow>, Report> {
         self.of_each(accounts, AccountId::as_bytes, |database, asked| async move {
             database.find_accounts(&asked).await
+        })
+        .await
+    }
+
+    /// Returns the security stamp of each account, or `None` if it does not exist.
+    pub(crate) async fn security_stamps(
+        &self,
+        accounts: &[AccountId],
+    ) -> Result<Vec<Option<SecurityStamp>>, Report> {
+        self.of_each(accounts, AccountId::as_bytes, |database, asked| async move {
+            database.security_stamps(&asked).await
         })
         .await
     }

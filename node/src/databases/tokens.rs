@@ -1,21 +1,23 @@
 //! Login tokens, cluster-wide: made on one node, taken on any other, once.
 
 use super::Databases;
-use bytes::Bytes;
+use crate::accounts::token_record::TokenRecord;
 use tim_catalogue::Report;
 use tim_core::id::DatabaseName;
-use tim_wire::{Encoding, LoginToken, Tid, WireStruct};
+use tim_store::TokenRow;
+use tim_store::token::TokenChange;
+use tim_wire::LoginToken;
 
 impl Databases {
-    /// Stores a token: whose it is, and what its login is told to others with.
+    /// Stores an unused token.
     pub(crate) async fn put_token(
         &self,
         token: LoginToken,
-        owner: &Tid,
+        record: &TokenRecord,
         expires_ms: i64,
     ) -> Result<(), Report> {
         let bytes = token.number().to_be_bytes();
-        let owner = &owner.encode_payload(Encoding::Thrift);
+        let owner = &record.encode();
         self.at(&bytes, true, move |database, epoch| async move {
             database.put_token(epoch, &bytes, owner, expires_ms).await
         })
@@ -23,14 +25,40 @@ impl Databases {
     }
 
     /// Whose a token is that can be taken; it stays as it is.
-    pub(crate) async fn find_token(&self, token: LoginToken) -> Result<Option<Tid>, Report> {
+    pub(crate) async fn find_token(&self, token: LoginToken) -> Result<Option<TokenRecord>, Report> {
         let bytes = token.number().to_be_bytes();
         let found = self.at(&bytes, false, move |database, epoch| async move {
             database.find_token(epoch, &bytes, crate::clock::wall_ms()).await
         });
         // One that this version cannot read is nobody's: it lives for a moment, and the client asks for another.
-        let owner = found.await?.map(Bytes::from);
-        Ok(owner.and_then(|owner| Tid::decode_payload(&owner, Encoding::Thrift).ok()))
+        Ok(found.await?.and_then(|owner| TokenRecord::decode(&owner)))
+    }
+
+    /// Returns the record of a used token that has not expired.
+    pub(crate) async fn find_used_token(&self, token: LoginToken) -> Result<Option<TokenRecord>, Report> {
+        let bytes = token.number().to_be_bytes();
+        let found = self.at(&bytes, false, move |database, epoch| async move {
+            database
+                .find_used_token(epoch, &bytes, crate::clock::wall_ms())
+                .await
+        });
+        Ok(found.await?.and_then(|owner| TokenRecord::decode(&owner)))
+    }
+
+    /// Changes distinct tokens under their locks and returns each row as it is afterwards.
+    pub(crate) async fn change_tokens(
+        &self,
+        tokens: &[LoginToken],
+        change: &TokenChange<'_>,
+    ) -> Result<Vec<Option<TokenRow>>, Report> {
+        let keys: Vec<Vec<u8>> = tokens
+            .iter()
+            .map(|token| token.number().to_be_bytes().to_vec())
+            .collect();
+        self.of_each(&keys, Vec::as_slice, |database, asked| async move {
+            database.change_tokens(&asked, change).await
+        })
+        .await
     }
 
     /// Takes a token; whether this login is the first with it, and in time.

@@ -15,6 +15,7 @@ use super::pool::Loss;
 use super::probe::Probe;
 use super::unread::Unread;
 use super::{Arrival, Outbox, receipt};
+use crate::accounts::grants::Grant;
 use crate::admission::{Place, StrangerPlace};
 use crate::commands;
 use crate::mailbox::Mailbox;
@@ -65,6 +66,8 @@ pub(crate) struct Connection {
     pub(crate) out: Outbox,
     /// Set by the login.
     pub(crate) live: Option<Box<Live>>,
+    /// Set by the login; keeps the session revocable and its login token resumable.
+    pub(crate) grant: Option<Grant>,
     /// One after the other: an outcome may begin one while another is under way.
     operations: VecDeque<Queued>,
     /// Frames read so far; an error names the frame by it.
@@ -140,6 +143,7 @@ impl Connection {
             ),
             mailbox: Arc::new(Mailbox::default()),
             live: None,
+            grant: None,
             operations: VecDeque::new(),
             frame_number: 0,
             opened: crate::clock::now(),
@@ -174,6 +178,10 @@ impl Connection {
                     // As any frame of a client does, it confirms the answers before it.
                     if self.out.held_bytes() == 0 && !self.unflushed {
                         commands::seen(&mut self);
+                    }
+                    // The protocol has no logout command: an unprompted close frame is the logout.
+                    if self.out.closing().is_none() {
+                        self.log_out();
                     }
                     break;
                 }
@@ -485,8 +493,19 @@ impl Connection {
         }
     }
 
+    /// Makes the session's login token unusable, if it has one.
+    fn log_out(&mut self) {
+        if let Some(grant) = self.grant.take() {
+            grant.log_out();
+        }
+    }
+
     /// Takes the session out of everything that knows it.
     fn leave(&mut self) {
+        if self.out.closing() == Some(CloseReason::LoggedOut) {
+            self.log_out();
+        }
+        self.grant = None;
         if let Some(live) = self.live.take() {
             tracing::debug!(tim.session.id = live.id.0, reason = ?self.out.closing(), "session closed");
             live.save(&self.node, &self.mailbox);

@@ -269,6 +269,7 @@ impl Delivery for Services {
         let answer_limit_ms = u64::from(request.answer_limit_ms);
         let mut gone_sessions = request.sessions;
         gone_sessions.retain(|session| !self.sessions.is_there(SessionId(*session), answer_limit_ms));
+        gone_sessions.retain(|session| !self.node.accounts.grants.holds_token(SessionId(*session)));
         Ok(Response::new(peer::AskSessionsReply { gone_sessions }))
     }
 
@@ -282,7 +283,7 @@ impl Delivery for Services {
         let ended = if request.deleted {
             deletion::end_here(&self.node, &account)
         } else if request.log_out_only {
-            online::log_out_here(&self.node, &account)
+            online::log_out_here(&self.node, &account, None)
         } else {
             blocks::end_here(&self.node, &account, request.until_ms)
         };

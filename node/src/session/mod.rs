@@ -130,7 +130,7 @@ impl CloseReason {
             }
             Self::Restart => "this node is shutting down: reconnect immediately",
             Self::LoggedOut => {
-                "logged out by a newer login or an administrator: do not reconnect automatically"
+                "logged out by a newer login, a password change or an administrator: do not reconnect automatically"
             }
             Self::TooLarge => "a frame is larger than limits.frame_bytes_max: do not send it again",
             Self::Malformed => "WebSocket protocol error",

@@ -1,6 +1,6 @@
 //! The tasks of a node, under its supervisor.
 
-use crate::accounts::{blocks, deletion, device_limits, remembered};
+use crate::accounts::{blocks, deletion, device_limits, remembered, revocation, token_sessions};
 use crate::comings;
 use crate::databases;
 use crate::drain;
@@ -112,6 +112,8 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
 fn run_tasks_of_accounts(node: &Arc<Node>, inputs: comings::Inputs, supervisor: &mut Supervisor) {
     supervisor.run("comings and goings", comings::run(Arc::clone(node), inputs));
     supervisor.run("blocks", blocks::follow(Arc::clone(node)));
+    supervisor.run("revocations", revocation::follow(Arc::clone(node)));
+    supervisor.run("token leases", token_sessions::maintain_leases(Arc::clone(node)));
     supervisor.run("deletions", deletion::run(Arc::clone(node)));
     supervisor.run("remembered passwords", remembered::run(Arc::clone(node)));
 }

@@ -27,7 +27,9 @@ mod accounts {
     mod login_callback;
     mod login_tokens;
     mod remembered_passwords;
+    mod revocation;
     mod sessions;
+    mod token_resumption;
     mod user_systems;
 }
 
@@ -47,6 +49,7 @@ mod conversations {
     //! What people say to each other, on one node and on three.
 
     mod atim;
+    mod blocks;
     mod damaged_messages;
     mod one_node;
     mod retention;
