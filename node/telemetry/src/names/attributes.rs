@@ -187,7 +187,7 @@ pub static QUEUE_NAME: Attribute = Attribute {
 /// `tim.login.outcome`
 pub static LOGIN_OUTCOME: Attribute = Attribute {
     name: "tim.login.outcome",
-    description: "`accepted`, `refused`, `busy`, `failed`",
+    description: "`accepted`, `resumed` (with a used token), `refused`, `busy`, `failed`",
     stability: Stability::Development,
 };
 
