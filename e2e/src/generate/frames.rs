@@ -185,7 +185,7 @@ fn described(command: Command) -> &'static str {
         Command::Ack => "the sync id | `TimAck` | Confirms a delivery, or returns a request's result",
         Command::Ping => "nothing | nothing | Keepalive, sent every 15 s and echoed by the server",
         Command::Register => "`TimAuth`, to `/tim2` | - | Registers an account",
-        Command::Token => "`TimAuth`, to `/tim2` | - | Issues a single-use login token",
+        Command::Token => "`TimAuth`, to `/tim2` | - | Issues a login token for one session",
         Command::Auth => "`TimAuth` | - | Logs in",
         Command::OfflineMessages => {
             "nothing | `TimMessageList` with a sync id | Requests offline messages, or delivers a batch"

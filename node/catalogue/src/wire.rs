@@ -91,7 +91,7 @@ pub static ALL: &[WireCode] = &[
     WireCode {
         code: 4115,
         name: "TOKEN",
-        meaning: "The login token is unknown, already used or expired.",
+        meaning: "The login token is unknown, expired or revoked, or it was used and its session cannot be resumed.",
     },
     WireCode {
         code: 4116,

@@ -77,7 +77,7 @@ pub enum Credentials {
         /// Namespace of the name; may be empty.
         domain: String,
     },
-    /// With a one-time token: a break ends the client, as the token is used up.
+    /// With a login token. After a disconnect the client repeats it, which works within `sessions.token_resume_seconds`.
     Token {
         /// The token.
         token: Token,

@@ -3,7 +3,7 @@
 //!
 //! The text is the number in the upper seven bytes and a check byte below, in base 58. Bit 52 is always
 //! set: so the decimal form has 16 digits, the text 11 characters, and neither can be mistaken for the
-//! other. 52 bits are left to chance, enough for a token that lives seconds and works once.
+//! other. 52 bits are random, so a server that accepts a token for longer than seconds must rate limit guesses.
 
 use std::fmt;
 
