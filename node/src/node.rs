@@ -18,8 +18,10 @@ use crate::streams::Streams;
 use crate::webhooks::Webhooks;
 use crate::wheel::Wheel;
 use arc_swap::ArcSwap;
+use std::borrow::Borrow;
 use std::collections::HashMap;
 use std::net::SocketAddr;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
@@ -45,7 +47,27 @@ pub(crate) struct Addresses {
 }
 
 /// Everything a connection, a service or the admin listener needs.
-pub(crate) struct Node {
+///
+/// The trait object exists for compile time. Without it, rustc proves `Send` and `Sync` for the whole graph of database, gRPC and
+/// Raft types again in every future that holds a `&Node`, which takes longer than the rest of this crate's front end.
+pub(crate) struct Node(Box<dyn Borrow<Components> + Send + Sync>);
+
+impl From<Components> for Node {
+    fn from(components: Components) -> Self {
+        Self(Box::new(components))
+    }
+}
+
+impl Deref for Node {
+    type Target = Components;
+
+    fn deref(&self) -> &Components {
+        (*self.0).borrow()
+    }
+}
+
+/// The fields of a [`Node`].
+pub(crate) struct Components {
     pub(crate) config: NodeConfig,
     pub(crate) config_hash: String,
     pub(crate) name: NodeName,

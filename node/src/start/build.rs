@@ -14,7 +14,7 @@ use crate::drain;
 use crate::edge::{ListenersTls, Pool};
 use crate::engine;
 use crate::metrics::Metrics;
-use crate::node::{Addresses, Node};
+use crate::node::{Addresses, Components, Node};
 use crate::online_news::OnlineNews;
 use crate::peers::Peers;
 use crate::repartition;
@@ -108,7 +108,7 @@ pub(super) async fn build(
     let (comings, coming_inputs) = comings::channel();
     let (streams, stream_inputs) = streams::channel(links.clone(), &config.limits);
     let (drain, drain_inputs) = drain::channel();
-    let node = Arc::new(Node {
+    let node = Arc::new(Node::from(Components {
         config_hash: config_hash(&config),
         started: Instant::now(),
         addresses: Addresses::of([sockets.client, sockets.admin, advertise]),
@@ -149,7 +149,7 @@ pub(super) async fn build(
         tls: tls.clone(),
         control,
         drain,
-    });
+    }));
     let running = Running {
         inputs,
         stream_inputs,
