@@ -12,6 +12,8 @@ cd "$(dirname "$0")/.." || exit 1
 readonly OWN_BUILDS=$HOME/.cache/timcluster/target
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$OWN_BUILDS}
 export CARGO_TERM_COLOR=never
+# CI builds each checkout once, so incremental compilation would only add its overhead.
+[ -z "${CI:-}" ] || export CARGO_INCREMENTAL=0
 readonly TOOLS=${TIM_TEST_TOOLS:-$HOME/.cache/timcluster/tools} BINARIES=$CARGO_TARGET_DIR/debug
 readonly SIMULATION_SEEDS=${TIM_TEST_SEEDS:-300} FUZZ_SECONDS=${TIM_TEST_FUZZ_SECONDS:-300}
 readonly WORKSPACE=(--locked --workspace --features tim-e2e/kubernetes)
