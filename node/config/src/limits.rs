@@ -58,9 +58,12 @@ pub struct Limits {
     /// Maximum size of a big-data frame (commands 95, 96, 97) reassembled from several messages, in bytes.
     pub big_data_bytes_max: u32,
     /// Maximum size of a frame sent to atim-style clients, in bytes; atim disconnects on larger frames. These clients
-    /// are detected by the trailing zeros from their Java buffers. Increase it if your client has a larger read
-    /// buffer.
+    /// are detected by their handshake or by the trailing zeros from their Java buffers. Increase it if your client has a
+    /// larger read buffer.
     pub atim_frame_bytes_max: u32,
+    /// Maximum size of one text or binary field sent to a client with atim's handshake, in bytes; atim cannot decode longer
+    /// ones. Increase it if your build of atim can.
+    pub atim_field_bytes_max: u32,
     /// Maximum members per room. Joining a full room fails with 4111.
     pub room_members_max: u32,
     /// Maximum virtual rooms that a node hosts as relay or backup.
@@ -102,6 +105,7 @@ impl Default for Limits {
             registrations_per_address_per_minute: 600,
             big_data_bytes_max: 8 << 20,
             atim_frame_bytes_max: 8 << 10,
+            atim_field_bytes_max: 1 << 10,
             room_members_max: 100_000,
             virtual_rooms_max: 100_000,
             virtual_rooms_per_owner_max: 100,
@@ -129,6 +133,7 @@ impl Limits {
             ("limits.login_frame_bytes_max", self.login_frame_bytes_max, 1_024),
             // Batches and pages of messages are made for it.
             ("limits.atim_frame_bytes_max", self.atim_frame_bytes_max, 8_192),
+            ("limits.atim_field_bytes_max", self.atim_field_bytes_max, 1_024),
             (
                 "limits.inbound_bytes_per_node_max",
                 self.inbound_bytes_per_node_max,

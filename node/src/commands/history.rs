@@ -191,6 +191,7 @@ mod tests {
         let form = frames::Form {
             encoding,
             frame_bytes_max,
+            field_bytes_max: usize::MAX,
         };
         let written = |length: &usize| {
             let message = TimMessage {

@@ -105,10 +105,9 @@ fn answer_next<S: Subject>(connection: &mut Connection, mut ids: Vec<S::Id>, is_
         let continuation: Continuation = Box::new(move |connection| match found {
             Err(refusal) => refusal.answer(connection, Command::Nodes.tim_type()),
             Ok(mut found) => {
-                let frame_bytes_max = connection
-                    .live
-                    .as_ref()
-                    .map_or(usize::MAX, |live| live.frame_bytes_max);
+                let frame_bytes_max = connection.live.as_ref().map_or(usize::MAX, |live| {
+                    live.frame_bytes_max.min(live.form().field_bytes_max)
+                });
                 for found in &mut found {
                     shorten::<S>(found, frame_bytes_max);
                 }

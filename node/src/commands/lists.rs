@@ -131,6 +131,7 @@ mod tests {
         let form = frames::Form {
             encoding,
             frame_bytes_max,
+            field_bytes_max: usize::MAX,
         };
         let frames = written(&list, accounts.to_vec(), form);
         let read = |frame: Bytes| {

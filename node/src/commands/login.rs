@@ -40,7 +40,7 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
                 if let Some(live) = &mut connection.live {
                     live.learn(&connection.node, &frame);
                     if connection.is_tomcat && encoding == Encoding::Thrift {
-                        live.use_small_frames(&connection.node);
+                        live.use_atim_limits(&connection.node);
                     }
                 }
             }

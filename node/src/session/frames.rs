@@ -12,9 +12,6 @@ use tim_wire::{Command, Encoding, TimAck, TimNodes, WireStruct, message_list_pay
 const PING: &[u8] = &[Command::Ping.number()];
 const OFFLINE_END: &[u8] = &[Command::OfflineEnd.number()];
 
-/// What a frame has around a single message, at most.
-const AROUND_MESSAGE_BYTES: usize = 32;
-
 /// What a client takes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Form {
@@ -22,17 +19,8 @@ pub(crate) struct Form {
     pub(crate) encoding: Encoding,
     /// Largest frame that it takes.
     pub(crate) frame_bytes_max: usize,
-}
-
-impl Form {
-    /// Truncates a message that is too large for the client.
-    fn fitting(self, payload: Bytes) -> Bytes {
-        truncate::message(
-            payload,
-            self.encoding,
-            self.frame_bytes_max.saturating_sub(AROUND_MESSAGE_BYTES),
-        )
-    }
+    /// Largest text or binary field that it decodes.
+    pub(crate) field_bytes_max: usize,
 }
 
 /// An answer to an operation.
@@ -64,7 +52,7 @@ pub(crate) fn entry(
     Ok(Some(server_frame(
         Command::Message,
         sync_id.map(u32::cast_signed),
-        &form.fitting(payload),
+        &truncate::message(payload, form),
     )))
 }
 
@@ -76,7 +64,7 @@ pub(crate) fn listed(
     form: Form,
 ) -> Result<Bytes, EnvelopeError> {
     let (body, stamp) = Envelope::open(&entry.body)?.listed(entry, to, offline)?;
-    Ok(form.fitting(body.payload(&stamp, form.encoding)?))
+    Ok(truncate::message(body.payload(&stamp, form.encoding)?, form))
 }
 
 /// A batch of offline messages. What cannot be read is left out: it must not hold up the rest.
@@ -120,6 +108,7 @@ mod tests {
         Form {
             encoding,
             frame_bytes_max: usize::MAX,
+            field_bytes_max: usize::MAX,
         }
     }
 
@@ -199,6 +188,7 @@ mod tests {
         let small = Form {
             encoding: Encoding::Thrift,
             frame_bytes_max: SMALL_FRAME_BYTES,
+            field_bytes_max: usize::MAX,
         };
         let mut shortened = Vec::new();
         for bytes in 7_900..8_300 {

@@ -29,6 +29,8 @@ pub(crate) struct Live {
     pub(crate) encoding: Encoding,
     /// Largest frame that its client takes, as far as its requests have shown that.
     pub(crate) frame_bytes_max: usize,
+    /// Largest text or binary field that its client decodes.
+    field_bytes_max: usize,
     /// It has closed over a large frame lately, and has not shown yet what it is.
     may_be_atim: bool,
     pub(crate) pending: PendingQueue,
@@ -68,6 +70,7 @@ impl Live {
             sender,
             encoding,
             frame_bytes_max,
+            field_bytes_max: usize::MAX,
             may_be_atim,
             pending: PendingQueue::new(Arc::clone(&node.submitted)),
             last_ping: now,
@@ -128,8 +131,9 @@ impl Live {
                 out.close(CloseReason::LoggedOut);
             }
             Input::Stream { frame, form } => {
+                let is_decodable = frame.field_bytes(form) <= self.field_bytes_max;
                 let (room, frame) = (frame.room().as_str(), frame.bytes(form, self.encoding));
-                if !self.takes(&frame) {
+                if !is_decodable || !self.takes(&frame) {
                     let notice = truncate::dropped(Command::Stream, Some(room), frame.len(), self.form());
                     node.metrics.frames_dropped.add(1 + out.push_stream(notice), &[]);
                     return;
@@ -170,8 +174,13 @@ impl Live {
         self.handle(node, mailbox, event, out);
     }
 
-    /// The handshake has identified atim's WebSocket library: keeps frames small for the whole session.
-    pub(crate) fn use_small_frames(&mut self, node: &Node) {
+    /// The handshake has identified atim: keeps frames and fields small for the whole session.
+    pub(crate) fn use_atim_limits(&mut self, node: &Node) {
+        self.field_bytes_max = node.config.limits.atim_field_bytes_max as usize;
+        self.use_small_frames(node);
+    }
+
+    fn use_small_frames(&mut self, node: &Node) {
         self.frame_bytes_max = node.config.limits.atim_frame_bytes_max as usize;
         self.may_be_atim = false;
     }
@@ -192,6 +201,7 @@ impl Live {
         frames::Form {
             encoding: self.encoding,
             frame_bytes_max: self.frame_bytes_max,
+            field_bytes_max: self.field_bytes_max,
         }
     }
 
@@ -203,10 +213,9 @@ impl Live {
     fn relayed(&mut self, node: &Node, relayed: &super::Relayed, out: &mut Outbox) {
         match relayed.frame(self.encoding) {
             Ok(frame) => {
-                let dropped = match self.takes(&frame) {
-                    true => out.push_relayed(frame),
-                    false => 1 + out.push_relayed(truncate::relayed(relayed, frame, self.form())),
-                };
+                let bytes = frame.len();
+                let frame = truncate::relayed(relayed, frame, self.form());
+                let dropped = u64::from(frame.len() != bytes) + out.push_relayed(frame);
                 if dropped > 0 {
                     node.metrics.frames_dropped.add(dropped, &[]);
                 }

@@ -34,6 +34,14 @@ impl StreamFrame {
         &self.room
     }
 
+    /// Size of the largest field that a client has to decode.
+    pub(crate) fn field_bytes(&self, form: Form) -> usize {
+        match form {
+            Form::Struct => self.frame.body.len(),
+            Form::Binary => 0,
+        }
+    }
+
     /// What is written to a client.
     pub(crate) fn bytes(&self, form: Form, encoding: Encoding) -> Bytes {
         let bytes = match (form, encoding) {

@@ -4,67 +4,87 @@ use super::{Relayed, frames};
 use crate::commands::Refusal;
 use bytes::Bytes;
 use tim_wire::frame::{BigData, server_frame};
-use tim_wire::{Command, Encoding, ErrorCode, ServerFrame, TimAck, TimMessage, WireStruct};
+use tim_wire::{Command, ErrorCode, TimAck, TimMessage, WireStruct};
 
 /// Ends a truncated text, for the user.
 pub(super) const MARKER: &str = "… [truncated]";
+/// The same for big strings, which atim decodes as ISO 8859-1.
+const ASCII_MARKER: &[u8] = b"... [truncated]";
 /// Key in `extend` of a truncated message, for the application. Its value is the original size in bytes.
 const TRUNCATED_KEY: &str = "tim.truncated";
+/// Size of a truncated text with its marker. Every small-buffer client decodes a field of this size.
+const TRUNCATED_TEXT_BYTES: usize = 1 << 10;
+/// Most bytes that a frame adds around a single message.
+const AROUND_MESSAGE_BYTES: usize = 32;
 
-/// The longest prefix of whole characters within `bytes_max`, followed by the marker.
-fn cut(text: &str, bytes_max: usize) -> String {
-    format!("{}{MARKER}", &text[..text.floor_char_boundary(bytes_max)])
-}
-
-/// Returns an encoded message of at most `bytes_max` bytes. Binary data goes first, then the end of the text. `extend` and `extra`
-/// go only if they leave no room for any text.
-pub(super) fn message(payload: Bytes, encoding: Encoding, bytes_max: usize) -> Bytes {
-    if payload.len() <= bytes_max {
+/// Returns an encoded message that the client can decode: the original, or the start of its text without binary data. `extend` and
+/// `extra` are removed only if they are too large themselves.
+pub(super) fn message(payload: Bytes, form: frames::Form) -> Bytes {
+    let fits_frame = |payload: &Bytes| payload.len() + AROUND_MESSAGE_BYTES <= form.frame_bytes_max;
+    if fits_frame(&payload) && payload.len() <= form.field_bytes_max {
         return payload;
     }
-    let Ok(mut message) = TimMessage::decode_payload(&payload, encoding) else {
+    let Ok(mut message) = TimMessage::decode_payload(&payload, form.encoding) else {
         return payload;
     };
+    let extend = message
+        .extend
+        .iter()
+        .flatten()
+        .map(|(key, value)| key.len().max(value.len()));
+    let extra = message
+        .extra
+        .iter()
+        .flatten()
+        .map(|(key, value)| key.len().max(value.len()));
+    let maps_fit = extend.chain(extra).all(|bytes| bytes <= form.field_bytes_max);
+    let text = message.data_string.take().unwrap_or_default();
+    let data_bytes = text
+        .len()
+        .max(message.data_binary.take().map_or(0, |data| data.len()));
+    if fits_frame(&payload) && maps_fit && data_bytes <= form.field_bytes_max {
+        return payload;
+    }
+    let start = &text[..text.floor_char_boundary(TRUNCATED_TEXT_BYTES - MARKER.len())];
+    message.data_string = Some(format!("{start}{MARKER}"));
     let flag = (TRUNCATED_KEY.to_owned(), payload.len().to_string());
-    let text = message.data_string.replace(MARKER.to_owned()).unwrap_or_default();
-    message.data_binary = None;
     message.extend.get_or_insert_default().extend([flag.clone()]);
-    if message.encode_payload(encoding).len() > bytes_max {
-        (message.extend, message.extra) = (Some([flag].into()), None);
+    let truncated = message.encode_payload(form.encoding);
+    if maps_fit && fits_frame(&truncated) {
+        return truncated;
     }
-    // JSON escapes and length prefixes make the encoded size larger than the text.
-    let mut text_bytes = text.len().min(bytes_max);
-    loop {
-        message.data_string = Some(cut(&text, text_bytes));
-        let encoded = message.encode_payload(encoding);
-        let excess = encoded.len().saturating_sub(bytes_max);
-        if excess == 0 || text_bytes == 0 {
-            return encoded;
-        }
-        text_bytes = text_bytes.saturating_sub(excess).max(text_bytes / 2);
-    }
+    (message.extend, message.extra) = (Some([flag].into()), None);
+    message.encode_payload(form.encoding)
 }
 
-/// The frame to send in place of an oversized transient one: a truncated message or text, or else a notice.
+/// Returns a transient frame that the client can decode: the original, a truncated message or text, or a notice.
 pub(super) fn relayed(relayed: &Relayed, frame: Bytes, form: frames::Form) -> Bytes {
     let (bytes, bytes_max) = (frame.len(), form.frame_bytes_max);
-    match (relayed, ServerFrame::parse(frame)) {
-        (Relayed::Message { .. }, Ok(parsed)) => {
-            let payload = message(parsed.payload, form.encoding, bytes_max.saturating_sub(1));
-            server_frame(Command::Message, None, &payload)
+    match relayed {
+        // A transient message has no sync ID, so its payload follows the command byte.
+        Relayed::Message { .. } if bytes > bytes_max.min(form.field_bytes_max) => {
+            server_frame(Command::Message, None, &message(frame.slice(1..), form))
         }
-        (Relayed::BigData(whole), _) if whole.command == Command::BigString => {
-            let keep = whole.data.len().saturating_sub(bytes - bytes_max + MARKER.len());
-            // atim decodes big strings as ISO 8859-1, so this marker is ASCII.
-            let text =
-                cut(&String::from_utf8_lossy(&whole.data[..keep]), keep).replace(MARKER, "... [truncated]");
+        _ if bytes <= bytes_max => frame,
+        Relayed::BigData(whole) if whole.command == Command::BigString => {
+            let keep = whole
+                .data
+                .len()
+                .saturating_sub(bytes - bytes_max + ASCII_MARKER.len());
+            let start = &whole.data[..keep];
+            // Leaves out a character that the cut has split. Other encodings than UTF-8 are cut anywhere.
+            let start = match std::str::from_utf8(start) {
+                Err(error) if error.error_len().is_none() => &start[..error.valid_up_to()],
+                _ => start,
+            };
+            let data = [start, ASCII_MARKER].concat().into();
             BigData {
-                data: text.into(),
+                data,
                 ..whole.clone()
             }
             .server_frame()
         }
-        (Relayed::BigData(whole), _) => dropped(whole.command, Some(&whole.node), bytes, form),
+        Relayed::BigData(whole) => dropped(whole.command, Some(&whole.node), bytes, form),
         _ => dropped(Command::Presence, None, bytes, form),
     }
 }
@@ -72,8 +92,7 @@ pub(super) fn relayed(relayed: &Relayed, frame: Bytes, form: frames::Form) -> By
 /// Notifies a client that a frame from `source`, an account or a virtual room, was too large for it.
 pub(super) fn dropped(command: Command, source: Option<&str>, bytes: usize, form: frames::Form) -> Bytes {
     let detail = format!(
-        "frame: an incoming frame of {bytes} bytes was dropped; limits.atim_frame_bytes_max is {}",
-        form.frame_bytes_max
+        "frame: dropped an incoming frame of {bytes} bytes, which exceeds limits.atim_frame_bytes_max or atim_field_bytes_max"
     );
     let notice = TimAck {
         n: source.map(str::to_owned),

@@ -4,7 +4,6 @@
 
 use crate::support::Cluster;
 use crate::support::raw::Raw;
-use tim_wire::frame::SMALL_FRAME_BYTES;
 use tim_wire::structs::{business, node_kind};
 use tim_wire::{Command, Encoding, TimNodes, TimReq, TimRoomBean, TimUserBean, WireStruct};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -48,8 +47,14 @@ async fn oversized_frames_are_truncated_or_reported_whatever_the_login_length() 
     let message = atim.offline().await.remove(0);
     let received = message.data_string.unwrap();
     let start = received.strip_suffix("… [truncated]").unwrap();
-    assert!(text.starts_with(start) && start.len() > SMALL_FRAME_BYTES - 512);
+    assert!(text.starts_with(start) && (1_020..=1_024).contains(&received.len()));
     assert!(message.extend.unwrap()["tim.truncated"].parse::<usize>().unwrap() > text.len());
+
+    for (bytes, is_whole) in [(1_024, true), (1_025, false)] {
+        let text = "x".repeat(bytes);
+        timgo.say(&bob_id, &text).await;
+        assert_eq!(atim.message().await.data_string == Some(text), is_whole);
+    }
 
     timgo.send_big(Command::BigString, &bob_id, text.as_bytes()).await;
     let received = String::from_utf8(atim.big(Command::BigString).await.1).unwrap();

@@ -163,10 +163,10 @@ async fn read_in_small_frames(cluster: &Cluster, frame_bytes_max: usize) -> Vec<
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_has_closed_over_a_large_frame_gets_the_message_truncated() {
     let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
-    let alice_id = talk(&cluster, &[1, 20, 2]).await;
+    let alice_id = talk(&cluster, &[3, 20, 2]).await;
     let mut sizes = read_in_small_frames(&cluster, SMALL_FRAME).await;
     sizes.dedup();
-    assert_eq!(sizes, [1, 7, 2]);
+    assert_eq!(sizes, [3, 1, 2]);
     // It is lost to nobody who can take it.
     let request = TimReq {
         rtype: Some(1),
@@ -310,10 +310,10 @@ async fn who_takes_only_small_frames_stays_connected_whatever_others_write() {
         texts.map(|text| text.map(|text| text.len() / KIB)).collect()
     };
     let waited = bob.offline().await;
-    assert_eq!(kibibytes(&waited), [Some(1), Some(7), Some(2)]);
+    assert_eq!(kibibytes(&waited), [Some(1), Some(1), Some(2)]);
     let bob_id = &waited[0].to_tid.as_ref().unwrap().node;
     alice.say(bob_id, &"x".repeat(30 * KIB)).await;
-    assert_eq!(kibibytes(&[bob.message().await]), [Some(7)]);
+    assert_eq!(kibibytes(&[bob.message().await]), [Some(1)]);
     let request = TimReq {
         rtype: Some(1),
         node: Some(alice_id.clone()),
@@ -323,7 +323,7 @@ async fn who_takes_only_small_frames_stays_connected_whatever_others_write() {
     };
     assert_eq!(
         kibibytes(&bob.pull(&request).await),
-        [Some(7), Some(2), Some(7), Some(1)]
+        [Some(1), Some(2), Some(1), Some(1)]
     );
     let query = TimNodes {
         ntype: node_kind::USER_INFO,
