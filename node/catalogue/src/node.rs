@@ -278,6 +278,30 @@ pub static LISTENER_CERTIFICATE_EXPIRED: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// The external user database cannot serve one request.
+pub static USER_RECORD_UNUSABLE: Cause = Cause {
+    code: "TIM-N145",
+    name: "user_record_unusable",
+    reason: "UserRecordUnusable",
+    what: "The external user database cannot serve one request.",
+    why: "A row holds an invalid ID or an unsupported password hash, or the statement rejects a value that a client sent.",
+    meaning: "That login or request is refused. Other users are not affected. The node logs this at most once a minute.",
+    remedy: "correct the row or the statement named in the message; no action is needed if a client sent an invalid name or ID",
+    severity: Severity::Stays,
+};
+
+/// A trusted proxy sent an invalid PROXY protocol header.
+pub static INVALID_PROXY_HEADER: Cause = Cause {
+    code: "TIM-N146",
+    name: "invalid_proxy_header",
+    reason: "InvalidProxyHeader",
+    what: "A trusted proxy sent an invalid PROXY protocol header.",
+    why: "The header is malformed, incomplete or larger than 4 KiB.",
+    meaning: "The connection was closed. The node logs this at most once a minute per listener.",
+    remedy: "configure the proxy to send PROXY protocol version 1 or 2",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &ADDRESS_IN_USE,
@@ -303,4 +327,6 @@ pub(crate) static ALL: &[&Cause] = &[
     &WEBHOOK_BEHIND,
     &LISTENER_CERTIFICATE_UNUSABLE,
     &LISTENER_CERTIFICATE_EXPIRED,
+    &USER_RECORD_UNUSABLE,
+    &INVALID_PROXY_HEADER,
 ];
