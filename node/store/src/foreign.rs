@@ -1,12 +1,14 @@
 //! A database of somebody else, in which statements of theirs are asked: a pool with limits, parameters bound as text, answers
-//! of a few columns read as text. Nothing of ours is in it, so nothing is migrated, sealed or fenced.
+//! of a few columns read by their types. Nothing of ours is in it, so nothing is migrated, sealed or fenced.
+
+mod rejection;
+mod value;
 
 use std::time::Duration;
 
 use futures::TryStreamExt;
 use sea_orm::{
-    DatabaseConnection, DbErr, QueryResult, RuntimeErr, SqlxMySqlConnector, SqlxPostgresConnector,
-    SqlxSqliteConnector,
+    DatabaseConnection, DbErr, RuntimeErr, SqlxMySqlConnector, SqlxPostgresConnector, SqlxSqliteConnector,
 };
 use sqlx::mysql::MySqlPoolOptions;
 use sqlx::pool::PoolOptions;
@@ -19,6 +21,8 @@ use sqlx::{
 
 use crate::dsn::{BadDsn, Dsn, Engine, Target};
 use crate::statement::placeholders;
+use value::Decoder;
+pub use value::{ForeignValue, Reads};
 
 /// Why there is no answer. The texts hold no parameter.
 #[derive(Debug, thiserror::Error)]
@@ -29,8 +33,11 @@ pub enum ForeignError {
     /// The database, or the driver, said no.
     #[error("{0}")]
     Refused(#[from] DbErr),
-    /// A column is missing, or holds something that is neither text nor a number.
-    #[error("result column {0} is missing, or is neither text nor a number")]
+    /// A parameter or a row made the statement fail, with this error code. The database itself works.
+    #[error("the database rejected a value ({0})")]
+    Rejected(String),
+    /// The result has too few columns.
+    #[error("result column {0} is missing")]
     Column(usize),
     /// More rows than are taken.
     #[error("more than {0} rows")]
@@ -49,25 +56,27 @@ pub enum StatementError {
     /// Its answers have too few columns; so many they have.
     #[error("the statement returns {0} columns")]
     Columns(usize),
-    /// The column that should be a number is of another type, by the database's name of it.
-    #[error("the first result column has type {0}; expected an integer")]
-    NoNumber(String),
+    /// A column has a type that cannot be read for its purpose.
+    #[error(
+        "the {} result column has type {found}; expected {}",
+        if *.column == 0 { "first" } else { "second" },
+        .reads.expected()
+    )]
+    Type {
+        /// Position of the column: 0 or 1.
+        column: usize,
+        /// The database's name for the type.
+        found: String,
+        /// The column's purpose.
+        reads: Reads,
+    },
 }
 
-/// What is read of the rows of an answer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reads {
-    /// So many columns, whatever they hold.
-    Columns(usize),
-    /// A number in the first column, 1 for true.
-    Number,
-}
-
-impl Reads {
-    fn columns(self) -> usize {
-        match self {
-            Self::Columns(count) => count,
-            Self::Number => 1,
+impl From<sqlx::Error> for ForeignError {
+    fn from(error: sqlx::Error) -> Self {
+        match error.as_database_error().and_then(rejection::data_error_code) {
+            Some(code) => Self::Rejected(code),
+            None => Self::Refused(DbErr::Query(RuntimeErr::SqlxError(error.into()))),
         }
     }
 }
@@ -129,7 +138,7 @@ impl Foreign {
         })
     }
 
-    /// The rows of an answer, each with so many columns as text; parameters are bound, never spliced.
+    /// The rows of an answer, each with so many columns; parameters are bound, never spliced.
     ///
     /// # Errors
     /// See [`ForeignError`].
@@ -138,7 +147,7 @@ impl Foreign {
         text: &str,
         parameters: &[&str],
         columns: usize,
-    ) -> Result<Vec<Vec<String>>, ForeignError> {
+    ) -> Result<Vec<Vec<ForeignValue>>, ForeignError> {
         let text = placeholders(self.engine, text);
         let most = self.rows_max;
         let read = async {
@@ -167,28 +176,31 @@ impl Foreign {
     ///
     /// # Errors
     /// See [`StatementError`].
-    pub async fn check(&self, text: &str, parameters: usize, reads: Reads) -> Result<(), StatementError> {
+    pub async fn check(&self, text: &str, parameters: usize, reads: &[Reads]) -> Result<(), StatementError> {
         let text = placeholders(self.engine, text);
         let prepared = async {
             match self.engine {
-                Engine::Sqlite => prepare(self.pool.get_sqlite_connection_pool(), text, parameters).await,
-                Engine::Postgres => prepare(self.pool.get_postgres_connection_pool(), text, parameters).await,
+                Engine::Sqlite => {
+                    prepare(self.pool.get_sqlite_connection_pool(), text, parameters, reads).await
+                }
+                Engine::Postgres => {
+                    prepare(self.pool.get_postgres_connection_pool(), text, parameters, reads).await
+                }
                 Engine::MySql => {
-                    Box::pin(prepare(self.pool.get_mysql_connection_pool(), text, parameters)).await
+                    Box::pin(prepare(
+                        self.pool.get_mysql_connection_pool(),
+                        text,
+                        parameters,
+                        reads,
+                    ))
+                    .await
                 }
             }
         };
         let late = || StatementError::Unreachable(ForeignError::Timeout(self.timeout).to_string());
-        let found = tokio::time::timeout(self.timeout, Box::pin(prepared))
+        tokio::time::timeout(self.timeout, Box::pin(prepared))
             .await
-            .map_err(|_| late())??;
-        if found.columns < reads.columns() {
-            return Err(StatementError::Columns(found.columns));
-        }
-        match (reads, found.no_number) {
-            (Reads::Number, Some(of_type)) => Err(StatementError::NoNumber(of_type)),
-            _ => Ok(()),
-        }
+            .map_err(|_| late())?
     }
 
     /// Closes every connection.
@@ -206,13 +218,12 @@ async fn answer<D>(
     parameters: &[&str],
     columns: usize,
     most: usize,
-) -> Result<Vec<Vec<String>>, ForeignError>
+) -> Result<Vec<Vec<ForeignValue>>, ForeignError>
 where
-    D: Database,
+    D: Decoder,
     for<'a> String: Type<D> + Encode<'a, D>,
     D::Arguments: IntoArguments<D>,
     for<'c> &'c mut D::Connection: Executor<'c, Database = D>,
-    QueryResult: From<D::Row>,
 {
     let mut query = sqlx::query(sqlx::AssertSqlSafe(text));
     for parameter in parameters {
@@ -220,34 +231,30 @@ where
     }
     let mut answer = query.fetch(pool);
     let mut rows = Vec::new();
-    let refused = |error: sqlx::Error| DbErr::Query(RuntimeErr::SqlxError(error.into()));
-    while let Some(row) = answer.try_next().await.map_err(refused)? {
+    while let Some(row) = answer.try_next().await? {
         if rows.len() == most {
             return Err(ForeignError::TooMany(most));
         }
-        let row = QueryResult::from(row);
-        let cells: Result<_, _> = (0..columns).map(|column| text_of(&row, column)).collect();
-        rows.push(cells?);
+        let value = |column| match D::decode(&row, column) {
+            Err(sqlx::Error::ColumnIndexOutOfBounds { .. }) => Err(ForeignError::Column(column + 1)),
+            decoded => Ok(decoded.unwrap_or(ForeignValue::Unsupported)),
+        };
+        let values: Result<_, _> = (0..columns).map(value).collect();
+        rows.push(values?);
     }
     Ok(rows)
 }
 
-/// What a database says of the answers of a statement.
-struct Prepared {
-    columns: usize,
-    /// The type of the first column, if that is known to be none that [`text_of`] reads a number from.
-    no_number: Option<String>,
-}
-
-/// What the answers of a statement are whose parameters are texts.
-async fn prepare<D>(pool: &Pool<D>, text: String, parameters: usize) -> Result<Prepared, StatementError>
+/// Prepares a statement with text parameters and checks its result columns.
+async fn prepare<D>(
+    pool: &Pool<D>,
+    text: String,
+    parameters: usize,
+    reads: &[Reads],
+) -> Result<(), StatementError>
 where
-    D: Database,
+    D: Decoder,
     String: Type<D>,
-    i64: Type<D>,
-    i32: Type<D>,
-    i16: Type<D>,
-    bool: Type<D>,
     for<'c> &'c mut D::Connection: Executor<'c, Database = D>,
 {
     // A failure before that says nothing about the statement.
@@ -258,37 +265,16 @@ where
     let connection: &mut D::Connection = &mut connection;
     let statement = connection.prepare_with(text, &types).await?;
     let columns = statement.columns();
-    let is_number = |of: &D::TypeInfo| {
-        <i64 as Type<D>>::compatible(of)
-            || <i32 as Type<D>>::compatible(of)
-            || <i16 as Type<D>>::compatible(of)
-            || <bool as Type<D>>::compatible(of)
-    };
-    let first = columns.first().map(Column::type_info);
-    let known = first.filter(|of| !of.is_null() && !is_number(of));
-    Ok(Prepared {
-        columns: columns.len(),
-        no_number: known.map(|of| of.name().to_owned()),
-    })
-}
-
-/// A column as text, whatever the engine calls its type.
-fn text_of(row: &QueryResult, column: usize) -> Result<String, ForeignError> {
-    if let Ok(text) = row.try_get_by_index::<String>(column) {
-        return Ok(text);
+    if columns.len() < reads.len() {
+        return Err(StatementError::Columns(columns.len()));
     }
-    let number = row
-        .try_get_by_index::<i64>(column)
-        .or_else(|_| row.try_get_by_index::<i32>(column).map(i64::from))
-        .or_else(|_| row.try_get_by_index::<i16>(column).map(i64::from))
-        .or_else(|_| row.try_get_by_index::<bool>(column).map(i64::from));
-    if let Ok(number) = number {
-        return Ok(number.to_string());
+    for (column, (of, &reads)) in columns.iter().map(Column::type_info).zip(reads).enumerate() {
+        if !of.is_null() && !D::encoding(of).is_some_and(|encoding| reads.accepts(encoding)) {
+            let found = of.name().to_owned();
+            return Err(StatementError::Type { column, found, reads });
+        }
     }
-    let bytes = row.try_get_by_index::<Vec<u8>>(column).ok();
-    bytes
-        .and_then(|bytes| String::from_utf8(bytes).ok())
-        .ok_or(ForeignError::Column(column + 1))
+    Ok(())
 }
 
 /// As for our own pools: without the task that closes idle connections.
