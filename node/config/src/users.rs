@@ -29,7 +29,7 @@ pub struct UserDatabase {
     /// Reloaded when logins fail.
     pub dsn_file: PathBuf,
     /// Login query. With two parameters (name, password), it returns the account ID, or no row to reject the login.
-    /// With one (name), it returns the ID and a password hash (argon2id in PHC format, or bcrypt) for the node to
+    /// With one (name), it returns the ID and a password hash (Argon2 in PHC format, or bcrypt) for the node to
     /// verify.
     pub login: String,
     /// Query that returns a positive number if an account (one parameter) exists. If empty, every account is assumed

@@ -4,7 +4,6 @@
 use super::{Accounts, Asker, passwords};
 use crate::commands::Refusal;
 use crate::node::Node;
-use argon2::password_hash::PasswordHash;
 use tim_core::id::AccountId;
 use tim_store::{Account, Created};
 use tim_wire::{StoredPassword, UnknownForm};
@@ -24,7 +23,7 @@ pub(super) async fn renewed(
     stored: String,
     (asker, password): (Asker, &str),
 ) -> String {
-    if !passwords::is_foreign(&stored) {
+    if !passwords::is_outdated(&stored) {
         return stored;
     }
     let Ok(fresh) = node.accounts.workers.hash(asker, password.to_owned()).await else {
@@ -45,17 +44,23 @@ pub(super) async fn renewed(
 }
 
 /// The form in which a password from elsewhere is stored.
-async fn stored(text: String) -> Result<String, UnknownForm> {
-    match StoredPassword::of(&text)? {
-        StoredPassword::Bcrypt => Ok(text),
-        StoredPassword::Argon2id => {
-            let is_whole = PasswordHash::new(&text).is_ok_and(|parsed| parsed.hash.is_some());
-            is_whole.then_some(text).ok_or(UnknownForm)
+async fn stored(text: String) -> Result<String, String> {
+    match StoredPassword::of(&text).map_err(|error| error.to_string())? {
+        StoredPassword::Argon2id if text.contains("keyid=") => {
+            Err("the hash was made with a secret key (keyid), which is not supported".to_owned())
         }
+        StoredPassword::Bcrypt | StoredPassword::Argon2id if passwords::is_verifiable(&text) => Ok(text),
+        StoredPassword::Bcrypt | StoredPassword::Argon2id => Err(format!(
+            "the hash is malformed or unsupported; expected {}",
+            passwords::VERIFIABLE
+        )),
         StoredPassword::Checksum(checksum) => {
             // Not on the threads that serve clients.
             let hashed = tokio::task::spawn_blocking(move || passwords::of_2_0(checksum)).await;
-            hashed.ok().and_then(Result::ok).ok_or(UnknownForm)
+            hashed
+                .ok()
+                .and_then(Result::ok)
+                .ok_or_else(|| UnknownForm.to_string())
         }
     }
 }
@@ -102,8 +107,20 @@ mod tests {
         assert!(passwords::is_of_2_0(
             &stored("-8617911111022407800".to_owned()).await.unwrap()
         ));
-        for other in ["secret", "$argon2id$v=19$m=64"] {
-            assert_eq!(stored(other.to_owned()).await, Err(UnknownForm), "{other}");
+        assert_eq!(stored("secret".to_owned()).await, Err(UnknownForm.to_string()));
+        for (other, cause) in [
+            ("$argon2id$v=19$m=64".to_owned(), "malformed"),
+            (argon2id.replace("v=19", "v=20"), "malformed"),
+            (argon2id.replace("m=64", "m=4194304"), "1 GiB"),
+            (argon2id.replace("t=1", "t=101"), "100 iterations"),
+            (argon2id.replace("p=1", "p=4294967295"), "malformed"),
+            (argon2id.replace("c2FsdHNhbHQ", "c2FsdA"), "salt of 8"),
+            (argon2id.replace("p=1", "p=1,keyid=YWRtaW4"), "secret key"),
+            (bcrypt.replace("$2b$", "$2z$"), "malformed"),
+            (bcrypt.replace("$04$", "$03$"), "malformed"),
+        ] {
+            let error = stored(other.clone()).await.unwrap_err();
+            assert!(error.contains(cause), "{other}: {error}");
         }
     }
 }

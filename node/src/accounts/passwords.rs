@@ -2,9 +2,10 @@
 //! costs by design (19 MiB a hash), so it is bounded by the number of workers. Who waits for them is served in [`turns`].
 
 mod hashes;
+pub(super) mod marks;
 mod turns;
 
-pub(crate) use hashes::{Stored, is_foreign, is_of_2_0, of_2_0};
+pub(crate) use hashes::{Stored, VERIFIABLE, is_of_2_0, is_outdated, is_verifiable, of_2_0, unlabelled};
 
 use super::Asker;
 use argon2::{Block, Params};

@@ -1,8 +1,8 @@
 //! The stored forms of passwords: ours, argon2id in PHC form, and two of the reference engine. Its bcrypt hashes are stored as they are;
 //! the 64 bits that its servers of 2.0 keep are a checksum over an MD5, and are hashed once more before they are stored.
 
-use super::HashError;
-use argon2::password_hash::{PasswordHash, SaltString};
+use super::{HashError, marks};
+use argon2::password_hash::{PasswordHash, Salt};
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use base64::Engine as _;
 use crc::{CRC_64_XZ, Crc};
@@ -22,6 +22,81 @@ pub(super) const HASH_BYTES: usize = 32;
 const BCRYPT: &str = "$2";
 /// More than so many bytes bcrypt does not look at, and nobody can have been registered with.
 const BCRYPT_BYTES_MAX: usize = 72;
+/// Highest costs that are verified. The Argon2 limits are those of `accounts.passwords`. One costlier hash could exhaust
+/// the node's memory or occupy a worker for hours.
+const BCRYPT_COST_MAX: u32 = 16;
+const ARGON2_MEMORY_KIB_MAX: u32 = 1 << 20;
+const ARGON2_ITERATIONS_MAX: u32 = 100;
+/// Labels that Spring Security and Django put before a standard hash.
+const FRAMEWORK_LABELS: [&str; 5] = [
+    "{bcrypt}",
+    "{argon2}",
+    "{argon2@SpringSecurity_v5_8}",
+    "bcrypt$",
+    "argon2",
+];
+/// How the hashes that this node computes begin.
+const CURRENT: &str = "$argon2id$v=19$";
+
+/// The hashes that [`is_verifiable`] accepts, for error messages.
+pub(crate) const VERIFIABLE: &str = "bcrypt with a cost of at most 16, or Argon2 in PHC format with a salt of 8 to 48 bytes, \
+     an output of 10 to 64 bytes, at most 1 GiB of memory and at most 100 iterations";
+
+/// A parsed Argon2 PHC string.
+struct Argon2Hash {
+    hasher: Argon2<'static>,
+    salt: Vec<u8>,
+    output: Vec<u8>,
+}
+
+impl Argon2Hash {
+    fn parse(text: &str) -> Option<Self> {
+        let parsed = PasswordHash::new(text).ok()?;
+        let algorithm = Algorithm::try_from(parsed.algorithm).ok()?;
+        // Strings of Argon2 1.0 have no version field.
+        let version = parsed
+            .version
+            .map_or(Ok(Version::V0x10), Version::try_from)
+            .ok()?;
+        // The library computes with the lane count before it checks the range.
+        let lanes = parsed.params.get_decimal("p")?;
+        if lanes > Params::MAX_P_COST {
+            return None;
+        }
+        let params = Params::try_from(&parsed).ok()?;
+        let salt = parsed.salt?.decode_b64(&mut [0; Salt::MAX_LENGTH]).ok()?.to_vec();
+        let output = parsed.hash?.as_bytes().to_vec();
+        let is_affordable =
+            params.m_cost() <= ARGON2_MEMORY_KIB_MAX && params.t_cost() <= ARGON2_ITERATIONS_MAX;
+        (is_affordable && salt.len() >= argon2::MIN_SALT_LEN).then(|| Self {
+            hasher: Argon2::new(algorithm, version, params),
+            salt,
+            output,
+        })
+    }
+}
+
+fn is_bcrypt(text: &str) -> bool {
+    let parts = text.parse::<bcrypt::HashParts>();
+    parts.is_ok_and(|parts| (4..=BCRYPT_COST_MAX).contains(&parts.get_cost()))
+}
+
+/// Whether a login can verify a hash from another system.
+pub(crate) fn is_verifiable(text: &str) -> bool {
+    is_bcrypt(text) || Argon2Hash::parse(text).is_some()
+}
+
+/// A hash from an external user database, without surrounding white space or a framework's label.
+pub(crate) fn unlabelled(text: &str) -> &str {
+    let text = text.trim();
+    let stripped = FRAMEWORK_LABELS.iter().find_map(|label| text.strip_prefix(label));
+    stripped.unwrap_or(text)
+}
+
+/// Whether a hash is replaced with argon2id at the next login.
+pub(crate) fn is_outdated(stored: &str) -> bool {
+    !stored.starts_with(CURRENT)
+}
 
 /// The stored form of a password.
 #[derive(Debug, Clone)]
@@ -53,8 +128,8 @@ impl Stored {
     }
 }
 
-/// Whether a stored form is not ours, and is to be replaced by ours when its password is next seen.
-pub(crate) fn is_foreign(stored: &str) -> bool {
+/// Whether a hash may come from upstream tim, which hashes a prefix together with the password.
+fn is_foreign(stored: &str) -> bool {
     stored.starts_with(BCRYPT) || is_of_2_0(stored)
 }
 
@@ -75,22 +150,17 @@ pub(crate) fn of_2_0(checksum: u64) -> Result<String, HashError> {
 }
 
 fn compute(
-    password: &str,
-    salt: &[u8],
-    params: &Params,
+    hasher: &Argon2<'_>,
+    (password, salt): (&str, &[u8]),
     memory: &mut Vec<Block>,
-) -> Result<[u8; HASH_BYTES], HashError> {
-    if memory.len() < params.block_count() {
-        memory.resize(params.block_count(), Block::default());
+) -> Result<Vec<u8>, HashError> {
+    let blocks = hasher.params().block_count();
+    if memory.len() < blocks {
+        memory.resize(blocks, Block::default());
     }
-    let mut output = [0; HASH_BYTES];
-    Argon2::new(Algorithm::Argon2id, Version::V0x13, params.clone())
-        .hash_password_into_with_memory(
-            password.as_bytes(),
-            salt,
-            &mut output,
-            &mut memory[..params.block_count()],
-        )
+    let mut output = vec![0; hasher.params().output_len().unwrap_or(HASH_BYTES)];
+    hasher
+        .hash_password_into_with_memory(password.as_bytes(), salt, &mut output, &mut memory[..blocks])
         .map_err(|_| HashError::Malformed)?;
     Ok(output)
 }
@@ -98,11 +168,12 @@ fn compute(
 /// Hashes a new password into its stored form.
 pub(super) fn hash(password: &str, params: &Params, memory: &mut Vec<Block>) -> Result<String, HashError> {
     let salt: [u8; SALT_BYTES] = crate::random::bytes();
-    let output = compute(password, &salt, params, memory)?;
+    let hasher = Argon2::new(Algorithm::Argon2id, Version::V0x13, params.clone());
+    let output = compute(&hasher, (password, &salt), memory)?;
     let text = |bytes: &[u8]| base64::engine::general_purpose::STANDARD_NO_PAD.encode(bytes);
     // The PHC string format, which argon2's own tools read.
     Ok(format!(
-        "$argon2id$v=19$m={},t={},p={}${}${}",
+        "{CURRENT}m={},t={},p={}${}${}",
         params.m_cost(),
         params.t_cost(),
         params.p_cost(),
@@ -129,25 +200,15 @@ pub(super) fn verify(
     // Accounts of another user system have none.
     let Some(stored) = stored
         .map(|stored| stored.text.as_str())
-        .filter(|text| !text.is_empty())
+        .filter(|text| !marks::is_disabled(text))
     else {
-        compute(password, &[0; SALT_BYTES], params, memory)?;
+        hash(password, params, memory)?;
         return Ok(false);
     };
-    let parsed = PasswordHash::new(stored).map_err(|_| HashError::Malformed)?;
     // The stored parameters count, not today's: they may have been raised since.
-    let params = Params::try_from(&parsed).map_err(|_| HashError::Malformed)?;
-    let salt = parsed.salt.ok_or(HashError::Malformed)?;
-    let mut salt_bytes = [0; 64];
-    let salt = SaltString::from_b64(salt.as_str()).map_err(|_| HashError::Malformed)?;
-    let salt = salt
-        .as_salt()
-        .decode_b64(&mut salt_bytes)
-        .map_err(|_| HashError::Malformed)?
-        .to_vec();
-    let expected = parsed.hash.ok_or(HashError::Malformed)?;
-    let output = compute(password, &salt, &params, memory)?;
-    Ok(aws_lc_rs::constant_time::verify_slices_are_equal(&output, expected.as_bytes()).is_ok())
+    let stored = Argon2Hash::parse(stored).ok_or(HashError::Malformed)?;
+    let output = compute(&stored.hasher, (password, &stored.salt), memory)?;
+    Ok(aws_lc_rs::constant_time::verify_slices_are_equal(&output, &stored.output).is_ok())
 }
 
 /// As servers of 2.0 do it.
@@ -156,13 +217,14 @@ fn checksum_of_2_0(before: &[u8], password: &str) -> u64 {
     CHECKSUM.checksum(&hashed.finalize())
 }
 
-/// As the reference engine does it: bcrypt over what it puts in front, and the password.
+/// Tries upstream tim's form, with its prefix, and then standard bcrypt. An imported hash does not show which it is.
 fn verify_bcrypt(password: &str, stored: &Stored) -> Result<bool, HashError> {
-    let hashed = Zeroizing::new([stored.before.as_slice(), password.as_bytes()].concat());
-    if hashed.len() > BCRYPT_BYTES_MAX {
-        return Ok(false);
+    let matches = |input: &[u8]| bcrypt::verify(input, &stored.text).map_err(|_| HashError::Malformed);
+    let prefixed = Zeroizing::new([stored.before.as_slice(), password.as_bytes()].concat());
+    if !stored.before.is_empty() && prefixed.len() <= BCRYPT_BYTES_MAX && matches(&prefixed)? {
+        return Ok(true);
     }
-    bcrypt::verify(hashed.as_slice(), &stored.text).map_err(|_| HashError::Malformed)
+    matches(password.as_bytes())
 }
 
 #[cfg(test)]
