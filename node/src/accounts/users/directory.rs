@@ -2,11 +2,14 @@
 //!
 //! As many statements as `requests_max` run or wait at once. After a failure nothing is asked for a moment, so that a database
 //! that is down is not asked by everybody; meanwhile whoever needs an answer is told to come back.
+//! An unusable row or parameter is not such a failure, and affects only its own request.
 
 use super::Found;
 use super::lists::TooLarge;
+use crate::accounts::passwords::{self, marks};
 use crate::board::{Board, Effect, Place};
 use crate::commands::Refusal;
+use crate::log_limit::LogLimit;
 use crate::node::Node;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -14,7 +17,7 @@ use std::time::{Duration, Instant};
 use tim_catalogue::{Report, configuration as wrong, node as causes};
 use tim_config::UserDatabase;
 use tim_core::id::AccountId;
-use tim_store::{Foreign, ForeignError, Reads, StatementError};
+use tim_store::{Foreign, ForeignError, ForeignValue, Reads, StatementError};
 use tim_wire::ErrorCode;
 use tokio::sync::Semaphore;
 
@@ -38,16 +41,20 @@ pub(crate) struct Directory {
     rests_until: Mutex<Option<Instant>>,
     pub(super) too_large: Mutex<Option<TooLarge>>,
     pub(super) board: Arc<Board>,
+    unusable: LogLimit,
 }
 
-/// What is read of an answer that is yes or no.
-const NUMBER: &str = "a number";
+/// A result column: its name in error messages, and its purpose.
+type Column = (&'static str, Reads);
+
+const ACCOUNT_ID: Column = ("the account ID", Reads::Id);
+const NUMBER: Column = ("a number", Reads::Number);
 
 /// A statement, and what is read of its answers.
 struct Expected<'a> {
     key: &'static str,
     text: &'a str,
-    columns: &'a [&'static str],
+    columns: &'a [Column],
 }
 
 impl Directory {
@@ -58,6 +65,7 @@ impl Directory {
             rests_until: Mutex::default(),
             too_large: Mutex::default(),
             board,
+            unusable: LogLimit::default(),
             config: config.clone(),
         }
     }
@@ -87,18 +95,59 @@ impl Directory {
             self.ask((LOGIN, &self.config.login), &[name, password], 1)
                 .await?
         };
-        let Some(row) = rows.into_iter().next() else {
+        let rows = rows.unwrap_or_default();
+        let Some((id, rest)) = rows.first().and_then(|row| row.split_first()) else {
             return Ok(Found::Nobody);
         };
-        let mut columns = row.into_iter();
-        let id = columns.next().unwrap_or_default();
-        let Some(account) = AccountId::new(&id).ok().filter(|_| node.ids.is_valid(&id)) else {
-            return Err(self.failed("accounts.database.login returned an invalid ID; expected 1 to 64 bytes without '|' or byte 131"));
+        let Some(account) = self.account(node, id).await? else {
+            return Ok(Found::Nobody);
         };
-        Ok(match columns.next() {
-            Some(stored) => Found::Stored(account, stored),
+        Ok(match rest.first() {
+            Some(hash) => Found::Stored(account, self.hash(hash)),
             None => Found::Account(account),
         })
+    }
+
+    /// The account for the ID that the login statement returned.
+    async fn account(&self, node: &Node, id: &ForeignValue) -> Result<Option<AccountId>, Refusal> {
+        let valid = |id: &str| AccountId::new(id).ok().filter(|_| node.ids.is_valid(id));
+        // An account that release 0.1.0 created under a padded or binary ID keeps that ID.
+        if let ForeignValue::Text { raw: Some(raw), .. } = id
+            && let Some(existing) = valid(raw)
+            && node.accounts.there(node, &existing).await?
+        {
+            return Ok(Some(existing));
+        }
+        let account = id.text().and_then(valid);
+        if account.is_none() {
+            self.cannot_use(
+                LOGIN,
+                "an ID is invalid; expected 1 to 64 bytes without '|' or byte 131",
+            );
+        }
+        Ok(account)
+    }
+
+    /// The hash to verify. It is empty, and matches no password, if the row's hash is absent, locked or unsupported.
+    fn hash(&self, value: &ForeignValue) -> String {
+        let hash = passwords::unlabelled(value.text().unwrap_or_default());
+        if passwords::is_verifiable(hash) {
+            return hash.to_owned();
+        }
+        if !marks::is_disabled(hash) {
+            let reason = format!(
+                "a password hash is unsupported; expected {}",
+                passwords::VERIFIABLE
+            );
+            self.cannot_use(LOGIN, &reason);
+        }
+        String::new()
+    }
+
+    /// Logs a problem of one request. It stays out of the node's status, because any client can cause one.
+    fn cannot_use(&self, key: &str, reason: &str) {
+        let report = Report::new(&causes::USER_RECORD_UNUSABLE, format!("{key}: {reason}"));
+        self.unusable.warn(&report);
     }
 
     pub(super) async fn exists(&self, account: &AccountId) -> Result<bool, Refusal> {
@@ -120,11 +169,9 @@ impl Directory {
 
     /// Whether the first row holds a number above 0.
     async fn says_yes(&self, statement: Statement<'_>, parameters: &[&str]) -> Result<bool, Refusal> {
-        let rows = self.ask(statement, parameters, 1).await?;
+        let rows = self.ask(statement, parameters, 1).await?.unwrap_or_default();
         let first = rows.first().and_then(|row| row.first());
-        Ok(first
-            .and_then(|text| text.parse::<f64>().ok())
-            .is_some_and(|number| number > 0.0))
+        Ok(first.is_some_and(ForeignValue::is_positive))
     }
 
     /// Whether the statements are taken by the database and give the columns that are read. One that does not answer now says
@@ -143,15 +190,14 @@ impl Directory {
         for statement in self.statements() {
             let Expected { key, text, columns } = statement;
             let parameters = text.matches('?').count();
-            let reads = match columns {
-                [NUMBER] => Reads::Number,
-                _ => Reads::Columns(columns.len()),
-            };
-            let observed = match pool.check(text, parameters, reads).await {
+            let (columns, reads): (Vec<&str>, Vec<Reads>) = columns.iter().copied().unzip();
+            let observed = match pool.check(text, parameters, &reads).await {
                 Ok(()) => continue,
-                Err(error @ StatementError::NoNumber(_)) => {
-                    let remedy =
-                        format!("make {key} select an integer or a boolean; values above 0 mean yes");
+                Err(error @ StatementError::Type { .. }) => {
+                    let remedy = format!(
+                        "make {key} select {}; convert other types with CAST",
+                        columns.join(", then ")
+                    );
                     let report = Report::new(&wrong::INVALID_VALUE, format!("{key}: {error}"));
                     return Err(report.with_remedy(remedy));
                 }
@@ -181,29 +227,34 @@ impl Directory {
     /// The statements that are set, and what is read of their answers.
     fn statements(&self) -> Vec<Expected<'_>> {
         let config = &self.config;
-        let login: &[&str] = match config.login.matches('?').count() {
-            1 => &["the account ID", "the password hash"],
-            _ => &["the account ID"],
+        let login: &[Column] = match config.login.matches('?').count() {
+            1 => &[ACCOUNT_ID, ("the password hash", Reads::Hash)],
+            _ => &[ACCOUNT_ID],
         };
-        let all: [(_, _, &[&str]); 6] = [
+        let all: [(_, _, &[Column]); 6] = [
             (LOGIN, &config.login, login),
             (EXISTS, &config.exists, &[NUMBER]),
             (MAY_MESSAGE, &config.may_message, &[NUMBER]),
-            (ROSTER, &config.roster, &["the friend ID"]),
-            (ROOMS, &config.rooms, &["the room ID"]),
-            (ROOM_MEMBERS, &config.room_members, &["the member ID"]),
+            (ROSTER, &config.roster, &[("the friend ID", Reads::Id)]),
+            (ROOMS, &config.rooms, &[("the room ID", Reads::Id)]),
+            (
+                ROOM_MEMBERS,
+                &config.room_members,
+                &[("the member ID", Reads::Id)],
+            ),
         ];
         let set = all.into_iter().filter(|(_, text, _)| !text.is_empty());
         set.map(|(key, text, columns)| Expected { key, text, columns })
             .collect()
     }
 
+    /// Runs a statement. Returns `None` if the database rejects a parameter or a row.
     pub(super) async fn ask(
         &self,
         (key, text): Statement<'_>,
         parameters: &[&str],
         columns: usize,
-    ) -> Result<Vec<Vec<String>>, Refusal> {
+    ) -> Result<Option<Vec<Vec<ForeignValue>>>, Refusal> {
         let place = self.places.try_acquire();
         let _place = place
             .map_err(|_| Refusal::overloaded("too many pending queries (accounts.database.requests_max)"))?;
@@ -219,7 +270,11 @@ impl Directory {
             Ok(rows) => {
                 self.board.clear(&Place::UserDatabase);
                 self.answered((key, parameters));
-                Ok(rows)
+                Ok(Some(rows))
+            }
+            Err(error @ ForeignError::Rejected(_)) => {
+                self.cannot_use(key, &error.to_string());
+                Ok(None)
             }
             Err(ForeignError::TooMany(_)) => Err(self.has_too_many_rows((key, parameters))),
             Err(error) => Err(self.failed(&error.to_string())),

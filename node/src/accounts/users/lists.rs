@@ -8,6 +8,7 @@ use crate::node::Node;
 use std::time::{Duration, Instant};
 use tim_catalogue::{Report, node as causes};
 use tim_core::id::{AccountId, RoomId};
+use tim_store::ForeignValue;
 
 /// An answer that was too large is shown for so long after it was last met, unless the same question has a good one before.
 const SHOWN: Duration = Duration::from_secs(600);
@@ -59,8 +60,17 @@ impl Directory {
     }
 
     async fn list(&self, statement: Statement<'_>, about: &str) -> Result<Vec<String>, Refusal> {
-        let rows = self.ask(statement, &[about], 1).await?;
-        Ok(rows.into_iter().flatten().collect())
+        let rows = match self.ask(statement, &[about], 1).await? {
+            Some(rows) => rows,
+            // Clients choose room IDs. A room without members does not exist, and its stored members are left alone.
+            None if statement.0 == ROOM_MEMBERS => Vec::new(),
+            None => {
+                let detail = format!("{}: the database rejected a value", statement.0);
+                return Err(Refusal::answer_of_no_use(&detail));
+            }
+        };
+        let ids = rows.iter().flatten().filter_map(ForeignValue::text);
+        Ok(ids.map(str::to_owned).collect())
     }
 
     pub(super) fn has_too_many_rows(&self, (key, parameters): (&'static str, &[&str])) -> Refusal {

@@ -1,0 +1,182 @@
+//! Rows and password hashes that other systems wrote.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
+
+use crate::support::Cluster;
+use crate::support::administered::Administered;
+use crate::support::database::Kind;
+use crate::support::operators::Operators;
+use crate::support::raw::{self, DOMAIN, Raw};
+use serde_json::json;
+use tim_wire::structs::business;
+use tim_wire::{Command, TimNodes, TimReq, WireStruct};
+
+/// Hashes of `secret`, made with argon2-cffi and Python's bcrypt.
+const HASHES: [&str; 7] = [
+    "$argon2id$v=19$m=64,t=2,p=1$c2FsdHNhbHRzYWx0c2FsdA$eUWKzbZCIi4VmYKY1KZwqw",
+    "$argon2id$v=19$m=64,p=4,t=2$c2FsdHNhbHRzYWx0c2FsdHNhbHRzYWx0c2FsdHNhbHRzYWx0c2FsdHNhbHRzYWx0$YIixcgVjSlqWo0YIm1A8/DZyND/XfW6EYZ8CrowBxzDyZDhv981rLeFvU4MRFTbmqiFvUelIbrM8lCgDrwKFKA",
+    "$argon2i$v=19$m=64,t=2,p=2$c2FsdHNhbHQ$GFdHczYwvP1Owb6f7aI9OsEDSkw4UhOOnWZgUMnZ0Uc",
+    "$argon2d$v=19$m=64,t=2,p=1$c2FsdHNhbHRzYWx0c2FsdA$+1LvNAYDcxrGbFBXsm25Z+qhXUQeoXic",
+    "$argon2i$v=16$m=64,t=2,p=1$c2FsdHNhbHRzYWx0c2FsdA$gdYIwSJ6YosIVY5jLelOErtfQGexTIG2/dcWlt7bXOY",
+    "$argon2i$m=64,t=2,p=1$c2FsdHNhbHRzYWx0c2FsdA$gdYIwSJ6YosIVY5jLelOErtfQGexTIG2/dcWlt7bXOY",
+    BCRYPT,
+];
+const BCRYPT: &str = "$2a$04$FrEXaV6cdnWZ/5EB5oiAkez7POLDoCPbGOyRk1AT6g1oHseuoKHxq";
+const LOGIN: &str = "login = \"SELECT id, hash FROM people WHERE name = ?\"";
+const MANY_SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
+
+/// The account ID, or the error code.
+async fn log_in(cluster: &Cluster, name: &str, password: &str) -> Result<String, i32> {
+    let mut client = Raw::connect(cluster.nodes[0].client_port).await;
+    client
+        .send_struct(Command::Auth, &raw::auth(name, password))
+        .await;
+    let ack = client.login_answer().await;
+    match ack.error {
+        None => Ok(ack.n.unwrap()),
+        Some(error) => Err(error.code.unwrap()),
+    }
+}
+
+/// Creates the table `people` from rows of SQL literals.
+async fn people(operators: &Operators, id_type: &str, rows: &[String]) {
+    let create = format!("CREATE TABLE people (id {id_type}, name VARCHAR(64), hash VARCHAR(255))");
+    operators.run(&create).await;
+    let insert = format!("INSERT INTO people VALUES ({})", rows.join("), ("));
+    operators.run(&insert).await;
+}
+
+/// A node that would stay away from the database for a minute after a failure.
+async fn node(operators: &Operators, statements: &str) -> Cluster {
+    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let section = operators.configuration(&cluster, statements);
+    cluster.extra = section.replace("rest_millis = 100", "rest_millis = 60000") + MANY_SESSIONS;
+    cluster.run_all().await;
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn imported_hashes_of_every_variant_log_in() {
+    let it = Administered::start(1, MANY_SESSIONS).await;
+    for (number, hash) in HASHES.iter().enumerate() {
+        let name = format!("user{number}");
+        let line = json!({"name": name, "domain": DOMAIN, "passwordHash": hash});
+        let (_, result) = it.call(0, &it.admin, ("POST", "/accounts/import"), line).await;
+        assert_eq!(result["created"], 1, "{hash}: {result}");
+        assert_eq!(log_in(&it.cluster, &name, "wrong").await, Err(4105), "{hash}");
+        // The first login may replace the hash.
+        for _ in 0..2 {
+            assert!(log_in(&it.cluster, &name, "secret").await.is_ok(), "{hash}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unusable_row_fails_only_its_own_login() {
+    let operators = Operators::new(None);
+    let mut usable = HASHES.map(str::to_owned).to_vec();
+    usable.extend([
+        format!("{{bcrypt}}{BCRYPT}"),
+        format!("argon2{}", HASHES[0]),
+        format!("{BCRYPT}   "),
+    ]);
+    let unusable = [
+        "'a', 'null', NULL".to_owned(),
+        "'b', 'empty', ''".to_owned(),
+        "'c', 'locked', '!'".to_owned(),
+        format!("'d', 'suspended', '!{BCRYPT}'"),
+        "'e', 'plain', 'secret'".to_owned(),
+        format!("'f', 'slow', '{}'", BCRYPT.replace("$04$", "$31$")),
+        format!("'g', 'large', '{}'", HASHES[0].replace("m=64", "m=4294967295")),
+        format!("NULL, 'no id', '{BCRYPT}'"),
+        format!("'a|b', 'invalid id', '{BCRYPT}'"),
+    ];
+    let rows = usable
+        .iter()
+        .enumerate()
+        .map(|(id, hash)| format!("'{id}', 'user{id}', '{hash}'"));
+    people(
+        &operators,
+        "TEXT",
+        &rows.chain(unusable.clone()).collect::<Vec<_>>(),
+    )
+    .await;
+    let cluster = node(&operators, LOGIN).await;
+    for row in &unusable {
+        let name = row.split(", ").nth(1).unwrap().trim_matches('\'');
+        assert_eq!(log_in(&cluster, name, "secret").await, Err(4105), "{name}");
+    }
+    for (id, hash) in usable.iter().enumerate() {
+        let name = format!("user{id}");
+        assert_eq!(
+            log_in(&cluster, &name, "secret").await,
+            Ok(id.to_string()),
+            "{hash}"
+        );
+    }
+    assert!(!cluster.status(0).await.to_string().contains("TIM-N125"));
+    let log = cluster.log(0);
+    let warnings = log
+        .lines()
+        .filter(|line| line.contains(" WARN ") && line.contains("TIM-N145"));
+    assert_eq!(warnings.count(), 1, "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unsigned_ids_select_their_own_accounts() {
+    let operators = Operators::new(Some(Kind::MariaDb));
+    let ids = ["1", "2", "200", "18446744073709551615"];
+    let rows = ids.map(|id| format!("{id}, 'user{id}', '{BCRYPT}'"));
+    people(&operators, "BIGINT UNSIGNED", &rows).await;
+    let roster = "SELECT id FROM people WHERE id <> ? UNION ALL SELECT NULL";
+    let mut cluster = node(&operators, &format!("{LOGIN}\nroster = \"{roster}\"")).await;
+    for id in ids {
+        assert_eq!(
+            log_in(&cluster, &format!("user{id}"), "secret").await.as_deref(),
+            Ok(id)
+        );
+    }
+    let mut client = cluster.login(0, "user2").await;
+    let request = TimReq {
+        rtype: Some(business::ROSTER),
+        ..TimReq::default()
+    };
+    client.send_struct(Command::Business, &request).await;
+    let frame = client.frame(Command::Nodes).await;
+    let friends = TimNodes::decode_payload(&frame.payload, client.encoding).unwrap();
+    assert_eq!(friends.nodelist.unwrap(), [ids[0], ids[3], ids[2]]);
+
+    cluster.kill(0);
+    cluster.extra = cluster.extra.replace("SELECT id, hash", "SELECT NOW(), hash");
+    cluster.spawn(0);
+    assert_ne!(cluster.ended(0).await, Some(0));
+    let log = cluster.log(0);
+    assert!(
+        log.contains("TIM-C102") && log.contains("accounts.database.login: the first"),
+        "{log}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn padded_ids_are_trimmed_unless_their_account_exists() {
+    let operators = Operators::new(Some(Kind::Postgres));
+    let rows = [("7       ", "old"), ("8", "new")].map(|(id, name)| format!("'{id}', '{name}', '{BCRYPT}'"));
+    people(&operators, "TEXT", &rows).await;
+    let exists = "SELECT COUNT(*) FROM people WHERE CAST(id AS INTEGER) = CAST(? AS INTEGER)";
+    let mut cluster = node(&operators, &format!("{LOGIN}\nexists = \"{exists}\"")).await;
+    // Creates the account that release 0.1.0 created for a CHAR(8) column.
+    assert_eq!(log_in(&cluster, "old", "secret").await.as_deref(), Ok("7       "));
+    cluster.kill(0);
+    operators.run("ALTER TABLE people ALTER id TYPE CHAR(8)").await;
+    cluster.run_all().await;
+
+    // Values that PostgreSQL rejects are not an outage.
+    assert_eq!(log_in(&cluster, "nul\0", "secret").await, Err(4105));
+    let mut client = cluster.login(0, "new").await;
+    client.add_friend("not a number").await;
+    let refused = client.ack(Command::Business).await;
+    assert_eq!(refused.error.unwrap().code, Some(4106));
+
+    assert_eq!(log_in(&cluster, "old", "secret").await.as_deref(), Ok("7       "));
+    assert_eq!(log_in(&cluster, "new", "secret").await.as_deref(), Ok("8"));
+}
