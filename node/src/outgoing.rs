@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
+use hyper::header::{HeaderValue, USER_AGENT};
 use hyper::{Request, Response};
 use hyper_rustls::HttpsConnector;
 use hyper_util::client::legacy::Client;
@@ -12,6 +13,8 @@ use std::time::Duration;
 
 /// Connections that are kept for the next request.
 const IDLE_CONNECTIONS_MAX: usize = 4;
+/// Web application firewalls commonly reject requests without a `User-Agent`.
+const AGENT: &str = concat!("tim-node/", env!("CARGO_PKG_VERSION"));
 
 /// Sends requests; cheap to clone.
 #[derive(Debug, Clone)]
@@ -41,7 +44,10 @@ impl Outgoing {
     }
 
     /// The head of the answer; why there is none. Redirections are not followed.
-    pub(crate) async fn send(&self, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, String> {
+    pub(crate) async fn send(&self, mut request: Request<Full<Bytes>>) -> Result<Response<Incoming>, String> {
+        request
+            .headers_mut()
+            .insert(USER_AGENT, HeaderValue::from_static(AGENT));
         self.within_limit(async { self.client.request(request).await.map_err(|error| reason(&error)) })
             .await
     }

@@ -26,6 +26,12 @@ pub enum JwtAlgorithm {
     ES256,
     /// ECDSA over P-384 with SHA-384.
     ES384,
+    /// RSA PSS with SHA-384.
+    PS384,
+    /// RSA PSS with SHA-512.
+    PS512,
+    /// Ed25519.
+    EdDSA,
 }
 
 impl JwtAlgorithm {
@@ -57,6 +63,12 @@ pub struct JsonWebTokens {
     pub domain_claim: String,
     /// Creates missing accounts on first login.
     pub create_accounts: bool,
+    /// Lets clients register accounts with a password although an issuer is set. Anyone can then use the name of one of
+    /// the issuer's users until that user first logs in.
+    pub allow_registration: bool,
+    /// Keeps an account's existing password valid after a JWT login. By default, the login locks the password and ends
+    /// the account's other sessions, unless an administrator set the password while an issuer was configured.
+    pub keep_passwords: bool,
     /// Allowed clock skew, in seconds.
     pub leeway_seconds: u64,
     /// Key refresh interval, in seconds. A token with an unknown key ID triggers an immediate refresh.
@@ -77,6 +89,8 @@ impl Default for JsonWebTokens {
             account_claim: String::from("sub"),
             domain_claim: String::new(),
             create_accounts: true,
+            allow_registration: false,
+            keep_passwords: false,
             leeway_seconds: 30,
             refresh_seconds: 600,
             keys_max_age_seconds: 86_400,
@@ -139,7 +153,7 @@ impl JsonWebTokens {
         if self.algorithms.is_empty() || !self.algorithms.iter().all(fits) {
             let valid = match secret {
                 true => "HS256, HS384, HS512 with a secret_file",
-                false => "RS256, RS384, RS512, PS256, ES256, ES384 with a JWK set",
+                false => "RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA with a JWK set",
             };
             let given = format!("{:?}", self.algorithms);
             return Err(LoadError::invalid("accounts.jwt.algorithms", &given, valid));

@@ -1,7 +1,10 @@
 //! The keys of an issuer: which are known, how old they are, and when they are to be read again. No I/O.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::DecodingKey;
-use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, JwkSet, PublicKeyUse};
+use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, PublicKeyUse};
+use serde::Deserialize;
 use std::fmt;
 use std::sync::Arc;
 use tim_config::JsonWebTokens;
@@ -13,6 +16,12 @@ const KEYS_MAX: usize = 100;
 const READ_INTERVAL_MS: u64 = 10_000;
 /// And so long after they could not be read.
 const RETRY_INTERVAL_MS: u64 = 1_000;
+
+/// A JWK set. Its keys are parsed one by one, because unsupported keys must be ignored (RFC 7517, section 5).
+#[derive(Deserialize)]
+pub(super) struct KeySet {
+    keys: Vec<serde_json::Value>,
+}
 
 /// One key.
 pub(super) struct Key {
@@ -47,7 +56,7 @@ impl Known {
     }
 
     /// The public keys of a set that verify signatures; nothing when there are none, or far too many.
-    pub(super) fn published(set: &JwkSet) -> Option<Self> {
+    pub(super) fn published(set: &KeySet) -> Option<Self> {
         let keys: Vec<Key> = set.keys.iter().filter_map(public).collect();
         (!keys.is_empty() && set.keys.len() <= KEYS_MAX).then_some(Self { keys })
     }
@@ -60,18 +69,31 @@ impl Known {
     }
 }
 
-fn public(jwk: &Jwk) -> Option<Key> {
+fn public(jwk: &serde_json::Value) -> Option<Key> {
+    let jwk = Jwk::deserialize(jwk).ok()?;
     let verifies = matches!(jwk.common.public_key_use, None | Some(PublicKeyUse::Signature));
     // A secret that is published is none.
     let symmetric = matches!(jwk.algorithm, AlgorithmParameters::OctetKey(_));
     if !verifies || symmetric {
         return None;
     }
+    let key = match &jwk.algorithm {
+        AlgorithmParameters::RSA(rsa) => {
+            DecodingKey::from_rsa_raw_components(&integer(&rsa.n)?, &integer(&rsa.e)?)
+        }
+        _ => DecodingKey::from_jwk(&jwk).ok()?,
+    };
     Some(Key {
         id: jwk.common.key_id.clone(),
         algorithm: jwk.common.key_algorithm.map(|algorithm| algorithm.to_string()),
-        key: DecodingKey::from_jwk(jwk).ok()?,
+        key,
     })
+}
+
+/// Decodes an RSA parameter. Some issuers add base64 padding or a leading zero byte (RFC 7518, section 6.3.1.1).
+fn integer(text: &str) -> Option<Vec<u8>> {
+    let bytes = URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok()?;
+    Some(bytes.into_iter().skip_while(|byte| *byte == 0).collect())
 }
 
 /// Whether keys have to be read.
@@ -185,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_set_without_a_public_key_is_none() {
-        let set = |text: &str| serde_json::from_str::<JwkSet>(text).unwrap();
+        let set = |text: &str| serde_json::from_str::<KeySet>(text).unwrap();
         assert!(Known::published(&set(r#"{"keys": []}"#)).is_none());
         let published_secret = r#"{"keys": [{"kty": "oct", "k": "c2VjcmV0", "kid": "a"}]}"#;
         assert!(Known::published(&set(published_secret)).is_none());

@@ -6,9 +6,6 @@ use jsonwebtoken::{Algorithm, Validation};
 use serde_json::{Map, Value};
 use tim_config::{JsonWebTokens, JwtAlgorithm};
 
-/// Longest token in bytes.
-const TOKEN_BYTES_MAX: usize = 8_192;
-
 /// Who a token says logs in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Identity {
@@ -34,6 +31,9 @@ fn algorithm(configured: JwtAlgorithm) -> Algorithm {
         JwtAlgorithm::PS256 => Algorithm::PS256,
         JwtAlgorithm::ES256 => Algorithm::ES256,
         JwtAlgorithm::ES384 => Algorithm::ES384,
+        JwtAlgorithm::PS384 => Algorithm::PS384,
+        JwtAlgorithm::PS512 => Algorithm::PS512,
+        JwtAlgorithm::EdDSA => Algorithm::EdDSA,
     }
 }
 
@@ -42,9 +42,6 @@ fn algorithm(configured: JwtAlgorithm) -> Algorithm {
 /// # Errors
 /// Which check it fails.
 pub(super) fn header(config: &JsonWebTokens, token: &str) -> Result<Header, &'static str> {
-    if token.len() > TOKEN_BYTES_MAX {
-        return Err("longer than 8,192 bytes");
-    }
     let header = jsonwebtoken::decode_header(token)
         .map_err(|_| "not a JSON Web Token, or its algorithm is unsupported")?;
     let allowed = config
@@ -88,19 +85,20 @@ pub(super) fn identity(
     check(config, &claims, now)?;
     let text = |claim: &str| match claims.get(claim)? {
         Value::String(text) if (1..=CREDENTIAL_BYTES_MAX).contains(&text.len()) => Some(text.clone()),
-        Value::Number(number) => Some(number.to_string()),
+        // Integers above 64 bits are rounded when parsed, which would merge different users.
+        Value::Number(number) if !number.is_f64() => Some(number.to_string()),
         _ => None,
     };
     let domain = match config.domain_claim.as_str() {
         "" => None,
         claim => Some(
             text(claim)
-                .ok_or("the claim set in accounts.jwt.domain_claim is missing or longer than 256 bytes")?,
+                .ok_or("the claim set in accounts.jwt.domain_claim is not a string of 1 to 256 bytes or a 64-bit integer")?,
         ),
     };
     Ok(Identity {
         name: text(&config.account_claim)
-            .ok_or("the claim set in accounts.jwt.account_claim is missing or longer than 256 bytes")?,
+            .ok_or("the claim set in accounts.jwt.account_claim is not a string of 1 to 256 bytes or a 64-bit integer")?,
         domain,
     })
 }
@@ -191,6 +189,7 @@ mod tests {
             ("sub", Value::Null),
             ("sub", json!("")),
             ("sub", json!("a".repeat(257))),
+            ("sub", json!(1.1e20)),
             ("org", Value::Null),
         ] {
             let mut claims = claims();
@@ -224,7 +223,7 @@ mod tests {
             format!("{head}x.{signature}"),
             unsigned,
             "a.b.c".to_owned(),
-            "x".repeat(TOKEN_BYTES_MAX + 1),
+            "x".repeat(8_193),
         ] {
             assert!(looked_at(&wrong).is_err(), "{wrong}");
         }
