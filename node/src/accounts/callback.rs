@@ -1,6 +1,7 @@
 //! Somebody outside is shown who comes, and may refuse it: every name with its password, whether for a login or for a login
 //! token, and every token of another user system. Who comes with a token of the cluster has been shown when it was made.
 
+use super::jwt::Identity;
 use super::{Accounts, Asker};
 use crate::board::{Board, Effect, Place};
 use crate::commands::Refusal;
@@ -90,18 +91,48 @@ impl Callback {
 }
 
 impl Accounts {
-    /// Whether whoever is shown logins lets one go on; there may be nobody. A no counts like a wrong password.
+    /// Whether the callback, if there is one, approves a name and password. A token in the request is unverified, so it
+    /// is left out: the callback may rely on any token that it receives.
     pub(super) async fn callback_agrees(
         &self,
         node: &Node,
         auth: &TimAuth,
         asker: Asker,
     ) -> Result<bool, Refusal> {
+        let shown = || TimAuth {
+            token: None,
+            ..auth.clone()
+        };
+        self.ask_callback(node, shown, asker).await
+    }
+
+    /// The same for a verified JWT. Its claims replace the name and domain that the client gave.
+    pub(super) async fn callback_agrees_to_jwt(
+        &self,
+        node: &Node,
+        (auth, identity): (&TimAuth, &Identity),
+        asker: Asker,
+    ) -> Result<bool, Refusal> {
+        let shown = || TimAuth {
+            name: Some(identity.name.clone()),
+            domain: identity.domain.clone().or_else(|| auth.domain.clone()),
+            ..auth.clone()
+        };
+        self.ask_callback(node, shown, asker).await
+    }
+
+    /// A refusal counts as a wrong password.
+    async fn ask_callback(
+        &self,
+        node: &Node,
+        shown: impl FnOnce() -> TimAuth + Send,
+        asker: Asker,
+    ) -> Result<bool, Refusal> {
         let Some(callback) = &self.callback else {
             return Ok(true);
         };
         self.may_guess(node, asker)?;
-        let agrees = Box::pin(callback.ask(auth)).await?;
+        let agrees = Box::pin(async move { callback.ask(&shown()).await }).await?;
         if !agrees {
             self.guessed_wrong(node, asker);
         }

@@ -10,13 +10,24 @@ use tim_store::{Account, Created};
 use tim_wire::{ErrorCode, TimAuth};
 
 impl Accounts {
+    /// Refuses if clients may not register. With an issuer, they could take its users' names.
+    pub(crate) fn refuse_registration(&self) -> Result<(), Refusal> {
+        self.users.refuse_changes()?;
+        match &self.tokens {
+            Some(tokens) if !tokens.allows_registration() => {
+                Err(Refusal::plain(ErrorCode::Interface, "users_have_an_issuer"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     pub(super) async fn register(
         &self,
         node: &Node,
         auth: &TimAuth,
         from: IpAddr,
     ) -> Result<AccountId, Refusal> {
-        self.users.refuse_changes()?;
+        self.refuse_registration()?;
         // Whoever names nothing that could be an account has not used up a registration.
         credentials(node, auth)?;
         self.address_rates.registrations.take(from, &node.metrics)?;

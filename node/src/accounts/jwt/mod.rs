@@ -1,12 +1,12 @@
 //! Logins with JSON Web Tokens of another user system: who made the token says who logs in.
 
+mod account;
 mod keys;
 mod verify;
 
 use crate::board::{Board, Effect, Place};
 use crate::outgoing::Outgoing;
-use jsonwebtoken::jwk::JwkSet;
-use keys::{Known, Need, Store};
+use keys::{KeySet, Known, Need, Store};
 use parking_lot::Mutex;
 use std::path::Path;
 use std::sync::Arc;
@@ -52,9 +52,9 @@ impl Tokens {
         })
     }
 
-    /// Whether an account that is not there is made.
-    pub(crate) fn creates_accounts(&self) -> bool {
-        self.config.create_accounts
+    /// Whether clients may register accounts with a password.
+    pub(crate) fn allows_registration(&self) -> bool {
+        self.config.allow_registration
     }
 
     /// Whose token it is.
@@ -120,7 +120,7 @@ impl Tokens {
             let got = got.map_err(|reason| format!("{place} (accounts.jwt.jwks_url): {reason}"))?;
             (place, got)
         };
-        let set: JwkSet =
+        let set: KeySet =
             serde_json::from_slice(&text).map_err(|error| format!("{place}: invalid key set: {error}"))?;
         Known::published(&set)
             .ok_or_else(|| format!("{place}: the key set has no usable verification key, or too many keys"))
@@ -129,8 +129,12 @@ impl Tokens {
 
 /// Whoever sent it learns only that it is wrong; which check it failed is for those who set the issuer up.
 fn wrong(reason: &'static str) -> Denied {
-    tracing::debug!(reason, "a JSON Web Token was refused");
+    refused(reason);
     Denied::Wrong
+}
+
+fn refused(reason: &'static str) {
+    tracing::debug!(reason, "a JSON Web Token was refused");
 }
 
 async fn file(path: &Path, key: &str) -> Result<Vec<u8>, String> {

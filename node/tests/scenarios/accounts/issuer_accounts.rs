@@ -1,0 +1,314 @@
+//! Accounts of a JWT issuer's users: who else can reach them, and tokens and keys as providers issue them.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
+
+use crate::support::administered::Administered;
+use crate::support::raw::{self, Raw};
+use crate::support::receiver::Receiver;
+use crate::support::{Cluster, http};
+use aws_lc_rs::rsa::{KeyPair as RsaKeyPair, KeySize};
+use aws_lc_rs::signature::{self, Ed25519KeyPair, KeyPair as _};
+use axum::http::{HeaderMap, StatusCode};
+use base64::Engine as _;
+use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
+use jsonwebtoken::{EncodingKey, Header};
+use serde_json::{Value, json};
+use tim_wire::structs::business;
+use tim_wire::{Command, Encoding, TimAck, TimAuth, TimReq, Token};
+
+const SECRET: &str = "a secret that the issuer shares with the nodes";
+const ISSUER: &str = "[accounts.jwt]\nissuer = \"id\"\naudience = \"chat\"\n";
+const NAMES: &str = "[accounts]\nids = \"names\"\n";
+const MANY_SESSIONS: &str = "[sessions]\nper_account_max = 20\nper_device_class_max = 20\n";
+
+/// The section `[accounts.jwt]`, which further keys can continue.
+fn issuer(cluster: &Cluster) -> String {
+    let file = cluster.directory.path().join("jwt.secret");
+    std::fs::write(&file, SECRET).unwrap();
+    format!(
+        "{ISSUER}algorithms = [\"HS256\"]\nsecret_file = \"{}\"\n",
+        file.display()
+    )
+}
+
+fn claims(subject: impl Into<Value>) -> Value {
+    json!({"iss": "id", "aud": "chat", "sub": subject.into(), "exp": 32_000_000_000_u64})
+}
+
+fn with_token(token: String) -> TimAuth {
+    TimAuth {
+        token: Some(Token::Text(token)),
+        ..TimAuth::default()
+    }
+}
+
+fn signed(claims: &Value) -> TimAuth {
+    let key = EncodingKey::from_secret(SECRET.as_bytes());
+    with_token(jsonwebtoken::encode(&Header::default(), claims, &key).unwrap())
+}
+
+fn password(name: &str, password: &str) -> TimAuth {
+    TimAuth {
+        domain: None,
+        ..raw::auth(name, password)
+    }
+}
+
+/// The account ID, or the error code.
+fn outcome(ack: TimAck) -> Result<String, i32> {
+    match ack.error {
+        None => Ok(ack.n.unwrap()),
+        Some(error) => Err(error.code.unwrap()),
+    }
+}
+
+async fn session(cluster: &Cluster, node: usize, auth: &TimAuth) -> (Raw, Result<String, i32>) {
+    let mut client = Raw::connect(cluster.nodes[node].client_port).await;
+    client.send_struct(Command::Auth, auth).await;
+    let ack = client.login_answer().await;
+    (client, outcome(ack))
+}
+
+async fn log_in(cluster: &Cluster, auth: &TimAuth) -> Result<String, i32> {
+    session(cluster, 0, auth).await.1
+}
+
+async fn post(cluster: &Cluster, command: Command, auth: &TimAuth) -> TimAck {
+    raw::post(cluster.nodes[0].client_port, command, Encoding::Json, auth).await
+}
+
+async fn restart(cluster: &mut Cluster, extra: String) {
+    cluster.kill(0);
+    cluster.extra = extra;
+    cluster.run_all().await;
+}
+
+async fn change_password(cluster: &Cluster, name: &str, old: &str, new: &str) {
+    let (mut client, _) = session(cluster, 0, &password(name, old)).await;
+    let change = TimReq {
+        rtype: Some(business::MODIFY_AUTH),
+        req_str: Some(old.to_owned()),
+        req_str2: Some(new.to_owned()),
+        ..TimReq::default()
+    };
+    client.send_struct(Command::Business, &change).await;
+    assert!(client.ack(Command::Business).await.ok);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_issuer_disables_registration_and_takes_over_older_accounts() {
+    let mut cluster = Cluster::prepare(1, &["d0"]);
+    cluster.extra = MANY_SESSIONS.to_owned();
+    cluster.run_all().await;
+    let (carol, token) = (password("carol", "mine"), signed(&claims("carol")));
+    let id = outcome(post(&cluster, Command::Register, &carol).await);
+
+    let with_issuer = format!("{MANY_SESSIONS}{}", issuer(&cluster));
+    restart(&mut cluster, with_issuer.clone()).await;
+    let refused = post(&cluster, Command::Register, &password("dave", "mine")).await;
+    let error = refused.error.unwrap();
+    assert_eq!(error.code, Some(4107));
+    assert!(error.info.unwrap().contains("accounts.jwt.allow_registration"));
+    let (_, about) = http::get(cluster.nodes[0].client_port, "/chat/about")
+        .await
+        .unwrap();
+    assert!(about.contains("\"registration\":false"), "{about}");
+
+    assert_eq!(
+        log_in(&cluster, &carol).await,
+        id,
+        "no token has claimed the account yet"
+    );
+    assert_eq!(log_in(&cluster, &token).await, id);
+    assert_eq!(log_in(&cluster, &carol).await, Err(4105));
+    assert_eq!(outcome(post(&cluster, Command::Token, &carol).await), Err(4102));
+
+    // The hash was locked, not erased.
+    restart(&mut cluster, with_issuer + "keep_passwords = true\n").await;
+    assert_eq!(log_in(&cluster, &token).await, id);
+    assert_eq!(log_in(&cluster, &carol).await, id);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_token_login_locks_every_password_but_an_administrators() {
+    let cluster = Cluster::prepare(2, &["d0"]).steady();
+    let more = format!(
+        "{NAMES}{MANY_SESSIONS}{}allow_registration = true",
+        issuer(&cluster)
+    );
+    let it = Administered::start_on(cluster, &more).await;
+    let cluster = &it.cluster;
+    assert!(
+        post(cluster, Command::Register, &password("registered", "first"))
+            .await
+            .ok
+    );
+    change_password(cluster, "registered", "first", "mine").await;
+    let created = json!({"name": "created", "password": "mine"});
+    assert_eq!(it.call(0, &it.admin, ("POST", "/accounts"), created).await.0, 201);
+    let imported = json!({"name": "imported", "passwordHash": bcrypt::hash("mine", 4).unwrap()});
+    assert_eq!(
+        it.call(0, &it.admin, ("POST", "/accounts/import"), imported)
+            .await
+            .0,
+        200
+    );
+    for name in ["registered", "created", "imported"] {
+        let (mut squatter, id) = session(cluster, 1, &password(name, "mine")).await;
+        assert_eq!(id.as_deref(), Ok(name));
+        let (mut owner, id) = session(cluster, 0, &signed(&claims(name))).await;
+        assert_eq!(id.as_deref(), Ok(name));
+        assert_eq!(squatter.closed().await, Some(1008), "{name}");
+        assert_eq!(
+            session(cluster, 1, &password(name, "mine")).await.1,
+            Err(4105),
+            "{name}"
+        );
+        assert!(log_in(cluster, &signed(&claims(name))).await.is_ok());
+        owner.ping().await;
+    }
+
+    let reset = ("PUT", "/accounts/registered/password");
+    assert_eq!(
+        it.call(0, &it.admin, reset, json!({"password": "given"})).await.0,
+        204
+    );
+    let token = signed(&claims("registered"));
+    assert!(log_in(cluster, &token).await.is_ok());
+    change_password(cluster, "registered", "given", "changed").await;
+    assert!(log_in(cluster, &token).await.is_ok());
+    assert!(log_in(cluster, &password("registered", "changed")).await.is_ok());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_callback_sees_only_verified_tokens() {
+    let receiver = Receiver::start().await;
+    receiver.says(b"\x01");
+    let mut cluster = Cluster::prepare(1, &["d0"]);
+    cluster.extra = format!(
+        "{NAMES}users = \"anyone\"\n{}[accounts.callback]\ntimeout_millis = 30000\nurl = \"http://127.0.0.1:{}/auth\"\n",
+        issuer(&cluster),
+        receiver.port
+    );
+    cluster.run_all().await;
+    let last = || serde_json::from_slice::<Value>(&receiver.requests("/auth").pop().unwrap().body).unwrap();
+    let token = signed(&claims("dave"));
+    assert!(log_in(&cluster, &token).await.is_ok());
+    assert_eq!(last()["name"], "dave");
+    assert!(last()["token"].is_string());
+    let as_carol = TimAuth {
+        token: token.token,
+        ..password("carol", "guess")
+    };
+    post(&cluster, Command::Token, &as_carol).await;
+    assert_eq!(
+        (&last()["name"], &last()["token"]),
+        (&json!("carol"), &Value::Null)
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_subject_has_its_own_account_and_large_tokens_fit_the_limit() {
+    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let limits = "[limits]\nlogin_frame_bytes_max = 16384\n";
+    cluster.extra = format!("{NAMES}{MANY_SESSIONS}{limits}{}", issuer(&cluster));
+    cluster.run_all().await;
+    for name in ["alice@example.org", "auth0%7C64ab", "Борис"] {
+        assert_eq!(
+            log_in(&cluster, &signed(&claims(name))).await.as_deref(),
+            Ok(name)
+        );
+    }
+    assert_eq!(log_in(&cluster, &signed(&claims(42))).await.as_deref(), Ok("42"));
+    // printf %s 'auth0|64ab' | sha256sum | cut -c -32
+    let hashed = "~90b298fe1bf87eb762314bc48232ad13";
+    let named = |name: &str| TimAuth {
+        name: Some(name.to_owned()),
+        ..signed(&claims("auth0|64ab"))
+    };
+    for name in ["", "auth0|64ab", hashed] {
+        assert_eq!(log_in(&cluster, &named(name)).await.as_deref(), Ok(hashed));
+    }
+    assert_eq!(log_in(&cluster, &named("bob")).await, Err(4115));
+    assert!(cluster.log(0).contains("the name in the login differs"));
+    let mut ids = vec![hashed.to_owned()];
+    for name in ["Артур", "トム", &"a".repeat(255), &"a".repeat(254), hashed] {
+        let id = log_in(&cluster, &signed(&claims(name))).await.unwrap();
+        assert!(!ids.contains(&id), "{name}");
+        ids.push(id);
+    }
+
+    let with_groups = |bytes: usize| {
+        let mut claims = claims("alice");
+        claims["groups"] = json!(["g".repeat(bytes)]);
+        signed(&claims)
+    };
+    assert_eq!(
+        log_in(&cluster, &with_groups(9_000)).await.as_deref(),
+        Ok("alice")
+    );
+    let mut client = Raw::connect(cluster.nodes[0].client_port).await;
+    client.send_struct(Command::Auth, &with_groups(16_384)).await;
+    let (code, reason) = client.closed_because().await.unwrap();
+    assert!(
+        code == 1009 && reason.contains("limits.login_frame_bytes_max"),
+        "{reason}"
+    );
+}
+
+fn signed_by(algorithm: &str, key_id: &str, sign: impl Fn(&[u8]) -> Vec<u8>) -> TimAuth {
+    let parts = [json!({"alg": algorithm, "kid": key_id}), claims("alice")];
+    let message = parts
+        .map(|part| URL_SAFE_NO_PAD.encode(part.to_string()))
+        .join(".");
+    let signature = URL_SAFE_NO_PAD.encode(sign(message.as_bytes()));
+    with_token(format!("{message}.{signature}"))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn key_sets_are_read_as_providers_publish_them() {
+    let rsa = RsaKeyPair::generate(KeySize::Rsa2048).unwrap();
+    let edwards = Ed25519KeyPair::generate().unwrap();
+    let modulus = [
+        &[0][..],
+        rsa.public_key().modulus().big_endian_without_leading_zero(),
+    ]
+    .concat();
+    let keys = json!({"keys": [
+        {"kty": "AKP", "kid": 7},
+        {"kty": "RSA", "kid": "rsa", "n": URL_SAFE.encode(modulus), "e": "AQAB"},
+        {"kty": "OKP", "kid": "ed", "crv": "Ed25519", "x": URL_SAFE_NO_PAD.encode(edwards.public_key())},
+    ]});
+    // As behind a web application firewall.
+    let publish = move |headers: HeaderMap| async move {
+        let has_agent = headers.contains_key("user-agent");
+        has_agent.then(|| keys.to_string()).ok_or(StatusCode::FORBIDDEN)
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/", listener.local_addr().unwrap());
+    let router = axum::Router::new().route("/", axum::routing::get(publish));
+    tokio::spawn(async move { axum::serve(listener, router).await });
+    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let algorithms = r#"["RS256", "PS384", "PS512", "EdDSA"]"#;
+    cluster.extra =
+        format!("{NAMES}{MANY_SESSIONS}{ISSUER}algorithms = {algorithms}\njwks_url = \"{url}\"\n");
+    cluster.run_all().await;
+
+    let by_rsa = |algorithm, padding: &'static dyn signature::RsaEncoding| {
+        signed_by(algorithm, "rsa", |message| {
+            let mut signature = vec![0; rsa.public_modulus_len()];
+            let random = aws_lc_rs::rand::SystemRandom::new();
+            rsa.sign(padding, &random, message, &mut signature).unwrap();
+            signature
+        })
+    };
+    let tokens = [
+        by_rsa("RS256", &signature::RSA_PKCS1_SHA256),
+        by_rsa("PS384", &signature::RSA_PSS_SHA384),
+        by_rsa("PS512", &signature::RSA_PSS_SHA512),
+        signed_by("EdDSA", "ed", |message| edwards.sign(message).as_ref().to_vec()),
+    ];
+    for token in tokens {
+        assert_eq!(log_in(&cluster, &token).await.as_deref(), Ok("alice"));
+    }
+}
