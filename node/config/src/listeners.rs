@@ -1,6 +1,6 @@
 //! Where the node listens, and where others reach it.
 
-use crate::LoadError;
+use crate::{ForwardedHeader, ListenerName, LoadError, TrustedProxy};
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -119,6 +119,15 @@ pub struct Listeners {
     pub advertise_port: u16,
     /// Serves a self-contained browser chat client at `/chat` on the client port.
     pub chat_page: bool,
+    /// IP addresses and CIDR ranges of reverse proxies and load balancers. The client address that they report is used
+    /// for per-address limits and the audit log. Other peers cannot report an address.
+    pub trusted_proxies: Vec<TrustedProxy>,
+    /// HTTP header in which trusted proxies report the client address: `x-forwarded-for`, `forwarded`, `x-real-ip` or
+    /// `none`. Every trusted proxy must set or append to this header, or clients can forge it.
+    pub forwarded_header: ForwardedHeader,
+    /// Listeners that accept a PROXY protocol header (version 1 or 2) from trusted proxies: `client`, `admin`,
+    /// `server_api`. Connections without the header are also served.
+    pub proxy_protocol: Vec<ListenerName>,
 }
 
 impl Default for Listeners {
@@ -132,6 +141,9 @@ impl Default for Listeners {
             advertise_host: String::new(),
             advertise_port: 0,
             chat_page: true,
+            trusted_proxies: Vec::new(),
+            forwarded_header: ForwardedHeader::default(),
+            proxy_protocol: Vec::new(),
         }
     }
 }
@@ -149,6 +161,7 @@ impl Listeners {
             1_000..=86_400_000,
         )?;
         self.validate_certificates()?;
+        self.validate_proxies()?;
         let mut sockets = vec![
             ("listeners.client.address", self.client.address),
             ("listeners.admin.address", self.admin.address),
@@ -171,6 +184,19 @@ impl Listeners {
         }
         Ok(())
     }
+
+    /// Rejects proxy settings that would have no effect.
+    fn validate_proxies(&self) -> Result<(), LoadError> {
+        let key = match self.forwarded_header {
+            _ if !self.trusted_proxies.is_empty() => return Ok(()),
+            _ if !self.proxy_protocol.is_empty() => "proxy_protocol",
+            ForwardedHeader::Forwarded | ForwardedHeader::XRealIp => "forwarded_header",
+            ForwardedHeader::XForwardedFor | ForwardedHeader::None => return Ok(()),
+        };
+        let valid = format!("the addresses of your proxies when listeners.{key} is set");
+        Err(LoadError::invalid("listeners.trusted_proxies", "", &valid))
+    }
+
     /// A certificate has a key, and a listener that shows it: whoever names one does not mean to speak in the clear.
     fn validate_certificates(&self) -> Result<(), LoadError> {
         let (client, admin, server_api) = (&self.client, &self.admin, &self.server_api);

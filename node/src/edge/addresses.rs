@@ -1,7 +1,7 @@
 //! Rates of client addresses: wrong passwords and registrations.
 //!
-//! An address is what the socket says. Behind a load balancer that hides addresses it stands for many clients, so only
-//! what is rare among honest ones is counted by it.
+//! An address is the socket's peer, or the client that a trusted proxy reports. Behind NAT it stands for many clients, so
+//! only what is rare among honest ones is counted by it.
 
 use crate::commands::{Limit, Refusal};
 use crate::metrics::Metrics;

@@ -2,6 +2,7 @@
 //!
 //! Whoever speaks plain HTTP to a TLS port is told so in HTTP, instead of meeting a closed socket.
 
+use super::Proxies;
 use super::flow::{Flow, Watched};
 use crate::admission::StrangerPlace;
 use crate::node::Node;
@@ -102,8 +103,10 @@ pub(crate) fn bind_error(purpose: &str, address: SocketAddr, error: &std::io::Er
 }
 
 /// What stands between a socket and the routes.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(crate) struct Door {
+    /// The proxies that may report client addresses.
+    pub(crate) proxies: Arc<Proxies>,
     /// TLS, where the configuration says so.
     pub(crate) tls: Option<Arc<dyn TlsSource>>,
     /// The node whose limit of connections without a login holds here; none on the admin port.
@@ -130,14 +133,20 @@ impl Door {
 /// Who has come in by a socket, for the routes.
 #[derive(Debug, Clone)]
 pub(crate) struct Arrival {
-    /// Where from, as the socket says.
+    /// The client's address: the socket's peer, or the address that a trusted proxy reports.
     pub(crate) remote: SocketAddr,
+    peer_is_loopback: bool,
     /// What flows over the socket.
     pub(crate) flow: Arc<Flow>,
     place: Arc<Mutex<Option<StrangerPlace>>>,
 }
 
 impl Arrival {
+    /// Whether the client runs on this machine. A loopback address that a proxy on another machine reports does not count.
+    pub(crate) fn is_local(&self) -> bool {
+        self.peer_is_loopback && self.remote.ip().to_canonical().is_loopback()
+    }
+
     /// The place that the socket has, for a connection that outlives HTTP; without that it goes with the socket.
     pub(crate) fn take_place(&self) -> Option<StrangerPlace> {
         self.place.lock().take()
@@ -187,18 +196,31 @@ pub(crate) async fn serve(bound: BoundListener, router: Router, door: Door, mut 
             turn_away(&socket, &door);
             continue;
         };
-        let (router, tls) = (router.clone(), door.tls.clone());
         let arrival = Arrival {
             remote,
+            peer_is_loopback: remote.ip().to_canonical().is_loopback(),
             flow: Arc::default(),
             place: Arc::new(Mutex::new(place)),
         };
-        let served = match tls {
-            None => http(Either::Left(socket), arrival.clone(), router),
-            Some(tls) => Box::pin(secured(socket, arrival.clone(), router, tls)),
-        };
+        let served = Box::pin(connection(socket, arrival.clone(), router.clone(), door.clone()));
         tokio::spawn(until_it_yields(arrival, served));
     }
+}
+
+/// Serves one socket: the PROXY header, then TLS, then HTTP.
+async fn connection(mut socket: TcpStream, mut arrival: Arrival, router: Router, door: Door) {
+    let Some(source) = door.proxies.source(&mut socket, arrival.remote).await else {
+        return;
+    };
+    arrival.remote = source;
+    let stream = match door.tls {
+        None => Either::Left(socket),
+        Some(tls) => match tokio::time::timeout(HEADER_LIMIT, Box::pin(handshake(socket, tls))).await {
+            Ok(Some(stream)) => Either::Right(stream),
+            _ => return,
+        },
+    };
+    http(stream, arrival, router, door.proxies).await;
 }
 
 /// Gives the present TLS configuration; it changes when certificates do.
@@ -242,13 +264,6 @@ async fn until_it_yields(arrival: Arrival, mut served: BoxFuture<'static, ()>) {
     .await;
 }
 
-/// Serves a socket that has to speak TLS.
-async fn secured(socket: TcpStream, arrival: Arrival, router: Router, tls: Arc<dyn TlsSource>) {
-    if let Ok(Some(stream)) = tokio::time::timeout(HEADER_LIMIT, Box::pin(handshake(socket, tls))).await {
-        http(Either::Right(stream), arrival, router).await;
-    }
-}
-
 async fn handshake(socket: TcpStream, tls: Arc<dyn TlsSource>) -> Option<Box<TlsStream<TcpStream>>> {
     let mut first = [0_u8];
     match socket.peek(&mut first).await {
@@ -280,11 +295,17 @@ fn http(
     stream: Either<TcpStream, Box<TlsStream<TcpStream>>>,
     arrival: Arrival,
     router: Router,
+    proxies: Arc<Proxies>,
 ) -> BoxFuture<'static, ()> {
     let routes = TowerToHyperService::new(router);
     let stream: ClientStream = Watched::new(stream, Arc::clone(&arrival.flow));
     let service = service_fn(move |mut request: Request<Incoming>| {
-        request.extensions_mut().insert(arrival.clone());
+        // A proxy may send the requests of several clients over one connection.
+        let mut arrival = arrival.clone();
+        arrival
+            .remote
+            .set_ip(proxies.client(arrival.remote.ip(), request.headers()));
+        request.extensions_mut().insert(arrival);
         routes.call(request)
     });
     let served = hyper::server::conn::http1::Builder::new()

@@ -1,0 +1,63 @@
+//! A real nginx in a temporary directory, as a single foreground process.
+
+use super::PATIENCE;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+
+const PROGRAM: &str = "/usr/sbin/nginx";
+const STREAM_MODULE: &str = "/usr/lib/nginx/modules/ngx_stream_module.so";
+
+/// Stops when dropped.
+pub struct Nginx {
+    process: Child,
+    directory: TempDir,
+}
+
+impl Nginx {
+    /// Starts nginx with the given contents of its `http` and `stream` blocks, and waits until it listens.
+    pub async fn start(http: &str, stream: &str) -> Self {
+        assert!(
+            Path::new(STREAM_MODULE).exists(),
+            "nginx or its stream module is missing: run e2e/install-prerequisites"
+        );
+        let directory = TempDir::new().unwrap();
+        let root = directory.path();
+        let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
+        let temporary = temporary.map(|kind| format!("{kind}_temp_path {kind};")).concat();
+        let config = format!(
+            "load_module {STREAM_MODULE};\ndaemon off;\nmaster_process off;\npid pid;\nerror_log stderr;\nevents {{}}\n\
+             http {{ access_log off; {temporary}\n{http} }}\nstream {{ {stream} }}\n"
+        );
+        std::fs::write(root.join("nginx.conf"), config).unwrap();
+        let process = Command::new(PROGRAM)
+            .arg("-p")
+            .arg(root)
+            .args(["-c", "nginx.conf"])
+            .stdin(Stdio::null())
+            .stderr(std::fs::File::create(root.join("log")).unwrap())
+            .spawn()
+            .unwrap();
+        let mut nginx = Self { process, directory };
+        let deadline = Instant::now() + PATIENCE;
+        // It writes the file after it has opened its ports.
+        while !nginx.directory.path().join("pid").exists() {
+            let is_running = nginx.process.try_wait().unwrap().is_none();
+            assert!(is_running && Instant::now() < deadline, "nginx did not start");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        nginx
+    }
+}
+
+impl Drop for Nginx {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+        if std::thread::panicking() {
+            let log = std::fs::read_to_string(self.directory.path().join("log"));
+            eprintln!("--- nginx ---\n{}", log.unwrap_or_default());
+        }
+    }
+}
