@@ -11,24 +11,28 @@ fn page(title: &str, body: &str) -> Html<String> {
     ))
 }
 
-/// The client port.
-pub(crate) fn client(node: &Node) -> Html<String> {
+/// The client port's page as served at `path`. Links are relative, so that they keep a reverse proxy's path prefix.
+pub(crate) fn client(node: &Node, path: &str) -> Html<String> {
     let scheme = if node.config.listeners.client.tls {
         "wss"
     } else {
         "ws"
     };
     let chat = if node.config.listeners.chat_page {
-        "<p><a href=\"/chat\">Chat in this browser</a>: register, send messages or watch a live stream.</p>"
+        let root = "../".repeat(path.matches('/').count().saturating_sub(1));
+        format!(
+            "<p><a href=\"{root}chat\">Chat in this browser</a>: register, send messages or watch a live stream.</p>"
+        )
     } else {
-        ""
+        String::new()
     };
     page(
         "A TimCluster node: clients connect here",
         &format!(
             "<p>This is node <code>{}</code> of cluster <code>{}</code>, TimCluster {}.</p>{chat}\
              <p>tim clients connect to <code>{scheme}://THIS-HOST:{}/tim</code>; register and token requests are \
-             posted to <code>/tim2</code>.</p><p>State, metrics and health are on the admin port, {}.</p>",
+             posted to <code>/tim2</code>. Behind a reverse proxy, use its host, port and path prefix.</p>\
+             <p>State, metrics and health are on the admin port, {}.</p>",
             node.name,
             node.config.node.cluster_id,
             env!("CARGO_PKG_VERSION"),
@@ -44,9 +48,9 @@ pub(crate) fn admin(node: &Node) -> Html<String> {
         "A TimCluster node: administration",
         &format!(
             "<p>This is node <code>{}</code> of cluster <code>{}</code>, TimCluster \
-             {}.</p><ul><li><a href=\"/status\">/status</a> node status as JSON</li><li><a \
-             href=\"/readyz\">/readyz</a> readiness, with reasons if not ready</li><li><a \
-             href=\"/healthz\">/healthz</a> liveness</li><li><a href=\"/metrics\">/metrics</a> \
+             {}.</p><ul><li><a href=\"status\">/status</a> node status as JSON</li><li><a \
+             href=\"readyz\">/readyz</a> readiness, with reasons if not ready</li><li><a \
+             href=\"healthz\">/healthz</a> liveness</li><li><a href=\"metrics\">/metrics</a> \
              Prometheus metrics</li></ul><p>Clients connect to port {}.</p>",
             node.name,
             node.config.node.cluster_id,

@@ -128,9 +128,10 @@ async fn post(
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(transport))
         .await
         .map_err(|error| broken(error.to_string()))?;
+    let path = format!("{}{PATH}", address.prefix());
     let mut request = Request::builder()
         .method(Method::POST)
-        .uri(PATH)
+        .uri(path.as_str())
         .header(HOST, address.authority())
         .header(ORIGIN, address.origin());
     if let Some(traceparent) = &server.traceparent {
@@ -146,7 +147,7 @@ async fn post(
             .map_err(|error| broken(error.to_string()))?;
         let status = response.status();
         if !status.is_success() {
-            let reason = format!("HTTP status {status} at {PATH}");
+            let reason = format!("HTTP status {status} at {path}");
             return Err(AccountError::NotTim {
                 address: address.clone(),
                 reason,

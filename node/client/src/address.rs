@@ -38,6 +38,15 @@ impl Address {
         self.port
     }
 
+    /// The path prefix that a reverse proxy adds to the server's routes: `/im` for `ws://host/im/tim` and for
+    /// `ws://host/im/`. Empty for any other path.
+    #[must_use]
+    pub fn prefix(&self) -> &str {
+        let path = self.path.as_str();
+        let prefix = path.strip_suffix(DEFAULT_PATH).or_else(|| path.strip_suffix('/'));
+        prefix.unwrap_or_default()
+    }
+
     /// Host and port as in a `Host` header.
     pub(crate) fn authority(&self) -> String {
         format!("{}:{}", self.host, self.port)
@@ -142,6 +151,20 @@ mod tests {
             assert_eq!(text.parse::<Address>().unwrap().to_string(), shown);
         }
         assert_eq!("ws://[::1]:9".parse::<Address>().unwrap().host(), "::1");
+    }
+
+    #[test]
+    fn the_prefix_is_the_path_before_the_servers_routes() {
+        for (path, prefix) in [
+            ("", ""),
+            ("/tim", ""),
+            ("/a/im/tim", "/a/im"),
+            ("/im/", "/im"),
+            ("/ws/chat", ""),
+        ] {
+            let address: Address = format!("ws://chat.example{path}").parse().unwrap();
+            assert_eq!(address.prefix(), prefix, "{path}");
+        }
     }
 
     #[test]

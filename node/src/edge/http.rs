@@ -10,7 +10,7 @@ use crate::node::Node;
 use crate::{chat_page, pages};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Method, StatusCode, header};
+use axum::http::{Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
 use axum::{Extension, Router};
@@ -82,7 +82,7 @@ async fn upgrade_or_page(
     match upgrade {
         // A client that forgets the path is served all the same.
         Some(upgrade) => websocket(node, &arrival, upgrade),
-        None => pages::client(&node).into_response(),
+        None => pages::client(&node, "/").into_response(),
     }
 }
 
@@ -152,6 +152,6 @@ async fn request(
     ([(header::CONTENT_TYPE, "application/octet-stream")], answer).into_response()
 }
 
-async fn not_found(State(node): State<Arc<Node>>) -> Response {
-    (StatusCode::NOT_FOUND, pages::client(&node)).into_response()
+async fn not_found(State(node): State<Arc<Node>>, uri: Uri) -> Response {
+    (StatusCode::NOT_FOUND, pages::client(&node, uri.path())).into_response()
 }
