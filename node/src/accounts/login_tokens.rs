@@ -79,22 +79,14 @@ impl Accounts {
             self.guessed_wrong(node, asker);
             wrong_token()
         };
-        let domain = identity.domain.as_deref().unwrap_or_default();
-        let id = node.ids.account_id(&identity.name, domain);
-        // One generation of clients says a name too; then it must be the token's.
-        let named = auth.name.as_deref().filter(|name| !name.is_empty());
-        if named.is_some_and(|name| name != identity.name) || !node.ids.is_valid(&id) {
-            return Err(wrong());
-        }
-        let account = AccountId::new(id).map_err(|_| wrong())?;
-        if !self.callback_agrees(node, auth, asker).await? {
+        let account = identity.account(&node.ids, auth).ok_or_else(wrong)?;
+        if !self
+            .callback_agrees_to_jwt(node, (auth, &identity), asker)
+            .await?
+        {
             return Err(Refusal::plain(ErrorCode::PermissionDenied, "refused_by_callback"));
         }
-        let usable = match tokens.creates_accounts() {
-            true => self.ensure(node, &account).await?,
-            false => self.exists(node, &account).await?,
-        };
-        if !usable {
+        if !self.open_for_jwt(node, tokens, &account).await? {
             return Err(wrong());
         }
         Ok(Some(Principal {

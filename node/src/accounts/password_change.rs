@@ -1,6 +1,6 @@
 //! Another password, by whom it belongs to or by an administrator. The same write revokes the account's sessions and login tokens.
 
-use super::passwords::Stored;
+use super::passwords::{Stored, marks};
 use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, imported, online, parameters};
 use crate::commands::Refusal;
 use crate::node::Node;
@@ -44,6 +44,7 @@ impl Accounts {
             )));
         }
         let fresh = self.workers.hash(Asker::Administrator, new).await?;
+        let fresh = self.approved_by_administrator(fresh);
         Box::pin(replace_hash(node, account, (None, &fresh), None)).await
     }
 
@@ -86,7 +87,7 @@ impl Accounts {
             self.guessed_wrong(node, asker);
             return Ok(PasswordChange::WrongPassword);
         }
-        let fresh = self.workers.hash(asker, new).await?;
+        let fresh = marks::replacing(&stored, self.workers.hash(asker, new).await?);
         let replaced = replace_hash(node, account, (Some(stored.as_str()), &fresh), session);
         Ok(match Box::pin(replaced).await? {
             true => PasswordChange::Changed,

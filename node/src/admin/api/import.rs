@@ -31,7 +31,7 @@ pub(super) struct Line {
     name: Option<String>,
     /// Namespace of the login name.
     domain: Option<String>,
-    /// An argon2id hash in PHC format, or a bcrypt hash as stored by upstream tim.
+    /// An Argon2 hash in PHC format, a standard bcrypt hash, or a hash as stored by upstream tim.
     password_hash: String,
     /// Optional profile.
     profile: Option<Profile>,
