@@ -123,7 +123,7 @@ async fn drain(
     Extension(arrival): Extension<Arrival>,
     Query(query): Query<DrainQuery>,
 ) -> Response {
-    if !arrival.remote.ip().is_loopback() {
+    if !arrival.is_local() {
         return (
             StatusCode::FORBIDDEN,
             "Drain requests are accepted only from the local machine or on the peer port.\n",

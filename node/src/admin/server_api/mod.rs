@@ -11,7 +11,7 @@ mod people;
 
 use super::access::{Access, Caller, Credential, Interface, Observed};
 use super::problem::Problem;
-use crate::edge::{BoundListener, TlsSource};
+use crate::edge::{BoundListener, Proxies, TlsSource};
 use crate::node::Node;
 use machine::{Machine, Step};
 use std::net::{IpAddr, SocketAddr};
@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::administration::TIMED_OUT;
 use tim_catalogue::node::OVERLOADED;
+use tim_config::ListenerName;
 use tim_wire::server_api::{AuthBean, Call, Message};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
@@ -41,17 +42,20 @@ pub(crate) struct Door {
 pub(crate) async fn serve(bound: BoundListener, door: Door) {
     let most = door.node.config.listeners.server_api.connections_max as usize;
     let places = Arc::new(Semaphore::new(most));
+    let proxies = Proxies::of(&door.node.config.listeners, ListenerName::ServerApi);
     loop {
-        let (socket, remote) = bound.accept().await;
+        let (mut socket, peer) = bound.accept().await;
         let Ok(place) = Arc::clone(&places).try_acquire_owned() else {
             door.node
                 .metrics
                 .limit_reached("listeners.server_api.connections_max");
             continue;
         };
-        let door = door.clone();
+        let (door, proxies) = (door.clone(), Arc::clone(&proxies));
         tokio::spawn(async move {
-            Box::pin(connection(socket, remote, &door)).await;
+            if let Some(remote) = proxies.source(&mut socket, peer).await {
+                Box::pin(connection(socket, remote, &door)).await;
+            }
             drop(place);
         });
     }
