@@ -92,6 +92,7 @@ async fn serve(config: NodeConfig, source: ConfigSource, telemetry: &Telemetry) 
     let server_api_access = Arc::clone(&access);
     let tls = edge::ListenersTls::new(&config.listeners);
     let admin_door = edge::Door {
+        proxies: edge::Proxies::of(&config.listeners, tim_config::ListenerName::Admin),
         tls: shown_by(&tls.admin),
         limited_by: None,
     };
@@ -185,6 +186,7 @@ async fn go(
     node.takes_logins.store(true, Ordering::Relaxed);
     node.board.clear(&Place::Start);
     let door = edge::Door {
+        proxies: edge::Proxies::of(&node.config.listeners, tim_config::ListenerName::Client),
         tls: shown_by(&node.tls.client),
         limited_by: Some(Arc::clone(node)),
     };
