@@ -562,7 +562,10 @@ async fn close(
         reason: why.into(),
     };
     socket.send(Message::Close(Some(frame))).await?;
-    if matches!(reason, CloseReason::TooLarge | CloseReason::Malformed) {
+    if matches!(
+        reason,
+        CloseReason::TooLarge | CloseReason::LoginTooLarge | CloseReason::Malformed
+    ) {
         // What is still unread would reset the connection, and with it what the client is told.
         tokio::time::sleep(UNREADABLE_LINGER).await;
     }

@@ -98,6 +98,8 @@ pub(crate) enum CloseReason {
     LoggedOut,
     /// A frame is larger than it may be.
     TooLarge,
+    /// A frame before login is larger than a login may be.
+    LoginTooLarge,
     /// What the client sends is not WebSocket.
     Malformed,
     /// Nobody has logged in, and somebody else needs the place.
@@ -115,7 +117,7 @@ impl CloseReason {
             Self::TooSlow | Self::Yields | Self::TryLater => 1013,
             Self::Restart => 1012,
             Self::LoggedOut => 1008,
-            Self::TooLarge => 1009,
+            Self::TooLarge | Self::LoginTooLarge => 1009,
             Self::Malformed => 1002,
         }
     }
@@ -133,6 +135,9 @@ impl CloseReason {
                 "logged out by a newer login, a password change or an administrator: do not reconnect automatically"
             }
             Self::TooLarge => "a frame is larger than limits.frame_bytes_max: do not send it again",
+            Self::LoginTooLarge => {
+                "a frame is larger than limits.login_frame_bytes_max: do not send it again"
+            }
             Self::Malformed => "WebSocket protocol error",
             Self::Yields => "unauthenticated connection evicted to make room for another",
             Self::TryLater => "log in again in a moment",

@@ -138,7 +138,7 @@ impl Connection {
             key: LOGIN_FRAME_BYTES_MAX,
             value: self.node.config.limits.login_frame_bytes_max,
         });
-        self.out.close(CloseReason::TooLarge);
+        self.out.close(CloseReason::LoginTooLarge);
     }
 
     fn too_large(&mut self, limit: Limit) {
