@@ -115,7 +115,7 @@ pub fn http_address(address: &Address, path: &str) -> String {
         host if host.contains(':') => format!("[{host}]"),
         host => host.to_owned(),
     };
-    format!("{scheme}://{host}:{}{path}", address.port())
+    format!("{scheme}://{host}:{}{}{path}", address.port(), address.prefix())
 }
 
 /// The chat page of a node, unless it is switched off there.
