@@ -126,7 +126,7 @@ async fn about(State(node): State<Arc<Node>>) -> Response {
         mark: server_mark(name),
     });
     let about = About {
-        registration: !is_off && node.accounts.users.refuse_changes().is_ok(),
+        registration: !is_off && node.accounts.refuse_registration().is_ok(),
         nodes: nodes.collect(),
         page: VERSION.as_str(),
     };

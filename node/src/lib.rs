@@ -29,6 +29,7 @@ mod edge;
 mod engine;
 mod founder;
 mod gauges;
+mod log_limit;
 mod mailbox;
 mod metrics;
 mod node;

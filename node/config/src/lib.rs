@@ -15,6 +15,7 @@ mod load;
 mod login_callback;
 mod membership;
 mod partitioning;
+mod proxies;
 #[cfg(feature = "schema")]
 pub mod reference;
 mod retention;
@@ -39,6 +40,7 @@ pub use load::{LoadError, environment_prefix, load, merge};
 pub use login_callback::LoginCallback;
 pub use membership::Membership;
 pub use partitioning::{Partitioning, RangeStart, SLOT_COUNT};
+pub use proxies::{ForwardedHeader, ListenerName, TrustedProxy};
 pub use retention::Retention;
 pub use sessions::{Cursors, Sessions};
 pub use storage::Storage;

@@ -6,6 +6,7 @@ mod big_data;
 mod client_frame;
 mod control_group;
 mod envelope;
+mod forwarded;
 mod gossip_datagram;
 mod http_call;
 mod json_structs;
@@ -31,6 +32,7 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("client_frame", client_frame::check),
     ("control_group", control_group::check),
     ("envelope", envelope::check),
+    ("forwarded", forwarded::check),
     ("gossip_datagram", gossip_datagram::check),
     ("http_call", http_call::check),
     ("json_structs", json_structs::check),

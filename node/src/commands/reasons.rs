@@ -75,6 +75,10 @@ pub(crate) fn rule(error_type: &str) -> Option<Reason> {
             "this data is managed in the external user database (accounts.database)",
             "make the change in that database",
         ),
+        "users_have_an_issuer" => reason(
+            "registration is disabled because users come from a JWT issuer (accounts.jwt.issuer)",
+            "log in with a token from the issuer, or ask an administrator to set accounts.jwt.allow_registration",
+        ),
         "no_accounts_here" => reason(
             "accounts cannot be registered or changed because accounts.users is \"anyone\"",
             "log in with any name, without a password",

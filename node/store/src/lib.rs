@@ -56,7 +56,7 @@ pub use entry::MAX_BODY_BYTES;
 pub use erase::{DeletedId, Deletion, Detached, Removal};
 pub use error::{Changed, Retry, StoreError};
 pub use fence::{Access, Fence, FenceState, Moving};
-pub use foreign::{Foreign, ForeignError, Reads, StatementError};
+pub use foreign::{Foreign, ForeignError, ForeignValue, Reads, StatementError};
 pub use history::HistoryQuery;
 pub use keys::StorageKeys;
 pub use load::{EntriesAfter, Position, PositionQuery};

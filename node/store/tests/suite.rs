@@ -28,6 +28,8 @@ mod erase;
 mod failures;
 #[path = "suite/figures.rs"]
 mod figures;
+#[path = "suite/foreign.rs"]
+mod foreign;
 #[path = "suite/history.rs"]
 mod history;
 #[path = "suite/model.rs"]

@@ -23,6 +23,8 @@ mod accounts {
     //! Who may log in, how often, and how an account ends.
 
     mod account_deletion;
+    mod external_records;
+    mod issuer_accounts;
     mod json_web_tokens;
     mod login_callback;
     mod login_tokens;
@@ -79,6 +81,7 @@ mod operation {
     mod databases;
     mod failures;
     mod lost_commits;
+    mod proxies;
     mod telemetry;
     mod three_nodes;
 }

@@ -17,6 +17,7 @@ pub mod collector;
 pub mod databases;
 pub mod http;
 pub mod load;
+pub mod nginx;
 pub mod older_node;
 pub mod operator;
 pub mod operators;

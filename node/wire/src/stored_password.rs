@@ -10,7 +10,7 @@ const CHECKSUM_DIGITS_MIN: usize = 13;
 /// The forms of a stored password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StoredPassword {
-    /// Begins as argon2id does in the string format of the password hashing competition (PHC). The rest was not looked at.
+    /// Starts like a PHC string of argon2id, argon2i or argon2d. The rest is not validated.
     Argon2id,
     /// Of the reference engine since 2.1.
     Bcrypt,
@@ -21,7 +21,7 @@ pub enum StoredPassword {
 /// A text that is no stored password; it may be the password itself, so it is not told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "unsupported password hash; expected argon2id in PHC format, bcrypt with a cost of at most {BCRYPT_COST_MAX}, or a tim 2.0 numeric hash"
+    "unsupported password hash; expected Argon2 in PHC format, bcrypt with a cost of at most {BCRYPT_COST_MAX}, or a tim 2.0 numeric hash"
 )]
 pub struct UnknownForm;
 
@@ -31,7 +31,10 @@ impl StoredPassword {
     /// # Errors
     /// It has none of them. It will not change by itself.
     pub fn of(text: &str) -> Result<Self, UnknownForm> {
-        if text.starts_with("$argon2id$") {
+        if ["$argon2id$", "$argon2i$", "$argon2d$"]
+            .iter()
+            .any(|start| text.starts_with(start))
+        {
             return Ok(Self::Argon2id);
         }
         if is_bcrypt(text) {

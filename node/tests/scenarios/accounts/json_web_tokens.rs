@@ -106,7 +106,8 @@ async fn who_has_a_token_of_the_issuer_is_in_and_nobody_else() {
     let (issuer, signer) = (Issuer::start().await, Signer::new("one"));
     issuer.publishes(&signer);
     let mut cluster = Cluster::prepare(2, &["d0", "d1"]);
-    cluster.extra = issuer.section() + "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
+    cluster.extra = issuer.section()
+        + "allow_registration = true\n[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
     cluster.run_all().await;
     let token = signer.token("tim1", 60);
     let (client, ack) = login(&cluster, 0, &token, None).await;
