@@ -6,8 +6,11 @@
 //!
 //! Nothing is skipped: where a server is not installed the error names the package.
 
+mod pgbouncer;
+
 use std::fs;
 use std::io::Write as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
@@ -15,6 +18,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+
+pub use pgbouncer::PgBouncer;
 
 /// Longest wait for a server to accept connections.
 const START_LIMIT: Duration = Duration::from_secs(60);
@@ -50,6 +55,8 @@ pub struct Server {
     port: u16,
     keeper: Option<Keeper>,
     databases: AtomicU32,
+    /// Added to the server's command line.
+    options: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -57,6 +64,40 @@ struct Keeper {
     process: Child,
     /// Closing it ends the server.
     pipe: Option<ChildStdin>,
+}
+
+impl Keeper {
+    fn start(directory: &Path, signal: &str, pid_file: &str, program: Vec<String>) -> Result<Self> {
+        let mut process = Command::new("sh")
+            .arg("-c")
+            .arg(KEEPER)
+            .arg("keeper")
+            .arg(directory)
+            .args([signal, pid_file])
+            .args(program)
+            // A group of its own: a signal to the tests' group must not keep it from cleaning up.
+            .process_group(0)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .context("start the server")?;
+        let pipe = process.stdin.take();
+        Ok(Self { process, pipe })
+    }
+}
+
+/// Waits until `check` succeeds for the server in `directory`.
+fn await_start(directory: &Path, check: impl Fn() -> Result<()>) -> Result<()> {
+    let deadline = Instant::now() + START_LIMIT;
+    while let Err(error) = check() {
+        if Instant::now() > deadline {
+            let log = fs::read_to_string(directory.join("log")).unwrap_or_default();
+            bail!("the server did not start within {START_LIMIT:?}: {error}; its log: {log}");
+        }
+        std::thread::sleep(LOOK_EVERY);
+    }
+    Ok(())
 }
 
 impl Server {
@@ -67,12 +108,62 @@ impl Server {
             Kind::Postgres => init_postgres(&directory)?,
             Kind::MariaDb => init_mariadb(&directory)?,
         }
+        Self::start_in(kind, directory)
+    }
+
+    /// Starts a hot standby of this PostgreSQL server, with streaming replication. `SELECT pg_promote()` promotes it.
+    pub fn standby(&self) -> Result<Self> {
+        let directory = new_directory()?;
+        give_to_postgres(&directory)?;
+        let mut program = vec![text(postgres_binary("pg_basebackup")?)];
+        program.extend(["--write-recovery-conf", "--checkpoint=fast", "--no-sync"].map(str::to_owned));
+        program.push(format!("--dbname={}", self.dsn("postgres")));
+        program.push(format!("--pgdata={}", directory.join("data").display()));
+        run(&as_postgres(program)).context("pg_basebackup")?;
+        Self::start_in(Kind::Postgres, directory)
+    }
+
+    /// Restarts the server with TLS, using a certificate and its key in PEM.
+    pub fn enable_tls(&mut self, certificate: &str, key: &str) -> Result<()> {
+        let [certificate_file, key_file] = ["tls.crt", "tls.key"].map(|name| text(self.directory.join(name)));
+        fs::write(&certificate_file, certificate)?;
+        fs::write(&key_file, key)?;
+        fs::set_permissions(&key_file, fs::Permissions::from_mode(0o600))?;
+        self.options = match self.kind {
+            Kind::Postgres => {
+                give_to_postgres(Path::new(&key_file))?;
+                vec![
+                    "--ssl=on".to_owned(),
+                    format!("--ssl_cert_file={certificate_file}"),
+                    format!("--ssl_key_file={key_file}"),
+                ]
+            }
+            Kind::MariaDb => vec![
+                format!("--ssl-cert={certificate_file}"),
+                format!("--ssl-key={key_file}"),
+            ],
+        };
+        self.restart()
+    }
+
+    /// The DSN of a database through the server's Unix socket.
+    #[must_use]
+    pub fn socket_dsn(&self, database: &str) -> String {
+        let (directory, port) = (self.directory.display(), self.port);
+        match self.kind {
+            Kind::Postgres => format!("postgres://postgres@/{database}?host={directory}&port={port}"),
+            Kind::MariaDb => format!("mysql://root@localhost/{database}?socket={directory}/sock"),
+        }
+    }
+
+    fn start_in(kind: Kind, directory: PathBuf) -> Result<Self> {
         let mut server = Self {
             kind,
             directory,
             port: crate::free_port()?,
             keeper: None,
             databases: AtomicU32::new(0),
+            options: Vec::new(),
         };
         server.run()?;
         Ok(server)
@@ -102,19 +193,29 @@ impl Server {
 
     /// Runs SQL as the administrator; returns what the server's own client prints.
     pub fn sql(&self, text: &str) -> Result<String> {
+        match self.kind {
+            Kind::Postgres => self.sql_in("postgres", text),
+            Kind::MariaDb => self.sql_in("mysql", text),
+        }
+    }
+
+    /// As [`Self::sql`], in a given database.
+    pub fn sql_in(&self, database: &str, text: &str) -> Result<String> {
         let mut client = match self.kind {
             Kind::Postgres => {
                 let mut client = Command::new(postgres_binary("psql")?);
                 client.args(["-X", "-q", "-A", "-t", "-h", "127.0.0.1", "-U", "postgres", "-p"]);
                 client
                     .arg(self.port.to_string())
-                    .args(["-v", "ON_ERROR_STOP=1", "-c", text, "postgres"]);
+                    .args(["-v", "ON_ERROR_STOP=1", "-c", text, database]);
                 client
             }
             Kind::MariaDb => {
                 let mut client = Command::new(mysql_or("mysql-8.4", "mariadb", "mariadb-client")?);
                 client.args(["--no-defaults", "-uroot", "--batch", "--skip-column-names", "-S"]);
-                client.arg(self.directory.join("sock")).args(["-e", text]);
+                client
+                    .arg(self.directory.join("sock"))
+                    .args(["-e", text, database]);
                 client
             }
         };
@@ -188,39 +289,14 @@ impl Server {
 
     fn run(&mut self) -> Result<()> {
         let directory = &self.directory;
-        let (signal, program) = match self.kind {
+        let (signal, mut program) = match self.kind {
             // SIGINT is its fast shutdown: it does not wait for clients.
             Kind::Postgres => ("INT", postgres_program(directory, self.port)?),
             Kind::MariaDb => ("TERM", mariadb_program(directory, self.port)?),
         };
-        let mut process = Command::new("sh")
-            .arg("-c")
-            .arg(KEEPER)
-            .arg("keeper")
-            .arg(directory)
-            .args([signal, self.pid_file()])
-            .args(program)
-            // A group of its own: a signal to the tests' group must not keep it from cleaning up.
-            .process_group(0)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .context("start the server")?;
-        let pipe = process.stdin.take();
-        self.keeper = Some(Keeper { process, pipe });
-        let deadline = Instant::now() + START_LIMIT;
-        while self.sql("SELECT 1").is_err() {
-            if Instant::now() > deadline {
-                let log = fs::read_to_string(directory.join("log")).unwrap_or_default();
-                bail!(
-                    "{:?} does not answer within {START_LIMIT:?}; its log: {log}",
-                    self.kind
-                );
-            }
-            std::thread::sleep(LOOK_EVERY);
-        }
-        Ok(())
+        program.extend(self.options.iter().cloned());
+        self.keeper = Some(Keeper::start(directory, signal, self.pid_file(), program)?);
+        await_start(directory, || self.sql("SELECT 1").map(drop))
     }
 
     /// Ends the server, if it still runs, and waits for that; the data stay.
@@ -334,11 +410,16 @@ fn text(path: impl AsRef<Path>) -> String {
     path.as_ref().display().to_string()
 }
 
+fn give_to_postgres(path: &Path) -> Result<()> {
+    if is_root() {
+        run(&["chown", "postgres", &text(path)].map(str::to_owned))?;
+    }
+    Ok(())
+}
+
 fn init_postgres(directory: &Path) -> Result<()> {
     let initdb = postgres_binary("initdb")?;
-    if is_root() {
-        run(&["chown", "postgres", &text(directory)].map(str::to_owned))?;
-    }
+    give_to_postgres(directory)?;
     let data = text(directory.join("data"));
     let options = [
         "--auth=trust",

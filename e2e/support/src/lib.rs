@@ -2,8 +2,10 @@
 
 pub mod database;
 mod port;
+mod proxy;
 
 pub use port::free_port;
+pub use proxy::Proxy;
 
 /// Whether the whole test matrix was requested (`e2e/test-all.sh --full`).
 pub fn is_full_run() -> bool {
