@@ -32,7 +32,7 @@ pub static UNREACHABLE: Cause = Cause {
     name: "storage_unavailable",
     reason: "DatabaseUnreachable",
     what: "A database is unreachable.",
-    why: "It is down, the network is blocking connections, or the address is wrong.",
+    why: "It is down or at its connection limit, the network is blocking connections, the address is wrong, or TLS verification failed.",
     meaning: "Messages for its slots are queued at the sender. No acknowledged message is lost, and other databases are unaffected.",
     remedy: "check that the database is running and accepts connections from the nodes",
     severity: Severity::Retried,
@@ -44,7 +44,7 @@ pub static ACCESS_DENIED: Cause = Cause {
     name: "database_access_denied",
     reason: "DatabaseAccessDenied",
     what: "A database denied access.",
-    why: "The user or password in the DSN is wrong, or the user lacks privileges.",
+    why: "The user or password in the DSN is wrong, the user lacks privileges, or the server blocks the node's host.",
     meaning: "Nothing was changed. The node keeps retrying.",
     remedy: "correct the user and password in the Secret, or grant the missing privileges",
     severity: Severity::Retried,
@@ -116,7 +116,7 @@ pub static MALFORMED_DSN: Cause = Cause {
     name: "database_dsn_malformed",
     reason: "DatabaseDsnMalformed",
     what: "A DSN is invalid.",
-    why: "The scheme is supported, but the file, host, port or database name is missing or malformed.",
+    why: "The scheme is supported, but the file, host, port or database name is missing or malformed, or a parameter is not supported.",
     meaning: "Nothing was changed. The error persists until the DSN is corrected.",
     remedy: "use sqlite:PATH, postgres://USER:PASSWORD@HOST:PORT/DATABASE or mysql://USER:PASSWORD@HOST:PORT/DATABASE",
     severity: Severity::Stays,
@@ -188,7 +188,7 @@ pub static ENGINE: Cause = Cause {
     name: "database_error",
     reason: "DatabaseError",
     what: "A database rejected a statement.",
-    why: "The node log and the database log give the reason.",
+    why: "The error message quotes the database's reason.",
     meaning: "The transaction was rolled back and will be retried. No acknowledged message is lost.",
     remedy: "check the database log",
     severity: Severity::Retried,
@@ -218,6 +218,18 @@ pub static OTHER_ACCOUNT_IDS: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// A database is read-only.
+pub static READ_ONLY: Cause = Cause {
+    code: "TIM-S119",
+    name: "database_read_only",
+    reason: "DatabaseReadOnly",
+    what: "A database is read-only.",
+    why: "The DSN leads to a standby or replica, a failover is in progress, or the server is in read-only mode.",
+    meaning: "The node closes its connections and reconnects until it reaches a server that accepts writes. Other databases are unaffected.",
+    remedy: "complete the failover, or point the DSN at the primary",
+    severity: Severity::Retried,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &UNKNOWN_SCHEME,
@@ -238,4 +250,5 @@ pub(crate) static ALL: &[&Cause] = &[
     &ENGINE,
     &TOO_LARGE,
     &OTHER_ACCOUNT_IDS,
+    &READ_ONLY,
 ];

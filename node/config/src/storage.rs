@@ -13,11 +13,11 @@ pub struct Storage {
     pub databases: Vec<String>,
     /// Directory with one DSN file per database, named after the database.
     pub dsn_directory: PathBuf,
-    /// Connection pool size per PostgreSQL or MySQL database, on each node.
+    /// Maximum number of connections per PostgreSQL or MySQL database, on each node.
     pub connections_max: u32,
-    /// Connection timeout, in milliseconds.
+    /// Timeout for connecting to a host and for beginning a transaction, in milliseconds.
     pub connect_timeout_millis: u64,
-    /// Statement timeout, in milliseconds.
+    /// Statement timeout, in milliseconds. A connection that has not responded 2 s later is closed.
     pub statement_timeout_millis: u64,
     /// Retry interval for an unreachable database, in milliseconds.
     pub retry_interval_millis: u64,

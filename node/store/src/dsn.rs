@@ -2,17 +2,25 @@
 //!
 //! Known are `sqlite:PATH` and `sqlite://PATH`, `postgres://` and `postgresql://`, `mysql://` and `mariadb://`.
 //! A DSN may hold a password, so nothing here ever repeats one: errors and [`Dsn::shown`] carry a form in which the
-//! password is hidden, also when the rest could not be understood.
+//! password is hidden, also when the rest could not be understood. Every parameter is either honoured or rejected.
+
+mod mysql;
+mod postgres;
+mod url;
 
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
+use std::time::Duration;
 
 use sqlx::mysql::MySqlConnectOptions;
 use sqlx::postgres::PgConnectOptions;
 
 /// The schemes that are understood, as error messages list them.
 pub const KNOWN_SCHEMES: &str = "sqlite, postgres, postgresql, mysql, mariadb";
+
+/// Longest connect timeout that a DSN may set, in seconds.
+const CONNECT_TIMEOUT_MAX: u32 = 600;
 
 /// The family of engines a DSN addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -61,6 +69,7 @@ pub enum BadDsn {
 pub struct Dsn {
     shown: String,
     place: String,
+    engine: Engine,
     pub(crate) target: Target,
 }
 
@@ -68,19 +77,84 @@ pub struct Dsn {
 #[derive(Clone)]
 pub(crate) enum Target {
     Sqlite(PathBuf),
+    Server(Server),
+}
+
+/// A database on PostgreSQL or MySQL.
+#[derive(Clone, Default)]
+pub(crate) struct Server {
+    /// In the order of the DSN.
+    pub(crate) hosts: Vec<Host>,
+    pub(crate) role: Role,
+    /// Overrides the configured timeout.
+    pub(crate) connect_timeout: Option<Duration>,
+    /// Keep no session state, even if no pooler is detected.
+    pub(crate) stateless: bool,
+    /// PostgreSQL's TCP keepalive settings and their values.
+    pub(crate) keepalive: Vec<(&'static str, u32)>,
+    /// Certificates and keys that the driver reads.
+    pub(crate) files: Vec<String>,
+}
+
+/// One address of a database.
+#[derive(Clone)]
+pub(crate) struct Host {
+    pub(crate) place: String,
+    pub(crate) options: Options,
+}
+
+/// The driver's options. Their `Debug` output would contain the password.
+#[derive(Clone)]
+pub(crate) enum Options {
     Postgres(Box<PgConnectOptions>),
     MySql(Box<MySqlConnectOptions>),
+}
+
+/// Which servers are acceptable: libpq's `target_session_attrs`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Role {
+    #[default]
+    Any,
+    ReadWrite,
+    Primary,
+    ReadOnly,
+    Standby,
+}
+
+impl Server {
+    fn place(&self) -> String {
+        let places: Vec<&str> = self.hosts.iter().map(|host| host.place.as_str()).collect();
+        places.join(",")
+    }
+
+    fn needs_file(&mut self, path: &str) {
+        if !path.is_empty() {
+            self.files.push(path.to_owned());
+        }
+    }
+
+    /// For 0, which means "no limit" in libpq, the configured timeout applies.
+    fn set_connect_timeout(&mut self, parameter: &url::Parameter) -> Result<(), String> {
+        self.connect_timeout = match parameter.number()? {
+            0 => None,
+            seconds @ 1..=CONNECT_TIMEOUT_MAX => Some(Duration::from_secs(seconds.into())),
+            _ => return Err(parameter.expected(&format!("at most {CONNECT_TIMEOUT_MAX} seconds"))),
+        };
+        Ok(())
+    }
+}
+
+impl fmt::Debug for Server {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.place())
+    }
 }
 
 impl Dsn {
     /// The family of engines.
     #[must_use]
     pub fn engine(&self) -> Engine {
-        match self.target {
-            Target::Sqlite(_) => Engine::Sqlite,
-            Target::Postgres(_) => Engine::Postgres,
-            Target::MySql(_) => Engine::MySql,
-        }
+        self.engine
     }
 
     /// The DSN with its password hidden.
@@ -89,7 +163,7 @@ impl Dsn {
         &self.shown
     }
 
-    /// Where it is: `host:port`, or the path of the file.
+    /// Where it is: `host:port` for each host, or the path of the socket or file.
     #[must_use]
     pub fn place(&self) -> &str {
         &self.place
@@ -113,35 +187,32 @@ impl FromStr for Dsn {
             reason,
         };
         let scheme = text.split_once(':').map_or("", |(scheme, _)| scheme);
-        let (target, place) = match scheme {
+        let (engine, target) = match scheme {
             "sqlite" => {
-                let path = sqlite_path(text).map_err(|reason| malformed(reason.to_owned()))?;
-                let place = path.display().to_string();
-                (Target::Sqlite(path), place)
+                let path = sqlite_path(text).map_err(str::to_owned);
+                (Engine::Sqlite, path.map(Target::Sqlite))
             }
             "postgres" | "postgresql" => {
-                let options = with_authority(text)
-                    .and_then(|text| PgConnectOptions::from_str(text).map_err(|error| reason_of(&error)))
-                    .map_err(malformed)?;
-                if options.get_database().is_none_or(str::is_empty) {
-                    return Err(malformed(NO_DATABASE.to_owned()));
-                }
-                let place = format!("{}:{}", options.get_host(), options.get_port());
-                (Target::Postgres(Box::new(options)), place)
+                let server = url::parse(text).and_then(postgres::read);
+                (Engine::Postgres, server.map(Target::Server))
             }
             "mysql" | "mariadb" => {
-                let options = with_authority(text)
-                    .and_then(|text| MySqlConnectOptions::from_str(text).map_err(|error| reason_of(&error)))
-                    .map_err(malformed)?;
-                if options.get_database().is_none_or(str::is_empty) {
-                    return Err(malformed(NO_DATABASE.to_owned()));
-                }
-                let place = format!("{}:{}", options.get_host(), options.get_port());
-                (Target::MySql(Box::new(options)), place)
+                let server = url::parse(text).and_then(|url| mysql::read(&url));
+                (Engine::MySql, server.map(Target::Server))
             }
             _ => return Err(BadDsn::UnknownScheme { shown }),
         };
-        Ok(Self { shown, place, target })
+        let target = target.map_err(malformed)?;
+        let place = match &target {
+            Target::Sqlite(path) => path.display().to_string(),
+            Target::Server(server) => server.place(),
+        };
+        Ok(Self {
+            shown,
+            place,
+            engine,
+            target,
+        })
     }
 }
 
@@ -163,53 +234,34 @@ fn sqlite_path(text: &str) -> Result<PathBuf, &'static str> {
     Ok(PathBuf::from(path))
 }
 
-fn with_authority(text: &str) -> Result<&str, String> {
-    if text.contains("://") {
-        Ok(text)
-    } else {
-        Err("expected scheme://user@host:port/database".to_owned())
-    }
-}
-
-/// The kind of the failure without its text where the text could repeat a part of the DSN.
-fn reason_of(error: &sqlx::Error) -> String {
-    let text = error.to_string();
-    const HARMLESS: [&str; 5] = ["port", "host", "percent", "utf-8", "unknown value"];
-    match HARMLESS.iter().find(|word| text.to_lowercase().contains(*word)) {
-        Some(&"port") => "the port is not a number from 1 to 65535".to_owned(),
-        Some(&"host") => "invalid host".to_owned(),
-        Some(&"unknown value") => "a parameter has an unknown value".to_owned(),
-        Some(_) => "invalid percent-encoding".to_owned(),
-        None => "invalid format, expected scheme://user@host:port/database".to_owned(),
-    }
-}
-
-/// Replaces what stands between the first colon of the authority and its last `@`, and any `password=` parameter.
+/// Hides the password and all parameters, any of which may be a secret under another name.
 ///
 /// Works on text that is no URL, since a DSN with a typing error holds a password as well.
 #[must_use]
 pub fn hide_password(text: &str) -> String {
-    const HIDDEN: &str = "***";
-    let start = text.find("://").map_or(0, |place| place + 3);
-    let (head, rest) = text.split_at(start);
-    // A password that was not percent-encoded may hold a slash or a question mark; the last `@` ends it.
-    let rest = match rest.rfind('@') {
-        Some(at) => {
-            let user = rest[..at].split(':').next().unwrap_or("");
-            let hidden = if rest[..at].contains(':') { ":***" } else { "" };
-            format!("{user}{hidden}{}", &rest[at..])
-        }
-        None => rest.to_owned(),
+    // These start the parameters of a URL, a JDBC string or a list of keywords.
+    const SEPARATORS: [char; 4] = ['?', ';', '&', '='];
+    let start = match text.split_once(':') {
+        Some((scheme, rest)) if rest.starts_with("//") && !scheme.contains(SEPARATORS) => scheme.len() + 3,
+        _ => 0,
     };
-    let mut shown = format!("{head}{rest}");
-    for key in ["password=", "sslpassword=", "pwd="] {
-        if let Some(place) = shown.find(key) {
-            let value = place + key.len();
-            let end = shown[value..].find('&').map_or(shown.len(), |end| value + end);
-            shown.replace_range(value..end, HIDDEN);
-        }
+    let (scheme, rest) = text.split_at(start);
+    let (address, parameters) = rest.split_at(rest.find(SEPARATORS).unwrap_or(rest.len()));
+    if parameters.contains('@') {
+        // The separator may be part of a password that was not percent-encoded.
+        return format!("{scheme}***");
     }
-    shown
+    let address = match address.rsplit_once('@') {
+        Some((credentials, host)) => match credentials.split_once(':') {
+            Some((user, _)) => format!("{user}:***@{host}"),
+            None => address.to_owned(),
+        },
+        None => address.to_owned(),
+    };
+    match parameters.chars().next() {
+        Some(separator) => format!("{scheme}{address}{separator}***"),
+        None => format!("{scheme}{address}"),
+    }
 }
 
 #[cfg(test)]

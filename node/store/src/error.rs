@@ -1,11 +1,15 @@
 //! What can go wrong at a database, and what the caller may do about it.
 
-use sea_orm::{DbErr, RuntimeErr};
+mod driver;
+
 use tim_catalogue::{Cause, Report, repartition, storage};
 use tim_core::id::{DatabaseName, Slot, Term};
 
 use crate::dsn::BadDsn;
 use tim_core::conversation::FenceRefusal;
+
+pub use driver::DriverError;
+pub(crate) use driver::Fault;
 
 /// Whether a failed operation may have changed the database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,21 +50,22 @@ pub enum StoreError {
         database: DatabaseName,
     },
     /// The database does not answer, or the connection broke before the commit. Nothing changed; retry.
-    #[error("database {database} ({place}) is not responding")]
+    #[error("database {database} ({place}) is unreachable: {reason}")]
     Unreachable {
         /// The database's name.
         database: DatabaseName,
         /// Host and port, or the file.
         place: String,
         /// What the driver said.
-        #[source]
-        source: DbErr,
+        reason: DriverError,
     },
     /// The database took longer than the limit. Nothing changed; retry.
-    #[error("database {database} timed out")]
+    #[error("database {database} timed out: {reason}")]
     Timeout {
         /// The database's name.
         database: DatabaseName,
+        /// Which wait it was.
+        reason: DriverError,
     },
     /// Other writers kept the rows or the file busy in every attempt. Nothing changed; retry.
     #[error("database {database} is busy: {attempts} attempts conflicted with other writers")]
@@ -71,24 +76,32 @@ pub enum StoreError {
         attempts: u32,
     },
     /// The connection broke while the commit was under way. Perhaps changed; look before saying anything.
-    #[error("database {database}: the outcome of a commit is unknown")]
+    #[error("database {database}: the outcome of a commit is unknown: {reason}")]
     CommitInDoubt {
         /// The database's name.
         database: DatabaseName,
-        /// What the driver said, absent when the time limit ended the wait.
-        #[source]
-        source: Option<DbErr>,
+        /// What the driver said.
+        reason: DriverError,
     },
     /// The database refuses the user, or the user lacks a right. Nothing changed; retry after a remedy.
-    #[error("database {database} ({place}) denied access")]
+    #[error("database {database} ({place}) denied access: {reason}")]
     AccessDenied {
         /// The database's name.
         database: DatabaseName,
         /// Host and port, or the file.
         place: String,
         /// What the driver said.
-        #[source]
-        source: DbErr,
+        reason: DriverError,
+    },
+    /// The server is a standby or in read-only mode. Nothing changed; its connections were closed; retry.
+    #[error("database {database} ({place}) does not accept writes: {reason}")]
+    ReadOnly {
+        /// The database's name.
+        database: DatabaseName,
+        /// Host and port.
+        place: String,
+        /// What the driver said.
+        reason: DriverError,
     },
     /// The database has no space left. Nothing changed; reads go on.
     #[error("database {database} ({place}): no space left")]
@@ -191,13 +204,12 @@ pub enum StoreError {
         reason: &'static str,
     },
     /// Anything else the engine refused. Nothing changed, as the transaction was rolled back.
-    #[error("database {database} rejected a statement")]
+    #[error("database {database} rejected a statement: {reason}")]
     Engine {
         /// The database's name.
         database: DatabaseName,
         /// What the driver said.
-        #[source]
-        source: DbErr,
+        reason: DriverError,
     },
 }
 
@@ -220,6 +232,7 @@ impl StoreError {
             | Self::Contention { .. }
             | Self::CommitInDoubt { .. }
             | Self::AccessDenied { .. }
+            | Self::ReadOnly { .. }
             | Self::DiskFull { .. }
             | Self::Engine { .. } => Retry::Soon,
             Self::UnknownDatabase { .. }
@@ -251,6 +264,7 @@ impl StoreError {
             Self::Timeout { .. } | Self::Contention { .. } => &storage::TIMEOUT,
             Self::CommitInDoubt { .. } => &storage::COMMIT_IN_DOUBT,
             Self::AccessDenied { .. } => &storage::ACCESS_DENIED,
+            Self::ReadOnly { .. } => &storage::READ_ONLY,
             Self::DiskFull { .. } => &storage::DISK_FULL,
             Self::ForeignCluster { .. } => &storage::FOREIGN_CLUSTER,
             Self::ForeignName { .. } => &storage::DATABASE_TWICE,
@@ -269,113 +283,14 @@ impl StoreError {
     /// What a user is shown; never a value out of a statement.
     #[must_use]
     pub fn report(&self) -> Report {
-        Report::new(self.cause(), self.to_string())
-    }
-}
-
-/// What a driver's error means for the transaction it ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fault {
-    /// Deadlock, lock wait or a busy file: repeat the transaction.
-    Contention,
-    /// The connection is gone or was never there.
-    Connection,
-    /// The engine ended the statement after its limit, or no connection came free.
-    Timeout,
-    /// Login or a right was refused.
-    Denied,
-    /// No space left.
-    Full,
-    /// Anything else.
-    Other,
-}
-
-/// Reads the engine's code out of a driver error.
-pub(crate) fn fault_of(error: &DbErr) -> Fault {
-    let source = match error {
-        DbErr::ConnectionAcquire(sea_orm::ConnAcquireErr::Timeout) => return Fault::Timeout,
-        DbErr::ConnectionAcquire(_) => return Fault::Connection,
-        DbErr::Conn(RuntimeErr::SqlxError(source))
-        | DbErr::Exec(RuntimeErr::SqlxError(source))
-        | DbErr::Query(RuntimeErr::SqlxError(source)) => source,
-        _ => return Fault::Other,
-    };
-    match source.as_ref() {
-        sqlx::Error::PoolTimedOut => Fault::Timeout,
-        sqlx::Error::Io(error) if error.kind() == std::io::ErrorKind::StorageFull => Fault::Full,
-        sqlx::Error::Io(_)
-        | sqlx::Error::Tls(_)
-        | sqlx::Error::Protocol(_)
-        | sqlx::Error::PoolClosed
-        | sqlx::Error::WorkerCrashed => Fault::Connection,
-        sqlx::Error::Database(error) => {
-            if let Some(error) = error.try_downcast_ref::<sqlx::sqlite::SqliteError>() {
-                sqlite_fault(sqlx::error::DatabaseError::code(error).as_deref())
-            } else if let Some(error) = error.try_downcast_ref::<sqlx::postgres::PgDatabaseError>() {
-                postgres_fault(error.code())
-            } else if let Some(error) = error.try_downcast_ref::<sqlx::mysql::MySqlDatabaseError>() {
-                mysql_fault(error.number())
-            } else {
-                Fault::Other
-            }
+        let report = Report::new(self.cause(), self.to_string());
+        let remedy = match self {
+            Self::Unreachable { reason, .. } => reason.remedy(),
+            _ => None,
+        };
+        match remedy {
+            Some(remedy) => report.with_remedy(remedy),
+            None => report,
         }
-        _ => Fault::Other,
-    }
-}
-
-/// Primary result codes of <https://www.sqlite.org/rescode.html>; the low byte of an extended code.
-fn sqlite_fault(code: Option<&str>) -> Fault {
-    let code: i32 = code.and_then(|code| code.parse().ok()).unwrap_or(0);
-    match code & 0xff {
-        5 | 6 => Fault::Contention,
-        3 | 8 | 23 => Fault::Denied,
-        13 => Fault::Full,
-        10 | 14 => Fault::Connection,
-        _ => Fault::Other,
-    }
-}
-
-/// SQLSTATE classes of PostgreSQL, appendix A of its manual.
-fn postgres_fault(code: &str) -> Fault {
-    match code {
-        "40001" | "40P01" | "55P03" => Fault::Contention,
-        "57014" => Fault::Timeout,
-        "53100" => Fault::Full,
-        "42501" | "3D000" => Fault::Denied,
-        "25P03" | "53300" => Fault::Connection,
-        _ if code.starts_with("08") || code.starts_with("57P") => Fault::Connection,
-        _ if code.starts_with("28") => Fault::Denied,
-        _ => Fault::Other,
-    }
-}
-
-/// Server error numbers of MySQL and MariaDB.
-fn mysql_fault(number: u16) -> Fault {
-    match number {
-        1205 | 1213 | 1020 => Fault::Contention,
-        1969 | 3024 | 1317 => Fault::Timeout,
-        1021 | 1114 | 1041 => Fault::Full,
-        1044 | 1045 | 1142 | 1143 | 1049 | 1227 | 1698 => Fault::Denied,
-        1040 | 1053 | 1152..=1161 | 1184 | 1927 | 2006 | 2013 | 4031 => Fault::Connection,
-        _ => Fault::Other,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn engines_codes_tell_what_to_do() {
-        assert_eq!(sqlite_fault(Some("517")), Fault::Contention);
-        assert_eq!(sqlite_fault(Some("13")), Fault::Full);
-        assert_eq!(sqlite_fault(Some("2067")), Fault::Other);
-        assert_eq!(postgres_fault("40P01"), Fault::Contention);
-        assert_eq!(postgres_fault("57P01"), Fault::Connection);
-        assert_eq!(postgres_fault("28P01"), Fault::Denied);
-        assert_eq!(postgres_fault("23505"), Fault::Other);
-        assert_eq!(mysql_fault(1213), Fault::Contention);
-        assert_eq!(mysql_fault(1045), Fault::Denied);
-        assert_eq!(mysql_fault(1062), Fault::Other);
     }
 }

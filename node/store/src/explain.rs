@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use sea_orm::{DbErr, QueryResult, Statement, Value};
 
 use crate::dsn::Engine;
-use crate::error::StoreError;
+use crate::error::{DriverError, StoreError};
 use crate::store::Database;
 use crate::transaction::Summary;
 
@@ -76,7 +76,7 @@ impl Database {
         ask: impl FnOnce(Statement) -> A,
     ) -> Result<(), StoreError>
     where
-        A: Future<Output = Result<Vec<QueryResult>, DbErr>>,
+        A: Future<Output = Result<Vec<QueryResult>, DriverError>>,
     {
         if !self.plans().wants(summary, text) {
             return Ok(());
@@ -87,7 +87,7 @@ impl Database {
             Engine::MySql => "EXPLAIN",
         };
         let statement = self.statement(&format!("{verb} {text}"), values.to_vec());
-        let rows = ask(statement).await.map_err(|error| self.error(error))?;
+        let rows = ask(statement).await.map_err(|error| self.driver_error(error))?;
         let mut explained = Explained {
             summary: named(summary),
             text: text.to_owned(),

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use sea_orm::DbErr;
 
 use crate::dsn::Engine;
-use crate::error::StoreError;
+use crate::error::{DriverError, StoreError};
 use crate::fence::Access;
 use crate::read::number;
 use crate::store::Database;
@@ -92,10 +92,6 @@ impl Database {
         };
         tokio::time::timeout(timeout, self.transact(Access::Read, &work))
             .await
-            .unwrap_or_else(|_| {
-                Err(StoreError::Timeout {
-                    database: self.name().clone(),
-                })
-            })
+            .unwrap_or_else(|_| Err(self.driver_error(DriverError::timeout())))
     }
 }

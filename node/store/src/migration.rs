@@ -25,9 +25,8 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
-use sea_orm::TransactionOptions;
-use sea_orm_migration::sea_orm::DatabaseBackend;
-use sea_orm_migration::{MigrationTrait, MigratorTrait, SchemaManager};
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use tim_core::map::PartitionMap;
 
 use crate::dsn::Engine;
@@ -46,27 +45,6 @@ const MIGRATION_LOCK: i64 = 0x5449_4d4d_4947_5238;
 
 /// Longest wait for the named lock on MySQL in seconds.
 const MIGRATION_LOCK_SECONDS: i64 = 30;
-
-fn engine_of(backend: DatabaseBackend) -> Engine {
-    match backend {
-        DatabaseBackend::Postgres => Engine::Postgres,
-        DatabaseBackend::MySql => Engine::MySql,
-        _ => Engine::Sqlite,
-    }
-}
-
-struct Migrator;
-
-impl MigratorTrait for Migrator {
-    fn migrations() -> Vec<Box<dyn MigrationTrait>> {
-        let boxed = |step: &steps::Step| -> Box<dyn MigrationTrait> { Box::new(*step) };
-        steps::STEPS.iter().map(boxed).collect()
-    }
-
-    fn migration_table_name() -> sea_orm::DynIden {
-        sea_orm::sea_query::IntoIden::into_iden(sea_orm::sea_query::Alias::new("tim_migration"))
-    }
-}
 
 impl Database {
     /// Connects, migrates and binds. Called until it succeeds; running it again on a ready database changes nothing.
@@ -95,27 +73,21 @@ impl Database {
         let transaction = self.begin_to_migrate().await?;
         transaction.lock_migrations().await?;
         let result = transaction.migrate_and_bind().await;
-        if self.engine() == Engine::MySql {
-            // The named lock belongs to the connection, not to the transaction.
-            let text = "SELECT RELEASE_LOCK('tim migration')";
-            transaction
-                .rows(summary("SELECT", "tim_migration"), text, Vec::new())
-                .await?;
-        }
-        result?;
+        // MySQL's named lock belongs to the connection, so it is released after a failure too.
+        let unlocked = transaction.unlock_migrations().await;
+        result.and(unlocked)?;
         transaction.commit().await
     }
 
     async fn begin_to_migrate(&self) -> Result<Transaction, StoreError> {
-        self.begin_by_driver(Access::Write, TransactionOptions::default())
-            .await
+        self.begin(Access::Write).await
     }
 
     /// Whether nothing is left to do: the usual case, found out by reading alone.
     async fn is_ready(&self) -> Result<bool, StoreError> {
         let transaction = self.begin_to_migrate().await?;
         let ready = if transaction.has_table("tim_binding").await? {
-            transaction.check_binding().await? && transaction.nothing_pending().await?
+            transaction.check_binding().await? && transaction.pending_steps().await?.is_empty()
         } else {
             false
         };
@@ -222,36 +194,60 @@ impl Transaction {
     }
 
     async fn has_table(&self, table: &str) -> Result<bool, StoreError> {
-        let found = async { SchemaManager::new(self.driver()?).has_table(table).await };
-        found.await.map_err(|error| self.database.error(error))
+        let text = match self.engine() {
+            Engine::Sqlite => "SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?",
+            Engine::Postgres => {
+                "SELECT 1 FROM pg_catalog.pg_tables WHERE schemaname = current_schema() AND tablename = ?"
+            }
+            Engine::MySql => {
+                "SELECT 1 FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = ?"
+            }
+        };
+        let rows = self
+            .rows_unexplained(summary("SELECT", ""), text, vec![table.into()])
+            .await?;
+        Ok(!rows.is_empty())
     }
 
-    async fn nothing_pending(&self) -> Result<bool, StoreError> {
-        if !self.has_table("tim_migration").await? {
-            return Ok(false);
+    /// The steps that this database has not taken. Steps of newer nodes are fine: they only add.
+    async fn pending_steps(&self) -> Result<Vec<steps::Step>, StoreError> {
+        let mut pending = steps::STEPS.to_vec();
+        if self.has_table("tim_migration").await? {
+            let text = "SELECT version FROM tim_migration";
+            for row in self
+                .rows(summary("SELECT", "tim_migration"), text, Vec::new())
+                .await?
+            {
+                let applied: String = row
+                    .try_get_by_index(0)
+                    .map_err(|error| self.database.error(error))?;
+                pending.retain(|step| step.name != applied);
+            }
         }
-        let text = "SELECT version FROM tim_migration";
-        let rows = self
-            .rows(summary("SELECT", "tim_migration"), text, Vec::new())
-            .await?;
-        let applied: Vec<String> = rows
-            .iter()
-            .filter_map(|row| row.try_get_by_index::<String>(0).ok())
-            .collect();
-        // Versions of newer nodes are fine: theirs only added something.
-        Ok(Migrator::migrations()
-            .iter()
-            .all(|known| applied.iter().any(|name| name == known.name())))
+        Ok(pending)
     }
 
     async fn migrate_and_bind(&self) -> Result<(), StoreError> {
         if self.has_table("tim_binding").await? {
             self.check_binding().await?;
         }
-        if !self.nothing_pending().await? {
-            let migrated = async { Migrator::up(self.driver()?, None).await };
-            migrated.await.map_err(|error| self.database.error(error))?;
+        for step in self.pending_steps().await? {
+            self.apply(step).await?;
         }
         self.bind().await
+    }
+
+    async fn apply(&self, step: steps::Step) -> Result<(), StoreError> {
+        const HISTORY: &str = "CREATE TABLE IF NOT EXISTS tim_migration \
+            (version VARCHAR(255) NOT NULL PRIMARY KEY, applied_at BIGINT NOT NULL)";
+        tracing::info!(database = %self.database.name(), migration = step.name, "applying a schema migration");
+        for statement in [HISTORY].into_iter().chain(step.statements(self.engine())) {
+            self.run_plain(summary("MIGRATE", ""), statement).await?;
+        }
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let text = "INSERT INTO tim_migration (version, applied_at) VALUES (?, ?)";
+        let values = vec![step.name.into(), now.as_secs().cast_signed().into()];
+        self.run(summary("INSERT", "tim_migration"), text, values).await?;
+        Ok(())
     }
 }

@@ -10,9 +10,9 @@ use tim_core::id::{DatabaseName, Slot};
 use tim_core::map::HomePlacement;
 use tracing::Span;
 
-use crate::connection::{self, Pools};
+use crate::connection::{Connections, Limits};
 use crate::dsn::{Dsn, Engine};
-use crate::error::{Fault, StoreError, fault_of};
+use crate::error::{DriverError, Fault, StoreError};
 use crate::keys::{RowKey, StorageKeys};
 use crate::outbox::Announce;
 use crate::seal::{MAX_SEALED_BYTES, Place};
@@ -55,7 +55,8 @@ pub struct Database {
 pub(crate) struct Inner {
     name: DatabaseName,
     dsn: Dsn,
-    pools: RwLock<Pools>,
+    pub(crate) connections: Connections,
+    pub(crate) limits: Limits,
     pub(crate) shared: Arc<Shared>,
     layout: RwLock<Layout>,
     statements: Arc<AtomicU64>,
@@ -119,7 +120,7 @@ impl Store {
         }
     }
 
-    /// Adds databases, or replaces those whose DSN has changed. Connects to none of them: see [`Database::prepare`].
+    /// Calls [`Self::add`] with the default limits for each database.
     ///
     /// Must be called inside a tokio runtime, on which the pools live.
     ///
@@ -130,20 +131,25 @@ impl Store {
         databases: impl IntoIterator<Item = (DatabaseName, N)>,
     ) -> Result<(), StoreError> {
         for (name, dsn) in databases {
-            let dsn: Dsn = dsn.as_ref().parse().map_err(|source| StoreError::BadDsn {
-                database: name.clone(),
-                source,
-            })?;
-            self.add(name, dsn);
+            self.add(name, dsn.as_ref(), Limits::default())?;
         }
         Ok(())
     }
 
     /// Adds a database, or gives it another DSN. Handles that were given out before go on with the old one.
-    pub fn add(&self, name: DatabaseName, dsn: Dsn) -> Database {
+    /// Does not connect: see [`Database::prepare`].
+    ///
+    /// # Errors
+    /// [`StoreError::BadDsn`].
+    pub fn add(&self, name: DatabaseName, dsn: &str, limits: Limits) -> Result<Database, StoreError> {
+        let dsn: Dsn = dsn.parse().map_err(|source| StoreError::BadDsn {
+            database: name.clone(),
+            source,
+        })?;
         let database = Database {
             inner: Arc::new(Inner {
-                pools: RwLock::new(connection::open(&dsn.target)),
+                connections: Connections::new(&dsn.target, limits),
+                limits,
                 name: name.clone(),
                 dsn,
                 shared: self.shared.clone(),
@@ -156,7 +162,7 @@ impl Store {
         if let Ok(mut databases) = self.databases.write() {
             databases.insert(name, database.clone());
         }
-        database
+        Ok(database)
     }
 
     /// Takes a database out again, so that nobody uses it; whoever has a handle goes on with it.
@@ -238,7 +244,7 @@ impl Database {
 
     /// Closes every connection.
     pub async fn close(&self) {
-        close(self.name(), self.pools()).await;
+        self.inner.connections.close().await;
     }
 
     /// Seals a value for its place.
@@ -275,26 +281,6 @@ impl Database {
                 table,
                 reason: error.reason(),
             })
-    }
-
-    /// The pools in use just now.
-    pub(crate) fn pools(&self) -> Pools {
-        match self.inner.pools.read() {
-            Ok(pools) => pools.clone(),
-            Err(poisoned) => poisoned.into_inner().clone(),
-        }
-    }
-
-    /// Uses new connections from now on: a server looks at a user's rights when a connection begins.
-    pub(crate) fn reconnect(&self) {
-        let fresh = connection::open(&self.inner.dsn.target);
-        let old = match self.inner.pools.write() {
-            Ok(mut pools) => std::mem::replace(&mut *pools, fresh),
-            Err(poisoned) => std::mem::replace(&mut *poisoned.into_inner(), fresh),
-        };
-        let name = self.name().clone();
-        // What still runs on the old ones ends first.
-        tokio::spawn(async move { close(&name, old).await });
     }
 
     pub(crate) fn keys(&self) -> &StorageKeys {
@@ -357,59 +343,51 @@ impl Database {
         )
     }
 
+    /// [`Self::driver_error`] for an error of SQLite or of reading a row.
+    pub(crate) fn error(&self, error: DbErr) -> StoreError {
+        self.driver_error(error.into())
+    }
+
     /// What a driver's error before the commit means.
-    pub(crate) fn error(&self, source: DbErr) -> StoreError {
-        let database = self.name().clone();
-        let place = || self.place().to_owned();
-        match fault_of(&source) {
-            // The pool repeats refused connections until its own limit and then says no more than that.
-            Fault::Timeout if self.pools().is_empty() => StoreError::Unreachable {
-                database,
-                place: place(),
-                source,
-            },
+    pub(crate) fn driver_error(&self, reason: DriverError) -> StoreError {
+        let (database, place) = (self.name().clone(), self.place().to_owned());
+        match reason.fault {
             Fault::Contention => StoreError::Contention {
                 database,
                 attempts: 1,
             },
-            Fault::Connection => StoreError::Unreachable {
+            Fault::Connection | Fault::Refused | Fault::Tls | Fault::Crowded => StoreError::Unreachable {
                 database,
-                place: place(),
-                source,
+                place,
+                reason,
             },
-            Fault::Timeout => StoreError::Timeout { database },
+            Fault::Timeout => StoreError::Timeout { database, reason },
             Fault::Denied => StoreError::AccessDenied {
                 database,
-                place: place(),
-                source,
+                place,
+                reason,
             },
-            Fault::Full => StoreError::DiskFull {
+            Fault::ReadOnly => StoreError::ReadOnly {
                 database,
-                place: place(),
+                place,
+                reason,
             },
-            Fault::Other => StoreError::Engine { database, source },
+            Fault::Full => StoreError::DiskFull { database, place },
+            Fault::Other => StoreError::Engine { database, reason },
         }
     }
 
     /// What a driver's error during the commit means: a server that answers has rolled back, a broken connection
     /// leaves it open.
-    pub(crate) fn commit_error(&self, source: DbErr) -> StoreError {
-        match fault_of(&source) {
-            Fault::Contention | Fault::Full | Fault::Denied => self.error(source),
+    pub(crate) fn commit_error(&self, reason: DriverError) -> StoreError {
+        match reason.fault {
+            Fault::Contention | Fault::Full | Fault::Denied => self.driver_error(reason),
             // Its file works, so it has not committed: what was written last goes with the commit, and was refused.
-            Fault::Other if self.engine() == Engine::Sqlite => self.error(source),
-            Fault::Connection | Fault::Timeout | Fault::Other => StoreError::CommitInDoubt {
+            Fault::Other if self.engine() == Engine::Sqlite => self.driver_error(reason),
+            _ => StoreError::CommitInDoubt {
                 database: self.name().clone(),
-                source: Some(source),
+                reason,
             },
-        }
-    }
-}
-
-async fn close(name: &DatabaseName, pools: Pools) {
-    for pool in [pools.reader, pools.writer] {
-        if let Err(error) = pool.close().await {
-            tracing::debug!(database = %name, %error, "closing connections");
         }
     }
 }

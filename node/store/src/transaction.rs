@@ -5,30 +5,23 @@ mod backoff;
 mod sqlite;
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use futures::future::BoxFuture;
-use sea_orm::{
-    ConnectionTrait, DatabaseTransaction, DbErr, QueryResult, SqliteTransactionMode, Statement,
-    TransactionOptions, TransactionTrait, Value,
-};
+use sea_orm::{DbErr, QueryResult, Statement, Value};
 use tim_core::id::Slot;
-use tokio::time::timeout;
+use tokio::sync::Mutex;
 use tracing::Instrument;
 
 pub(crate) use backoff::Backoff;
 use sqlite::SqliteTransaction;
 
-use crate::connection::STATEMENT_LIMIT;
+use crate::connection::{Connections, Isolation, Lease, Response, within};
 use crate::dsn::Engine;
-use crate::error::StoreError;
+use crate::error::{DriverError, StoreError};
 use crate::fence::{Access, Fence};
 use crate::schema::{CHANGE, Table};
 use crate::statement::{Cell, MAX_FEW_ROWS, Manner, Row, piece};
 use crate::store::Database;
-
-/// Added to the server's own limit before we stop waiting for its answer.
-const ANSWER_MARGIN: Duration = Duration::from_secs(2);
 
 /// What a statement is called in spans: `db.query.summary` of the OpenTelemetry conventions.
 #[derive(Debug, Clone, Copy)]
@@ -44,8 +37,8 @@ pub(crate) const fn summary(operation: &'static str, table: &'static str) -> Sum
 
 /// How it is carried out.
 enum Inner {
-    /// By the driver.
-    Driver(DatabaseTransaction),
+    /// On a pooled connection to PostgreSQL or MySQL.
+    Server(Mutex<Lease>),
     /// By turns of SQLite's thread.
     Sqlite(SqliteTransaction),
 }
@@ -83,15 +76,24 @@ impl Transaction {
         values: Vec<Value>,
     ) -> Result<Vec<QueryResult>, StoreError> {
         self.database.count_statement();
-        let asked = self.ask(self.database.statement(text, values));
-        self.limited(summary, asked).await
+        Ok(self
+            .traced(summary, self.database.statement(text, values))
+            .await?
+            .rows)
     }
 
-    async fn ask(&self, statement: Statement) -> Result<Vec<QueryResult>, DbErr> {
+    /// Runs a statement. One without a list of values is not prepared.
+    async fn execute(&self, statement: Statement) -> Result<Response, DriverError> {
         match &self.inner {
-            Inner::Driver(inner) => inner.query_all_raw(statement).await,
-            Inner::Sqlite(inner) => Ok(inner.turn(statement).await?.rows),
+            Inner::Server(lease) => lease.lock().await.run(statement.sql, statement.values).await,
+            Inner::Sqlite(inner) => self.database.limited(inner.turn(statement)).await,
         }
+    }
+
+    async fn traced(&self, summary: Summary, statement: Statement) -> Result<Response, StoreError> {
+        let span = self.database.statement_span(summary);
+        let response = self.execute(statement).instrument(span).await;
+        response.map_err(|error| self.database.driver_error(error))
     }
 
     /// Notes the plan of a statement where that was asked for.
@@ -111,7 +113,9 @@ impl Transaction {
     ) -> Result<(), StoreError> {
         #[cfg(feature = "explain")]
         self.database
-            .explain(summary, text, values, |statement| self.ask(statement))
+            .explain(summary, text, values, |statement| async {
+                Ok(self.execute(statement).await?.rows)
+            })
             .await?;
         Ok(())
     }
@@ -126,13 +130,7 @@ impl Transaction {
         self.explain(summary, text, &values).await?;
         self.database.count_statement();
         let statement = self.database.statement(text, values);
-        let ran = async {
-            match &self.inner {
-                Inner::Driver(inner) => Ok(inner.execute_raw(statement).await?.rows_affected()),
-                Inner::Sqlite(inner) => Ok(inner.turn(statement).await?.touched),
-            }
-        };
-        self.limited(summary, ran).await
+        Ok(self.traced(summary, statement).await?.touched)
     }
 
     /// Runs a statement before the next one whose answer counts, or with the commit: at a server at once.
@@ -147,29 +145,19 @@ impl Transaction {
         Ok(())
     }
 
-    /// The driver's transaction, as the migrations need it.
-    ///
-    /// # Errors
-    /// One that was not begun by the driver has none; nothing was changed.
-    pub(crate) fn driver(&self) -> Result<&DatabaseTransaction, DbErr> {
-        match &self.inner {
-            Inner::Driver(inner) => Ok(inner),
-            Inner::Sqlite(_) => Err(DbErr::Custom("it was not begun by the driver".to_owned())),
-        }
+    /// Runs statements without preparing them.
+    pub(crate) async fn run_plain(&self, summary: Summary, text: &str) -> Result<(), StoreError> {
+        let statement = Statement::from_string(self.database.backend(), text);
+        self.traced(summary, statement).await.map(drop)
     }
 
-    /// Runs a statement of a server that cannot be prepared.
-    pub(crate) async fn run_plain(&self, summary: Summary, text: &str) -> Result<(), StoreError> {
-        let ran = async {
-            match &self.inner {
-                Inner::Driver(inner) => inner.execute_unprepared(text).await.map(drop),
-                Inner::Sqlite(inner) => {
-                    let statement = self.database.statement(text, Vec::new());
-                    inner.turn(statement).await.map(drop)
-                }
-            }
+    /// Fails with [`StoreError::ReadOnly`] if the server has become read-only.
+    pub(crate) async fn check_writable(&self) -> Result<(), StoreError> {
+        let Inner::Server(lease) = &self.inner else {
+            return Ok(());
         };
-        self.limited(summary, ran).await
+        let checked = lease.lock().await.check_writable().await;
+        checked.map_err(|error| self.database.driver_error(error))
     }
 
     /// Writes rows; those that are there with the same or a higher version stay. Notes the changes where a copy is
@@ -303,48 +291,23 @@ impl Transaction {
         let Self { inner, database, .. } = self;
         let span = database.statement_span(summary("COMMIT", ""));
         database.count_statement();
-        let commit = async {
-            match inner {
-                Inner::Driver(inner) => inner.commit().await,
-                Inner::Sqlite(inner) => inner.commit().await,
-            }
+        let committed = match inner {
+            Inner::Server(lease) => lease.into_inner().commit().instrument(span).await,
+            Inner::Sqlite(inner) => database.limited(inner.commit()).instrument(span).await,
         };
-        match timeout(STATEMENT_LIMIT + ANSWER_MARGIN, commit.instrument(span)).await {
-            Err(_) => Err(StoreError::CommitInDoubt {
-                database: database.name().clone(),
-                source: None,
-            }),
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) => Err(database.commit_error(error)),
-        }
+        committed.map_err(|error| database.commit_error(error))
     }
 
     /// Gives the transaction up. Its outcome is certain: nothing.
     pub(crate) async fn rollback(self) {
         let Self { inner, database, .. } = self;
-        let rollback = async {
-            match inner {
-                Inner::Driver(inner) => inner.rollback().await,
-                Inner::Sqlite(inner) => inner.rollback().await,
-            }
+        let rolled_back = match inner {
+            Inner::Server(lease) => lease.into_inner().rollback().await,
+            Inner::Sqlite(inner) => database.limited(inner.rollback()).await,
         };
         // A failure here changes nothing: what was not committed goes with the connection.
-        if timeout(STATEMENT_LIMIT, rollback).await.is_err() {
-            tracing::debug!(database = %database.name(), "a rollback was not answered in time");
-        }
-    }
-
-    async fn limited<T>(
-        &self,
-        summary: Summary,
-        work: impl Future<Output = Result<T, DbErr>>,
-    ) -> Result<T, StoreError> {
-        let span = self.database.statement_span(summary);
-        match timeout(STATEMENT_LIMIT + ANSWER_MARGIN, work.instrument(span)).await {
-            Err(_) => Err(StoreError::Timeout {
-                database: self.database.name().clone(),
-            }),
-            Ok(result) => result.map_err(|error| self.database.error(error)),
+        if let Err(error) = rolled_back {
+            tracing::debug!(database = %database.name(), %error, "failed to roll back");
         }
     }
 }
@@ -356,42 +319,37 @@ pub(crate) type Work<'a, T> =
 impl Database {
     /// Begins a transaction: for writing with SQLite's file held from its first statement on, for reading as one snapshot there.
     pub(crate) async fn begin(&self, access: Access) -> Result<Transaction, StoreError> {
-        if self.engine() != Engine::Sqlite {
-            return self.begin_by_driver(access, TransactionOptions::default()).await;
-        }
-        self.count_statement();
-        let span = self.statement_span(summary("BEGIN", ""));
-        let begun = SqliteTransaction::begin(self.pools().of(access), access).instrument(span);
-        let begun = begun.await.map_err(|error| self.error(error))?;
-        Ok(self.transaction(Inner::Sqlite(begun)))
+        self.begin_isolated(access, Isolation::Session).await
     }
 
-    /// Begins a transaction of the driver, for what needs one and at any isolation level of a server.
-    pub(crate) async fn begin_by_driver(
+    /// Begins a transaction at an isolation level. On SQLite every transaction reads one snapshot.
+    pub(crate) async fn begin_isolated(
         &self,
         access: Access,
-        options: TransactionOptions,
+        isolation: Isolation,
     ) -> Result<Transaction, StoreError> {
-        let options = TransactionOptions {
-            sqlite_transaction_mode: (self.engine() == Engine::Sqlite).then_some(match access {
-                Access::Write => SqliteTransactionMode::Immediate,
-                Access::Read => SqliteTransactionMode::Deferred,
-            }),
-            ..options
-        };
         self.count_statement();
         let span = self.statement_span(summary("BEGIN", ""));
-        let pool = self.pools().of(access);
-        // A task of its own, as sqlx 0.9.0 does not take back a BEGIN whose answer nobody awaits any more: the connection would
-        // return to the pool inside of a transaction. One that has begun and is dropped is rolled back.
-        let begin = tokio::spawn(async move { pool.begin_with_options(options).await }.instrument(span));
-        match timeout(STATEMENT_LIMIT + ANSWER_MARGIN, begin).await {
-            Ok(Ok(Ok(begun))) => Ok(self.transaction(Inner::Driver(begun))),
-            Ok(Ok(Err(error))) => Err(self.error(error)),
-            // No answer in time, or none ever: the process ends.
-            Err(_) | Ok(Err(_)) => Err(StoreError::Timeout {
-                database: self.name().clone(),
-            }),
+        let inner = match &self.inner.connections {
+            Connections::Server(pool) => {
+                let begun = Box::pin(pool.begin(isolation)).instrument(span).await;
+                Inner::Server(Mutex::new(begun.map_err(|error| self.driver_error(error))?))
+            }
+            Connections::Sqlite(pools) => {
+                let begun = SqliteTransaction::begin(pools.of(access), access)
+                    .instrument(span)
+                    .await;
+                Inner::Sqlite(begun.map_err(|error| self.error(error))?)
+            }
+        };
+        Ok(self.transaction(inner))
+    }
+
+    /// Applies the statement timeout to work on SQLite.
+    async fn limited<T>(&self, work: impl Future<Output = Result<T, DbErr>>) -> Result<T, DriverError> {
+        match within(self.inner.limits.response(), Box::pin(work)).await {
+            Some(result) => Ok(result?),
+            None => Err(DriverError::timeout()),
         }
     }
 

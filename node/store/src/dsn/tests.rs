@@ -42,7 +42,95 @@ fn incomplete_addresses_say_what_is_missing() {
     }
 }
 
+fn server(text: &str) -> Server {
+    match text.parse::<Dsn>().unwrap().target {
+        Target::Server(server) => server,
+        Target::Sqlite(_) => panic!("not a server: {text}"),
+    }
+}
+
+fn ssl_mode(text: &str) -> String {
+    match &server(text).hosts[0].options {
+        Options::Postgres(options) => format!("{:?}", options.get_ssl_mode()),
+        Options::MySql(options) => format!("{:?}", options.get_ssl_mode()),
+    }
+}
+
+#[test]
+fn hosts_are_read_as_libpq_reads_them() {
+    for (text, expected) in [
+        ("postgres://u:p@[::1]:5433/d", "[::1]:5433"),
+        ("mysql://u:p@[::1]/d", "[::1]:3306"),
+        ("postgres://u@h1:1,h2,[::1]:3/d", "h1:1,h2:5432,[::1]:3"),
+        ("postgres:///d?host=h1,h2&port=7", "h1:7,h2:7"),
+        ("postgres://u@h/d?hostaddr=127.0.0.1", "127.0.0.1:5432"),
+        ("postgres://u@/d?host=/run/postgresql", "/run/postgresql:5432"),
+        ("postgres://u@%2Frun%2Fpostgresql:7/d", "/run/postgresql:7"),
+        ("postgres://u:p@ss#+@h?dbname=d", "h:5432"),
+        (
+            "mysql://u@localhost/d?socket=/run/mysqld.sock",
+            "/run/mysqld.sock",
+        ),
+        ("mysql://u@h1,h2:7/d", "h1:3306,h2:7"),
+    ] {
+        assert_eq!(place(text), expected, "{text}");
+    }
+}
+
+#[test]
+fn requested_certificate_verification_is_never_skipped() {
+    for (text, expected) in [
+        ("postgres://h/d?sslmode=require", "Require"),
+        ("postgres://h/d?sslmode=require&sslrootcert=/ca", "VerifyCa"),
+        ("postgres://h/d?sslrootcert=/ca", "VerifyCa"),
+        ("postgres://h/d?sslrootcert=/ca&sslmode=verify-full", "VerifyFull"),
+        ("postgres://h/d?sslrootcert=system", "VerifyFull"),
+        ("postgres://h/d?sslMode=verify-full", "VerifyFull"),
+        ("postgres://h/d?sslmode=verify-full&ssl=true", "VerifyFull"),
+        ("postgres:///d?host=/run&sslmode=require", "Disable"),
+        ("mysql://h/d?sslMode=VERIFY_IDENTITY", "VerifyIdentity"),
+        ("mysql://h/d?ssl_ca=/ca", "VerifyCa"),
+        ("mysql://h/d?ssl-ca=/ca&ssl-mode=DISABLED", "Disabled"),
+    ] {
+        assert_eq!(ssl_mode(text), expected, "{text}");
+    }
+}
+
+#[test]
+fn unsupported_parameters_are_rejected_without_their_values() {
+    for (text, part) in [
+        ("mysql://h/d?tls=CANARY", "unsupported parameter tls"),
+        ("mysql://h/d?sslaccept=CANARY", "use one of: ssl-mode"),
+        ("mysql://h/d?ssl-mode=CANARY", "expected DISABLED"),
+        ("mysql://h/d?connectTimeout=30000", "at most 600 seconds"),
+        ("postgres://h/d?sslmod=CANARY", "unsupported parameter sslmod"),
+        ("postgres://h/d?sslpassword=CANARY", "unencrypted sslkey"),
+        ("postgres://h/d?Passwd=CANARY", "unsupported parameter Passwd"),
+        ("postgres://h/d?password=a&CANARY=b", "unsupported parameter ***"),
+        ("postgres://h/d?password=a&CANARY", "has no value"),
+        ("postgres://h/d?channel_binding=require", "disable or prefer"),
+        ("postgres://h/d?sslrootcert=system&sslmode=require", "verify-full"),
+        ("postgres://h/d?target_session_attrs=CANARY", "read-write"),
+        ("postgres://a,b,c/d?port=1,2", "one port per host"),
+        ("postgres://::1/d", "IPv6"),
+        ("postgres://u:1/CANARY@h/d", "percent-encode"),
+        ("host=h password=CANARY", "unknown scheme"),
+        ("u:CANARY@tcp(h)/d", "unknown scheme"),
+    ] {
+        let error = text.parse::<Dsn>().unwrap_err().to_string();
+        assert!(
+            error.contains(part) && !error.contains("CANARY"),
+            "{text}: {error}"
+        );
+    }
+}
+
 proptest! {
+    #[test]
+    fn parser_never_panics(text in "(postgres|mysql)://([a1é:@/?&=,%+#\\[\\]]|%00|%ff|host=|port=|options\\[){0,24}") {
+        let _ = text.parse::<Dsn>();
+    }
+
     #[test]
     fn no_password_is_ever_shown(password in "[a-zA-Z0-9/?#&:@ =]{6,20}", scheme in "(postgres|mysql|postgre)") {
         let text = format!("{scheme}://user:CANARY{password}@host:77x/db");

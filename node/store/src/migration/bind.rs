@@ -88,7 +88,7 @@ impl Database {
         .await
     }
 
-    fn damaged(&self, table: &'static str) -> StoreError {
+    pub(crate) fn damaged(&self, table: &'static str) -> StoreError {
         StoreError::DamagedRow {
             database: self.name().clone(),
             table,
@@ -127,7 +127,7 @@ impl Transaction {
     }
 
     /// Whether the database is bound, to us.
-    pub(super) async fn check_binding(&self) -> Result<bool, StoreError> {
+    pub(crate) async fn check_binding(&self) -> Result<bool, StoreError> {
         let text = "SELECT cluster, name, key_check, schema_minimum FROM tim_binding WHERE id = 1";
         let rows = self
             .rows(summary("SELECT", "tim_binding"), text, Vec::new())

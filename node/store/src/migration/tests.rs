@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use sea_orm::ConnectionTrait as _;
 use tempfile::TempDir;
 use tim_core::id::DatabaseName;
 
@@ -92,8 +91,10 @@ async fn create(database: &Database) {
             .into_iter()
             .chain(table.create_indexes(engine))
         {
-            let driver = transaction.driver().unwrap();
-            driver.execute_unprepared(&statement).await.unwrap();
+            transaction
+                .run_plain(summary("CREATE", ""), &statement)
+                .await
+                .unwrap();
         }
     }
     transaction.commit().await.unwrap();

@@ -7,13 +7,12 @@
 use std::collections::HashSet;
 
 use aws_lc_rs::digest;
-use sea_orm::{IsolationLevel, TransactionOptions};
 use tim_core::id::Slot;
 use tim_core::repartition::Done;
 
 use super::Move;
 use super::rows::{Behind, SlotRange};
-use crate::dsn::Engine;
+use crate::connection::Isolation;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::schema::{CHANGE, MOVING, Table};
@@ -85,17 +84,10 @@ impl Move<'_> {
 
     /// Notes and rows of the source in one snapshot.
     async fn sum_source(&self, sub_range: SlotRange) -> Result<(Noted, Summed), StoreError> {
-        let transaction = match self.source.engine() {
-            // The transaction's first read begins the snapshot.
-            Engine::Sqlite => self.source.begin(Access::Read).await?,
-            Engine::Postgres | Engine::MySql => {
-                let options = TransactionOptions {
-                    isolation_level: Some(IsolationLevel::RepeatableRead),
-                    ..TransactionOptions::default()
-                };
-                self.source.begin_by_driver(Access::Read, options).await?
-            }
-        };
+        let transaction = self
+            .source
+            .begin_isolated(Access::Read, Isolation::Snapshot)
+            .await?;
         let noted = transaction.noted(sub_range).await?;
         let summed = transaction.sum(sub_range, &noted).await?;
         transaction.rollback().await;

@@ -52,11 +52,13 @@ impl Backoff {
                     });
                 }
             }
-            // A pool hands out connections that died while they were idle; the next one is new.
-            StoreError::Unreachable { .. } if self.lost_connections == 0 => self.lost_connections += 1,
+            // The connection broke or led to a former primary; the next one is new.
+            StoreError::Unreachable { .. } | StoreError::ReadOnly { .. } if self.lost_connections == 0 => {
+                self.lost_connections += 1;
+            }
             // Rights that are granted later count for new connections only.
             denied @ StoreError::AccessDenied { .. } => {
-                database.reconnect();
+                database.inner.connections.retire();
                 return Err(denied);
             }
             other => return Err(other),

@@ -11,12 +11,13 @@
 
 use futures::TryStreamExt;
 use sea_orm::sea_query::Values;
-use sea_orm::{ConnAcquireErr, DatabaseConnection, DbErr, QueryResult, RuntimeErr, Statement};
+use sea_orm::{ConnAcquireErr, DatabaseConnection, DbErr, RuntimeErr, Statement};
 use sea_query_sqlx::SqlxValues;
 use sqlx::pool::PoolConnection;
 use sqlx::{AssertSqlSafe, Either, Executor, Sqlite};
 use tokio::sync::Mutex;
 
+use crate::connection::Response;
 use crate::fence::Access;
 
 /// How SQLite says that there is nothing to roll back.
@@ -44,14 +45,6 @@ enum Stage {
     Over,
 }
 
-/// What a text was answered with.
-#[derive(Default)]
-pub(super) struct Turn {
-    pub(super) rows: Vec<QueryResult>,
-    /// Rows that the last statement of the text touched.
-    pub(super) touched: u64,
-}
-
 impl SqliteTransaction {
     /// Takes a connection; the transaction begins with the first text. `pool` has to be one of SQLite.
     pub(super) async fn begin(pool: DatabaseConnection, access: Access) -> Result<Self, DbErr> {
@@ -70,7 +63,7 @@ impl SqliteTransaction {
     }
 
     /// Runs a statement, and before it what waits.
-    pub(super) async fn turn(&self, statement: Statement) -> Result<Turn, DbErr> {
+    pub(super) async fn turn(&self, statement: Statement) -> Result<Response, DbErr> {
         self.held.lock().await.turn(statement).await
     }
 
@@ -104,7 +97,7 @@ impl Held {
         Ok(())
     }
 
-    async fn turn(&mut self, statement: Statement) -> Result<Turn, DbErr> {
+    async fn turn(&mut self, statement: Statement) -> Result<Response, DbErr> {
         let answered = self.run(statement).await;
         if answered.is_err() {
             self.take_back().await;
@@ -125,7 +118,7 @@ impl Held {
         }
     }
 
-    async fn run(&mut self, statement: Statement) -> Result<Turn, DbErr> {
+    async fn run(&mut self, statement: Statement) -> Result<Response, DbErr> {
         if self.stage == Stage::Over {
             // Without a transaction a statement would stand for itself.
             return Err(DbErr::Custom("the transaction is over".to_owned()));
@@ -143,7 +136,7 @@ impl Held {
         let arguments = SqlxValues(Values(values));
         let query = sqlx::query_with(AssertSqlSafe(text), arguments);
         let mut answers = self.connection.fetch_many(query);
-        let mut turn = Turn::default();
+        let mut turn = Response::default();
         while let Some(answer) = answers.try_next().await.map_err(refused)? {
             match answer {
                 Either::Left(done) => turn.touched = done.rows_affected(),

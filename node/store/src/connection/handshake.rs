@@ -1,0 +1,266 @@
+//! Opens a connection: picks a host, checks that it is suitable, detects a pooler and applies the session settings.
+
+use std::fmt::Write as _;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use sqlx::ConnectOptions as _;
+
+use super::{Driver, Isolation, Limits, within};
+use crate::dsn::{Host, Options, Role, Server};
+use crate::error::{DriverError, Fault};
+
+/// Longest time a server waits for a lock.
+const LOCK_LIMIT: Duration = Duration::from_secs(2);
+
+/// A server ends a transaction that is idle for this long, so a stopped node does not block the others.
+const IDLE_TRANSACTION_LIMIT: Duration = Duration::from_secs(3);
+
+/// Returns: read-only, in recovery, direct connection.
+///
+/// The driver sends three settings in its startup packet. A pooler shares server sessions, so it applies them with `SET` or
+/// not at all, and their source is not `client`. Statement pooling, which cannot work, fails at `BEGIN`.
+const POSTGRES_FACTS: &str = "BEGIN; SELECT current_setting('transaction_read_only'), pg_is_in_recovery()::text, \
+    (count(*) = 3)::text FROM pg_catalog.pg_settings \
+    WHERE name IN ('application_name', 'DateStyle', 'TimeZone') AND source = 'client'";
+
+/// What a pool's connections are used for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// A partition database: it must accept writes, and needs the store's session settings.
+    Partition,
+    /// The external user database: it may be a replica, and keeps its own settings.
+    External,
+}
+
+/// An open connection.
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub(super) driver: Driver,
+    /// Nothing may outlive a transaction, because the next one may run in another server session.
+    pub(super) stateless: bool,
+    pub(super) opened: Instant,
+}
+
+/// Opens connections to the hosts of one DSN.
+#[derive(Debug)]
+pub(super) struct Connector {
+    server: Server,
+    pub(super) limits: Limits,
+    purpose: Purpose,
+    /// The host that worked last. It is tried first.
+    preferred: AtomicUsize,
+}
+
+impl Connector {
+    pub(super) fn new(server: &Server, limits: Limits, purpose: Purpose) -> Self {
+        Self {
+            server: server.clone(),
+            limits: Limits {
+                connect: server.connect_timeout.unwrap_or(limits.connect),
+                ..limits
+            },
+            purpose,
+            preferred: AtomicUsize::new(0),
+        }
+    }
+
+    /// The longest that [`Self::connect`] takes.
+    pub(super) fn duration_max(&self) -> Duration {
+        self.limits.connect * u32::try_from(self.server.hosts.len()).unwrap_or(1)
+    }
+
+    pub(super) fn is_mysql(&self) -> bool {
+        let is_mysql = |host: &Host| matches!(host.options, Options::MySql(_));
+        self.server.hosts.iter().any(is_mysql)
+    }
+
+    /// The error for a host that does not complete the handshake in time.
+    pub(super) fn timed_out(&self) -> DriverError {
+        let millis = self.limits.connect.as_millis();
+        DriverError::new(
+            Fault::Connection,
+            format!("connecting timed out after {millis} ms"),
+        )
+    }
+
+    /// Connects to the first suitable host.
+    pub(super) async fn connect(&self) -> Result<Connection, DriverError> {
+        for file in &self.server.files {
+            // The driver would find out in mid-handshake, and would not name the file.
+            if let Err(error) = tokio::fs::File::open(file).await {
+                return Err(DriverError::new(
+                    Fault::Tls,
+                    format!("cannot read {file}: {error}"),
+                ));
+            }
+        }
+        let hosts = &self.server.hosts;
+        let first = self.preferred.load(Ordering::Relaxed);
+        let mut failures = Vec::new();
+        for index in (first..hosts.len()).chain(0..first) {
+            let opened = within(self.limits.connect, Box::pin(self.open(&hosts[index]))).await;
+            match opened.unwrap_or_else(|| Err(self.timed_out())) {
+                Ok(connection) => {
+                    self.preferred.store(index, Ordering::Relaxed);
+                    return Ok(connection);
+                }
+                Err(error) => failures.push((index, error)),
+            }
+        }
+        if failures.len() == 1 {
+            return Err(failures.remove(0).1);
+        }
+        failures.sort_by_key(|(index, _)| *index);
+        let text: Vec<String> = failures
+            .iter()
+            .map(|(index, error)| format!("{}: {error}", hosts[*index].place))
+            .collect();
+        // A host that responded says more about the remedy than one that is down.
+        let fault = [
+            Fault::Denied,
+            Fault::Tls,
+            Fault::Crowded,
+            Fault::ReadOnly,
+            Fault::Connection,
+        ]
+        .into_iter()
+        .find(|fault| failures.iter().any(|(_, error)| error.fault == *fault));
+        Err(DriverError::new(fault.unwrap_or(Fault::Refused), text.join("; ")))
+    }
+
+    async fn open(&self, host: &Host) -> Result<Connection, DriverError> {
+        let connected = match &host.options {
+            Options::Postgres(options) => Box::pin(options.connect()).await.map(Driver::Postgres),
+            Options::MySql(options) => Box::pin(options.connect()).await.map(Driver::MySql),
+        };
+        let mut driver = connected.map_err(DriverError::of_handshake)?;
+        let prepared = match host.options {
+            Options::Postgres(_) => self.prepare_postgres(&mut driver).await,
+            Options::MySql(_) => self.prepare_mysql(&mut driver).await.map(|()| false),
+        };
+        match prepared {
+            Ok(stateless) => Ok(Connection {
+                driver,
+                stateless,
+                opened: Instant::now(),
+            }),
+            Err(error) => {
+                driver.close().await;
+                Err(error)
+            }
+        }
+    }
+
+    /// Returns whether the connection is stateless.
+    async fn prepare_postgres(&self, driver: &mut Driver) -> Result<bool, DriverError> {
+        let facts = driver
+            .plain(POSTGRES_FACTS)
+            .await
+            .map_err(DriverError::of_handshake)?;
+        let is_true = |column| facts.text(column).is_some_and(|text| text == "true");
+        // Rejecting inside the transaction makes a pooler drop its server connection too.
+        self.check_role(facts.is_on(), is_true(1))?;
+        let stateless = self.server.stateless || !is_true(2);
+        let mut text = "COMMIT".to_owned();
+        if !stateless {
+            text += &self.postgres_settings(false);
+        }
+        driver.plain(text).await.map_err(DriverError::of_handshake)?;
+        Ok(stateless)
+    }
+
+    fn check_role(&self, read_only: bool, standby: bool) -> Result<(), DriverError> {
+        let role = self.server.role;
+        if standby && (self.purpose == Purpose::Partition || matches!(role, Role::ReadWrite | Role::Primary))
+        {
+            return Err(DriverError::new(Fault::ReadOnly, "the server is a standby"));
+        }
+        if read_only && (self.purpose == Purpose::Partition || role == Role::ReadWrite) {
+            return Err(DriverError::read_only());
+        }
+        if (role == Role::ReadOnly && !read_only) || (role == Role::Standby && !standby) {
+            let text = "the server is a primary, which target_session_attrs excludes";
+            return Err(DriverError::new(Fault::Refused, text));
+        }
+        Ok(())
+    }
+
+    /// Statements that apply the settings to the session or, if `local`, to the transaction. Each starts with a semicolon.
+    ///
+    /// All our statements come with their keys, so a nested loop over an index is always the right plan. Without the
+    /// planner settings, PostgreSQL keeps the full scans that it planned while the tables were empty.
+    fn postgres_settings(&self, local: bool) -> String {
+        let set = if local { "SET LOCAL" } else { "SET" };
+        let mut text = String::new();
+        for (name, value) in &self.server.keepalive {
+            let _ = write!(text, "; {set} {name} = {value}");
+        }
+        if self.purpose == Purpose::External {
+            return text;
+        }
+        if !local {
+            text += "; SET default_transaction_isolation = 'read committed'";
+        }
+        let _ = write!(
+            text,
+            "; {set} idle_in_transaction_session_timeout = {idle}; {set} statement_timeout = {statement}; \
+             {set} lock_timeout = {lock}; {set} enable_seqscan = off; {set} enable_hashjoin = off; \
+             {set} enable_mergejoin = off; SELECT set_config('synchronous_commit', 'on', {local}) \
+             WHERE current_setting('synchronous_commit') = 'off'",
+            idle = IDLE_TRANSACTION_LIMIT.as_millis(),
+            statement = self.limits.statement.as_millis(),
+            lock = LOCK_LIMIT.as_millis(),
+        );
+        text
+    }
+
+    /// MariaDB ends idle transactions. MySQL can only end idle connections, so the pool reconnects more often there.
+    async fn prepare_mysql(&self, driver: &mut Driver) -> Result<(), DriverError> {
+        if self.purpose == Purpose::External {
+            return Ok(());
+        }
+        let query = format!("{}, VERSION()", driver.read_only_query());
+        let facts = driver.plain(query).await.map_err(DriverError::of_handshake)?;
+        self.check_role(facts.is_on(), false)?;
+        let (idle, lock) = (IDLE_TRANSACTION_LIMIT.as_secs(), LOCK_LIMIT.as_secs());
+        let statement = self.limits.statement;
+        let timeouts = if facts.text(1).is_some_and(|version| version.contains("MariaDB")) {
+            let seconds = statement.as_secs_f64();
+            format!("idle_transaction_timeout = {idle}, max_statement_time = {seconds}")
+        } else {
+            format!(
+                "wait_timeout = {idle}, max_execution_time = {}",
+                statement.as_millis()
+            )
+        };
+        let settings = format!(
+            "SET SESSION {timeouts}, innodb_lock_wait_timeout = {lock}, lock_wait_timeout = {lock}, \
+             sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION'; \
+             SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED"
+        );
+        driver.plain(settings).await.map_err(DriverError::of_handshake)?;
+        Ok(())
+    }
+
+    /// The statements that begin a transaction. If they return `on`, the server has become read-only.
+    pub(super) fn begin_text(&self, connection: &Connection, isolation: Isolation) -> String {
+        let begin = match (&connection.driver, isolation) {
+            (Driver::MySql(_), Isolation::Snapshot) => {
+                "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; BEGIN"
+            }
+            (Driver::Postgres(_), Isolation::Snapshot) => "BEGIN ISOLATION LEVEL REPEATABLE READ",
+            (_, Isolation::Session) if connection.stateless => "BEGIN ISOLATION LEVEL READ COMMITTED",
+            (_, Isolation::Session) => "BEGIN",
+        };
+        match (connection.stateless, self.purpose) {
+            (false, _) => begin.to_owned(),
+            (true, Purpose::External) => format!("{begin}{}", self.postgres_settings(true)),
+            // A pooler can switch to a standby without closing its clients' connections.
+            (true, Purpose::Partition) => {
+                let check = connection.driver.read_only_query();
+                format!("{begin}{}; {check}", self.postgres_settings(true))
+            }
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! One transaction on a pooled connection. The connection is reused only after the server has confirmed the end.
+
+use std::time::{Duration, Instant};
+
+use sea_orm::sea_query::Values;
+use tokio::runtime::Handle;
+
+use super::handshake::Connection;
+use super::pool::close_later;
+use super::{Driver, Isolation, Pool, Response, within};
+use crate::error::{DriverError, Fault};
+
+/// A request that is cancelled after waiting this long counts as timed out.
+const UNRESPONSIVE_AFTER: Duration = Duration::from_millis(500);
+
+/// A connection taken from a pool. Dropping it rolls its transaction back.
+#[derive(Debug)]
+pub(crate) struct Lease {
+    pool: Pool,
+    /// Absent once it has been discarded.
+    connection: Option<Connection>,
+    stage: Stage,
+    /// When the pending request was sent.
+    pending: Option<Instant>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// Outside a transaction.
+    Idle,
+    Open,
+    /// Dropped while open, and being rolled back in the background.
+    Abandoned,
+}
+
+impl Lease {
+    pub(super) fn new(pool: Pool, connection: Connection) -> Self {
+        Self {
+            pool,
+            connection: Some(connection),
+            stage: Stage::Idle,
+            pending: None,
+        }
+    }
+
+    fn connection(&mut self) -> Result<&mut Connection, DriverError> {
+        let closed = || DriverError::new(Fault::Connection, "the connection was closed after an error");
+        self.connection.as_mut().ok_or_else(closed)
+    }
+
+    pub(super) async fn begin(&mut self, isolation: Isolation) -> Result<(), DriverError> {
+        let pool = self.pool.clone();
+        let connector = pool.connector();
+        let text = connector.begin_text(self.connection()?, isolation);
+        let sent = Instant::now();
+        self.stage = Stage::Open;
+        match self.request(connector.limits.connect, text, None).await {
+            Ok(response) => self.reject_read_only(&response),
+            Err(error) => {
+                // It broke while it was idle, as those that were idle for longer probably did.
+                self.connection = None;
+                pool.evict_idle(sent);
+                Err(error)
+            }
+        }
+    }
+
+    /// Runs a prepared statement or, without `values`, any number of plain ones.
+    pub(crate) async fn run(
+        &mut self,
+        text: String,
+        values: Option<Values>,
+    ) -> Result<Response, DriverError> {
+        self.request(self.pool.connector().limits.response(), text, values)
+            .await
+    }
+
+    /// Fails, and retires all connections, if the server has become read-only.
+    pub(crate) async fn check_writable(&mut self) -> Result<(), DriverError> {
+        let text = self.connection()?.driver.read_only_query();
+        let response = self.run(text.to_owned(), None).await?;
+        self.reject_read_only(&response)
+    }
+
+    /// The driver's connection, for a caller that applies its own deadline and then ends the transaction.
+    pub(crate) fn driver(&mut self) -> Result<&mut Driver, DriverError> {
+        self.pending = Some(Instant::now());
+        Ok(&mut self.connection()?.driver)
+    }
+
+    pub(crate) async fn commit(mut self) -> Result<(), DriverError> {
+        self.end("COMMIT").await
+    }
+
+    pub(crate) async fn rollback(mut self) -> Result<(), DriverError> {
+        self.end("ROLLBACK").await
+    }
+
+    async fn end(&mut self, verb: &'static str) -> Result<(), DriverError> {
+        let limit = self.pool.connector().limits.response();
+        let sent = *self.pending.insert(Instant::now());
+        let connection = self.connection()?;
+        let ending = async {
+            if connection.stateless {
+                connection.driver.deallocate().await?;
+            }
+            connection.driver.plain(verb).await
+        };
+        let outcome = within(limit, Box::pin(ending)).await;
+        let ended = self.settle(sent, outcome);
+        match ended {
+            Ok(_) => self.stage = Stage::Idle,
+            Err(_) => self.connection = None,
+        }
+        ended.map(drop)
+    }
+
+    async fn request(
+        &mut self,
+        limit: Duration,
+        text: String,
+        values: Option<Values>,
+    ) -> Result<Response, DriverError> {
+        let sent = *self.pending.insert(Instant::now());
+        let connection = self.connection()?;
+        let running = connection.driver.run(text, values, !connection.stateless);
+        let outcome = within(limit, Box::pin(running)).await;
+        self.settle(sent, outcome)
+    }
+
+    /// Discards the connection, and others like it, if the outcome of a request shows that it is unusable.
+    fn settle(
+        &mut self,
+        sent: Instant,
+        outcome: Option<Result<Response, sqlx::Error>>,
+    ) -> Result<Response, DriverError> {
+        self.pending = None;
+        let Some(result) = outcome else {
+            self.connection = None;
+            self.pool.evict_idle(sent);
+            return Err(DriverError::timeout());
+        };
+        let result = result.map_err(DriverError::from);
+        match result.as_ref().map_err(|error| error.fault) {
+            Err(Fault::ReadOnly) => self.leave_server(),
+            Err(Fault::Connection | Fault::Tls) => self.connection = None,
+            _ => {}
+        }
+        result
+    }
+
+    fn reject_read_only(&mut self, response: &Response) -> Result<(), DriverError> {
+        if response.is_on() {
+            self.leave_server();
+            return Err(DriverError::read_only());
+        }
+        Ok(())
+    }
+
+    /// Only a new connection can reach the new primary.
+    fn leave_server(&mut self) {
+        if let Some(connection) = self.connection.take() {
+            close_later(connection);
+        }
+        self.pool.retire();
+    }
+
+    /// Whether a rollback can make the connection usable again.
+    fn can_recover(&self, connection: &Connection) -> bool {
+        let Some(sent) = self.pending else { return true };
+        if sent.elapsed() >= UNRESPONSIVE_AFTER {
+            self.pool.evict_idle(sent);
+            return false;
+        }
+        // The MySQL driver loses track of a response that it stops reading, and a pooler would inherit a prepared statement.
+        matches!(connection.driver, Driver::Postgres(_)) && !connection.stateless
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        match (self.connection.take(), self.stage, Handle::try_current()) {
+            (connection, Stage::Idle, _) => self.pool.release(connection),
+            (Some(connection), Stage::Open, Ok(runtime)) if self.can_recover(&connection) => {
+                let mut abandoned = Self::new(self.pool.clone(), connection);
+                abandoned.stage = Stage::Abandoned;
+                runtime.spawn(abandoned.rollback());
+            }
+            _ => self.pool.release(None),
+        }
+    }
+}

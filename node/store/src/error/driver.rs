@@ -1,0 +1,224 @@
+//! Classifies the driver's errors and keeps their cause.
+
+use std::io::ErrorKind;
+
+use sea_orm::{ConnAcquireErr, DbErr, RuntimeErr};
+use sqlx::error::DatabaseError;
+use sqlx::mysql::MySqlDatabaseError;
+use sqlx::postgres::PgDatabaseError;
+use sqlx::sqlite::SqliteError;
+
+/// The cause of a failure, as the server, the driver or the operating system reported it.
+///
+/// Holds the primary message only. PostgreSQL's detail field, which quotes rows, is left out.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{text}")]
+pub struct DriverError {
+    pub(crate) fault: Fault,
+    text: String,
+}
+
+/// What a driver's error means for the transaction it ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// Deadlock, lock wait or a busy file: repeat the transaction.
+    Contention,
+    /// The connection is gone or was never there.
+    Connection,
+    /// The host refused the connection or the handshake.
+    Refused,
+    /// TLS could not be negotiated, or the certificate is not trusted.
+    Tls,
+    /// The server's connection limit is reached.
+    Crowded,
+    /// The server is a standby or otherwise rejects all writes.
+    ReadOnly,
+    /// The engine ended the statement after its limit, or no connection came free.
+    Timeout,
+    /// Login or a right was refused.
+    Denied,
+    /// No space left.
+    Full,
+    /// Anything else.
+    Other,
+}
+
+impl DriverError {
+    pub(crate) fn new(fault: Fault, text: impl Into<String>) -> Self {
+        Self {
+            fault,
+            text: text.into(),
+        }
+    }
+
+    /// The client stopped waiting for a response.
+    #[must_use]
+    pub fn timeout() -> Self {
+        Self::new(Fault::Timeout, "no response within the time limit")
+    }
+
+    pub(crate) fn read_only() -> Self {
+        Self::new(Fault::ReadOnly, "the server accepts only read-only transactions")
+    }
+
+    /// An error while connecting, which is never the fault of one statement.
+    pub(crate) fn of_handshake(error: sqlx::Error) -> Self {
+        let is_refusal = matches!(error, sqlx::Error::Database(_) | sqlx::Error::Configuration(_));
+        let mut error = Self::from(error);
+        if matches!(
+            error.fault,
+            Fault::Other | Fault::Contention | Fault::Timeout | Fault::Connection
+        ) {
+            error.fault = if is_refusal {
+                Fault::Refused
+            } else {
+                Fault::Connection
+            };
+        }
+        error
+    }
+
+    /// Whether a connection attempt was rejected, as opposed to a timeout or a lost connection.
+    #[must_use]
+    pub fn is_refusal(&self) -> bool {
+        matches!(self.fault, Fault::Refused | Fault::Tls | Fault::Crowded)
+    }
+
+    /// A remedy that is more specific than the error code's.
+    pub(super) fn remedy(&self) -> Option<&'static str> {
+        match self.fault {
+            Fault::Tls => {
+                Some("check the server's certificate against the TLS mode, CA file and host name in the DSN")
+            }
+            Fault::Crowded => Some("raise the server's connection limit, or lower storage.connections_max"),
+            _ => None,
+        }
+    }
+
+    fn of_sqlx(error: &sqlx::Error) -> Self {
+        match error {
+            sqlx::Error::Database(error) => Self::of_database(error.as_ref()),
+            sqlx::Error::Io(error) => {
+                let fault = match error.kind() {
+                    ErrorKind::StorageFull => Fault::Full,
+                    // The last two come from Unix sockets.
+                    ErrorKind::ConnectionRefused | ErrorKind::NotFound | ErrorKind::PermissionDenied => {
+                        Fault::Refused
+                    }
+                    // How rustls reports a rejected certificate.
+                    ErrorKind::InvalidData => return Self::new(Fault::Tls, format!("TLS: {error}")),
+                    ErrorKind::UnexpectedEof => {
+                        return Self::new(Fault::Connection, "the server closed the connection");
+                    }
+                    _ => Fault::Connection,
+                };
+                Self::new(fault, error.to_string())
+            }
+            sqlx::Error::Tls(error) => Self::new(Fault::Tls, format!("TLS: {error}")),
+            sqlx::Error::PoolTimedOut => Self::new(Fault::Timeout, error.to_string()),
+            sqlx::Error::Protocol(_) | sqlx::Error::PoolClosed | sqlx::Error::WorkerCrashed => {
+                Self::new(Fault::Connection, error.to_string())
+            }
+            _ => Self::new(Fault::Other, error.to_string()),
+        }
+    }
+
+    fn of_database(error: &dyn DatabaseError) -> Self {
+        let (source, message) = (error.as_error(), error.message());
+        if let Some(error) = source.downcast_ref::<PgDatabaseError>() {
+            let code = error.code();
+            Self::new(postgres_fault(code), format!("{message} (SQLSTATE {code})"))
+        } else if let Some(error) = source.downcast_ref::<MySqlDatabaseError>() {
+            let number = error.number();
+            Self::new(mysql_fault(number), format!("{message} (error {number})"))
+        } else if source.is::<SqliteError>() {
+            Self::new(sqlite_fault(error.code().as_deref()), message)
+        } else {
+            Self::new(Fault::Other, message)
+        }
+    }
+}
+
+impl From<sqlx::Error> for DriverError {
+    fn from(error: sqlx::Error) -> Self {
+        Self::of_sqlx(&error)
+    }
+}
+
+impl From<DbErr> for DriverError {
+    fn from(error: DbErr) -> Self {
+        let fault = match &error {
+            DbErr::Conn(RuntimeErr::SqlxError(source))
+            | DbErr::Exec(RuntimeErr::SqlxError(source))
+            | DbErr::Query(RuntimeErr::SqlxError(source)) => return Self::of_sqlx(source),
+            DbErr::ConnectionAcquire(ConnAcquireErr::Timeout) => Fault::Timeout,
+            DbErr::ConnectionAcquire(_) => Fault::Connection,
+            _ => Fault::Other,
+        };
+        Self::new(fault, error.to_string())
+    }
+}
+
+/// Primary result codes of <https://www.sqlite.org/rescode.html>; the low byte of an extended code.
+fn sqlite_fault(code: Option<&str>) -> Fault {
+    let code: i32 = code.and_then(|code| code.parse().ok()).unwrap_or(0);
+    match code & 0xff {
+        5 | 6 => Fault::Contention,
+        3 | 8 | 23 => Fault::Denied,
+        13 => Fault::Full,
+        10 | 14 => Fault::Connection,
+        _ => Fault::Other,
+    }
+}
+
+/// SQLSTATE classes of PostgreSQL, appendix A of its manual.
+fn postgres_fault(code: &str) -> Fault {
+    match code {
+        "40001" | "40P01" | "55P03" => Fault::Contention,
+        "57014" => Fault::Timeout,
+        "53100" => Fault::Full,
+        "42501" | "3D000" => Fault::Denied,
+        "25006" => Fault::ReadOnly,
+        "53300" => Fault::Crowded,
+        "25P03" => Fault::Connection,
+        _ if code.starts_with("08") || code.starts_with("57P") => Fault::Connection,
+        _ if code.starts_with("28") => Fault::Denied,
+        _ => Fault::Other,
+    }
+}
+
+/// Server error numbers of MySQL and MariaDB.
+fn mysql_fault(number: u16) -> Fault {
+    match number {
+        1205 | 1213 | 1020 => Fault::Contention,
+        1969 | 3024 | 1317 => Fault::Timeout,
+        1021 | 1114 | 1041 => Fault::Full,
+        1044 | 1045 | 1049 | 1129 | 1130 | 1142 | 1143 | 1227 | 1698 | 1820 | 1862 | 3118 | 4151 => {
+            Fault::Denied
+        }
+        1290 | 1792 | 1836 | 1874 => Fault::ReadOnly,
+        1040 | 1203 | 1226 => Fault::Crowded,
+        1047 | 1053 | 1152..=1161 | 1184 | 1927 | 2006 | 2013 | 4031 => Fault::Connection,
+        _ => Fault::Other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn engines_codes_tell_what_to_do() {
+        assert_eq!(sqlite_fault(Some("517")), Fault::Contention);
+        assert_eq!(sqlite_fault(Some("13")), Fault::Full);
+        assert_eq!(sqlite_fault(Some("2067")), Fault::Other);
+        assert_eq!(postgres_fault("40P01"), Fault::Contention);
+        assert_eq!(postgres_fault("57P01"), Fault::Connection);
+        assert_eq!(postgres_fault("28P01"), Fault::Denied);
+        assert_eq!(postgres_fault("23505"), Fault::Other);
+        assert_eq!(mysql_fault(1213), Fault::Contention);
+        assert_eq!(mysql_fault(1045), Fault::Denied);
+        assert_eq!(mysql_fault(1129), Fault::Denied);
+        assert_eq!(mysql_fault(1062), Fault::Other);
+    }
+}
