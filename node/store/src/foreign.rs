@@ -7,19 +7,16 @@ mod value;
 use std::time::Duration;
 
 use futures::TryStreamExt;
-use sea_orm::{
-    DatabaseConnection, DbErr, RuntimeErr, SqlxMySqlConnector, SqlxPostgresConnector, SqlxSqliteConnector,
-};
-use sqlx::mysql::MySqlPoolOptions;
-use sqlx::pool::PoolOptions;
-use sqlx::postgres::PgPoolOptions;
-use sqlx::sqlite::{SqliteConnectOptions, SqlitePoolOptions};
+use sea_orm::{DbErr, RuntimeErr};
+use sqlx::sqlite::{SqliteConnectOptions, SqlitePool, SqlitePoolOptions};
 use sqlx::{
-    Column, ConnectOptions, Database, Encode, Executor, IntoArguments, Pool, SqlSafeStr as _, Statement as _,
-    Type, TypeInfo as _,
+    Column, ConnectOptions, Database, Encode, Executor, IntoArguments, MySql, Postgres, SqlSafeStr as _,
+    Sqlite, Statement as _, Type, TypeInfo as _,
 };
 
+use crate::connection::{Driver, Isolation, Limits, Pool, Purpose};
 use crate::dsn::{BadDsn, Dsn, Engine, Target};
+use crate::error::DriverError;
 use crate::statement::placeholders;
 use value::Decoder;
 pub use value::{ForeignValue, Reads};
@@ -90,10 +87,28 @@ impl From<sqlx::Error> for StatementError {
     }
 }
 
+impl From<DriverError> for ForeignError {
+    fn from(error: DriverError) -> Self {
+        Self::Refused(DbErr::Conn(RuntimeErr::Internal(error.to_string())))
+    }
+}
+
+impl From<DriverError> for StatementError {
+    fn from(error: DriverError) -> Self {
+        Self::Unreachable(error.to_string())
+    }
+}
+
+#[derive(Debug, Clone)]
+enum Connections {
+    Sqlite(SqlitePool),
+    Server(Pool),
+}
+
 /// A pool of connections to it. Cloning is cheap.
 #[derive(Debug, Clone)]
 pub struct Foreign {
-    pool: DatabaseConnection,
+    pool: Connections,
     engine: Engine,
     timeout: Duration,
     rows_max: usize,
@@ -112,22 +127,21 @@ impl Foreign {
                     .filename(path)
                     .busy_timeout(timeout)
                     .disable_statement_logging();
-                let pool = limits::<sqlx::Sqlite>(SqlitePoolOptions::new(), connections, timeout);
-                SqlxSqliteConnector::from_sqlx_sqlite_pool(pool.connect_lazy_with(options))
+                // Without the driver's task that closes idle connections, as for partition databases.
+                let pool = SqlitePoolOptions::new()
+                    .max_connections(connections)
+                    .acquire_timeout(timeout)
+                    .idle_timeout(None)
+                    .max_lifetime(None);
+                Connections::Sqlite(pool.connect_lazy_with(options))
             }
-            Target::Postgres(options) => {
-                let options = options
-                    .as_ref()
-                    .clone()
-                    .application_name("tim-node")
-                    .disable_statement_logging();
-                let pool = limits::<sqlx::Postgres>(PgPoolOptions::new(), connections, timeout);
-                SqlxPostgresConnector::from_sqlx_postgres_pool(pool.connect_lazy_with(options))
-            }
-            Target::MySql(options) => {
-                let options = options.as_ref().clone().disable_statement_logging();
-                let pool = limits::<sqlx::MySql>(MySqlPoolOptions::new(), connections, timeout);
-                SqlxMySqlConnector::from_sqlx_mysql_pool(pool.connect_lazy_with(options))
+            Target::Server(server) => {
+                let limits = Limits {
+                    connections,
+                    connect: timeout,
+                    statement: timeout,
+                };
+                Connections::Server(Pool::new(server, limits, Purpose::External))
             }
         };
         Ok(Self {
@@ -151,23 +165,27 @@ impl Foreign {
         let text = placeholders(self.engine, text);
         let most = self.rows_max;
         let read = async {
-            match self.engine {
-                Engine::Sqlite => {
-                    let pool = self.pool.get_sqlite_connection_pool();
-                    answer(pool, text, parameters, columns, most).await
+            let mut lease = match &self.pool {
+                Connections::Sqlite(pool) => {
+                    let mut connection = pool.acquire().await.map_err(DriverError::from)?;
+                    return answer::<Sqlite>(&mut connection, text, parameters, columns, most).await;
                 }
-                Engine::Postgres => {
-                    let pool = self.pool.get_postgres_connection_pool();
-                    answer(pool, text, parameters, columns, most).await
-                }
-                Engine::MySql => {
-                    let pool = self.pool.get_mysql_connection_pool();
-                    answer(pool, text, parameters, columns, most).await
-                }
+                Connections::Server(pool) => pool.begin(Isolation::Session).await?,
+            };
+            let rows = match lease.driver()? {
+                Driver::Postgres(driver) => answer::<Postgres>(driver, text, parameters, columns, most).await,
+                Driver::MySql(driver) => answer::<MySql>(driver, text, parameters, columns, most).await,
+            };
+            match &rows {
+                Ok(_) => lease.commit().await?,
+                // Ending the transaction would wait for the remaining rows.
+                Err(ForeignError::TooMany(_)) => {}
+                Err(_) => drop(lease.rollback().await),
             }
+            rows
         };
         // The future is dropped when its time is up, and with it the connection.
-        let read = tokio::time::timeout(self.timeout, read);
+        let read = tokio::time::timeout(self.timeout, Box::pin(read));
         read.await.map_err(|_| ForeignError::Timeout(self.timeout))?
     }
 
@@ -179,23 +197,19 @@ impl Foreign {
     pub async fn check(&self, text: &str, parameters: usize, reads: &[Reads]) -> Result<(), StatementError> {
         let text = placeholders(self.engine, text);
         let prepared = async {
-            match self.engine {
-                Engine::Sqlite => {
-                    prepare(self.pool.get_sqlite_connection_pool(), text, parameters, reads).await
+            let mut lease = match &self.pool {
+                Connections::Sqlite(pool) => {
+                    let mut connection = pool.acquire().await.map_err(DriverError::from)?;
+                    return prepare::<Sqlite>(&mut connection, text, parameters, reads).await;
                 }
-                Engine::Postgres => {
-                    prepare(self.pool.get_postgres_connection_pool(), text, parameters, reads).await
-                }
-                Engine::MySql => {
-                    Box::pin(prepare(
-                        self.pool.get_mysql_connection_pool(),
-                        text,
-                        parameters,
-                        reads,
-                    ))
-                    .await
-                }
-            }
+                Connections::Server(pool) => pool.begin(Isolation::Session).await?,
+            };
+            let prepared = match lease.driver()? {
+                Driver::Postgres(driver) => prepare::<Postgres>(driver, text, parameters, reads).await,
+                Driver::MySql(driver) => prepare::<MySql>(driver, text, parameters, reads).await,
+            };
+            lease.rollback().await?;
+            prepared
         };
         let late = || StatementError::Unreachable(ForeignError::Timeout(self.timeout).to_string());
         tokio::time::timeout(self.timeout, Box::pin(prepared))
@@ -205,15 +219,16 @@ impl Foreign {
 
     /// Closes every connection.
     pub async fn close(&self) {
-        if let Err(error) = self.pool.close_by_ref().await {
-            tracing::debug!(%error, "closing connections to a database of users");
+        match &self.pool {
+            Connections::Sqlite(pool) => pool.close().await,
+            Connections::Server(pool) => pool.close().await,
         }
     }
 }
 
 /// The rows of an answer, taken as they come, and no more of them than are allowed.
 async fn answer<D>(
-    pool: &Pool<D>,
+    connection: &mut D::Connection,
     text: String,
     parameters: &[&str],
     columns: usize,
@@ -229,7 +244,7 @@ where
     for parameter in parameters {
         query = query.bind((*parameter).to_owned());
     }
-    let mut answer = query.fetch(pool);
+    let mut answer = query.fetch(connection);
     let mut rows = Vec::new();
     while let Some(row) = answer.try_next().await? {
         if rows.len() == most {
@@ -247,7 +262,7 @@ where
 
 /// Prepares a statement with text parameters and checks its result columns.
 async fn prepare<D>(
-    pool: &Pool<D>,
+    connection: &mut D::Connection,
     text: String,
     parameters: usize,
     reads: &[Reads],
@@ -257,12 +272,8 @@ where
     String: Type<D>,
     for<'c> &'c mut D::Connection: Executor<'c, Database = D>,
 {
-    // A failure before that says nothing about the statement.
-    let unreachable = |error: sqlx::Error| StatementError::Unreachable(error.to_string());
-    let mut connection = pool.acquire().await.map_err(unreachable)?;
     let types = vec![<String as Type<D>>::type_info(); parameters];
     let text = sqlx::AssertSqlSafe(text).into_sql_str();
-    let connection: &mut D::Connection = &mut connection;
     let statement = connection.prepare_with(text, &types).await?;
     let columns = statement.columns();
     if columns.len() < reads.len() {
@@ -275,13 +286,4 @@ where
         }
     }
     Ok(())
-}
-
-/// As for our own pools: without the task that closes idle connections.
-fn limits<D: Database>(options: PoolOptions<D>, connections: u32, timeout: Duration) -> PoolOptions<D> {
-    options
-        .max_connections(connections)
-        .acquire_timeout(timeout)
-        .idle_timeout(None)
-        .max_lifetime(None)
 }
