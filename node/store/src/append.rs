@@ -17,7 +17,7 @@ use tim_core::placement;
 use tracing::Instrument;
 
 use crate::dsn::Engine;
-use crate::error::{Changed, StoreError};
+use crate::error::{Changed, Retry, StoreError};
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::store::Database;
@@ -129,13 +129,17 @@ impl Database {
         now_ns: i64,
     ) -> Result<Vec<ConversationOutcome>, StoreError> {
         let mut outcomes = Vec::with_capacity(batches.len());
+        let (mut any_succeeded, mut database_error) = (false, None);
         for batch in batches {
             let appended = async {
                 let prepared = self.prepare_batch(batch)?;
                 Box::pin(self.append_together(std::slice::from_ref(&prepared), now_ns)).await
             };
             match appended.await {
-                Ok(outcome) => outcomes.extend(outcome),
+                Ok(outcome) => {
+                    any_succeeded = true;
+                    outcomes.extend(outcome);
+                }
                 Err(error) if error.changed() == Changed::Perhaps => return Err(error),
                 Err(error) => {
                     // The others are committed, so the call as a whole cannot fail any more. For this conversation
@@ -143,10 +147,17 @@ impl Database {
                     tracing::warn!(database = %self.name(), %error, "failed to write a conversation");
                     let known = vec![None; batch.submissions.len()];
                     outcomes.push(ConversationOutcome::Conflict { known });
+                    if error.retry() == Retry::Soon {
+                        database_error = Some(error);
+                    }
                 }
             }
         }
-        Ok(outcomes)
+        match database_error {
+            // Reporting conflicts would make a database that stores nothing look healthy.
+            Some(error) if !any_succeeded => Err(error),
+            _ => Ok(outcomes),
+        }
     }
 
     async fn append_attempt(
