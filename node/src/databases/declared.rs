@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_config::Storage;
 use tim_core::id::DatabaseName;
+use tim_store::Limits;
 use tokio::sync::watch;
 
 /// The databases by what the configuration says of them, and how far they are.
@@ -34,7 +35,11 @@ impl Databases {
                 dsn_file: storage.dsn_directory.join(name.as_str()),
                 name: name.clone(),
                 retry_interval: Duration::from_millis(storage.retry_interval_millis),
-                connect_timeout: Duration::from_millis(storage.connect_timeout_millis),
+                limits: Limits {
+                    connections: storage.connections_max,
+                    connect: Duration::from_millis(storage.connect_timeout_millis),
+                    statement: Duration::from_millis(storage.statement_timeout_millis),
+                },
                 databases: Arc::clone(self),
             };
             names.push(name);

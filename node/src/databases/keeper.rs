@@ -1,15 +1,15 @@
-//! One task per database: reads its DSN, opens and migrates it until that works, and looks after it while it does not
-//! answer.
+//! One task per database: reads its DSN, opens and migrates it until that works, and then probes its health.
 
 use super::troubles::Evidence;
 use super::{Databases, figures};
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::{Report, storage as causes};
 use tim_core::id::DatabaseName;
-use tim_store::{Database, Engine, Retry, StoreError};
-use tokio::net::TcpStream;
+use tim_store::connection::within;
+use tim_store::{Database, Dsn, Limits, Retry, StoreError};
 
 /// How often the file with the DSN is looked at and the database asked while all is well: often enough for `tim status` to
 /// tell of a database that is down within five seconds though nobody writes to it.
@@ -27,7 +27,7 @@ pub(super) struct Keeper {
     pub(super) name: DatabaseName,
     pub(super) dsn_file: PathBuf,
     pub(super) retry_interval: Duration,
-    pub(super) connect_timeout: Duration,
+    pub(super) limits: Limits,
     pub(super) databases: Arc<Databases>,
 }
 
@@ -48,110 +48,103 @@ impl Keeper {
         Ok(text.trim().to_owned())
     }
 
-    /// Opens the database once.
-    async fn open(&self, used: &mut Option<String>) -> Result<(), Finding> {
-        let certain = |report: Report| (report, Evidence::Certain);
-        let dsn = self.read_dsn().map_err(certain)?;
+    /// Opens the database once. `used` is the DSN that the store has.
+    async fn open(&self, used: &mut Option<String>) -> Result<Database, Finding> {
+        let dsn = self.read_dsn().map_err(|report| (report, Evidence::Certain))?;
         let store = self.databases.store();
-        if used.as_ref() != Some(&dsn) {
-            store
-                .configure([(self.name.clone(), dsn.clone())])
-                .map_err(|error| certain(error.report()))?;
-            *used = Some(dsn);
-        }
-        let database = store
-            .database(&self.name)
-            .map_err(|error| certain(error.report()))?;
-        self.reach(&database, self.connect_timeout).await?;
-        // A database that was never opened has nothing to go on with.
-        let prepared = database.prepare().await;
-        if prepared
-            .as_ref()
-            .is_err_and(|error| error.retry() == Retry::AfterRemedy)
-        {
-            // It is somebody else's, or what is in it has another form: not one statement may reach it.
-            store.remove(&self.name);
+        let database = if used.as_ref() == Some(&dsn) {
+            store.database(&self.name)
+        } else {
+            store.add(self.name.clone(), &dsn, self.limits)
+        };
+        let database = database.map_err(|error| (error.report(), Evidence::Certain))?;
+        *used = Some(dsn);
+        let Err(error) = database.prepare().await else {
+            return Ok(database);
+        };
+        self.remove_if_foreign(&error, used);
+        let evidence = match Evidence::of(&error) {
+            Some(Evidence::MayPass) => Evidence::MayPass,
+            _ => Evidence::Certain,
+        };
+        Err((error.report(), evidence))
+    }
+
+    /// No statement may reach a database of another cluster, key or schema.
+    fn remove_if_foreign(&self, error: &StoreError, used: &mut Option<String>) {
+        if error.retry() == Retry::AfterRemedy {
+            self.databases.store().remove(&self.name);
             *used = None;
         }
-        prepared.map_err(|error: StoreError| certain(error.report()))
     }
 
-    /// Whether a server's port answers at all: the pool says no more than that it waited in vain.
-    async fn reach(&self, database: &Database, limit: Duration) -> Result<(), Finding> {
-        if database.engine() == Engine::Sqlite {
-            return Ok(());
-        }
-        let unreachable = |reason: String, evidence: Evidence| {
-            let observed = format!("database {} ({}) {reason}", self.name, database.place());
-            (Report::new(&causes::UNREACHABLE, observed), evidence)
-        };
-        match tokio::time::timeout(limit, TcpStream::connect(database.place())).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
-                Err(unreachable("refuses connections".to_owned(), Evidence::Certain))
-            }
-            Ok(Err(error)) => Err(unreachable(
-                format!("cannot be reached: {error}"),
-                Evidence::MayPass,
-            )),
-            Err(_) => Err(unreachable("is not responding".to_owned(), Evidence::MayPass)),
-        }
-    }
-
-    /// Follows a changed DSN, and tells of a database that has stopped answering, or answers again.
-    async fn look_after(&self, mut used: Option<String>) {
+    async fn open_until_ready(&self, used: &mut Option<String>) -> Database {
         loop {
+            match Box::pin(self.open(used)).await {
+                Ok(database) => return database,
+                Err((report, evidence)) => self.databases.told(&self.name, report, evidence),
+            }
+            tokio::time::sleep(self.retry_interval).await;
+        }
+    }
+
+    /// Probes the database until it must be reopened: its DSN has changed, or leads to another database.
+    async fn monitor(&self, database: &Database, used: &mut Option<String>) {
+        let mut seen = used.clone();
+        loop {
+            if let Err(error) = Box::pin(self.probe(database)).await {
+                self.remove_if_foreign(&error, used);
+            }
             let troubled = self.databases.trouble_at(&self.name).is_some();
-            let wait = if troubled {
+            tokio::time::sleep(if troubled {
                 self.retry_interval
             } else {
                 CALM_INTERVAL
-            };
-            tokio::time::sleep(wait).await;
-            if self.read_dsn().is_ok_and(|dsn| used.as_ref() != Some(&dsn)) {
-                match Box::pin(self.open(&mut used)).await {
-                    Ok(()) => tracing::info!(database = %self.name, "database reopened with its new DSN"),
-                    Err((report, evidence)) => self.databases.told(&self.name, report, evidence),
-                }
+            })
+            .await;
+            if used.is_none() {
+                return;
             }
-            let Ok(database) = self.databases.store().database(&self.name) else {
+            let Some(dsn) = self.read_dsn().ok().filter(|dsn| seen.as_ref() != Some(dsn)) else {
                 continue;
             };
-            self.ask(&database).await;
+            match dsn.parse::<Dsn>() {
+                Ok(_) => return,
+                Err(source) => {
+                    let database = self.name.clone();
+                    let report = StoreError::BadDsn { database, source }.report();
+                    tracing::error!(code = report.cause().code, "keeping the previous DSN: {report}");
+                    seen = Some(dsn);
+                }
+            }
         }
     }
 
-    /// Asks a database for a sign of life; that anybody else got an answer meanwhile is one too.
-    async fn ask(&self, database: &Database) {
-        let begun = Instant::now();
-        let answers = self.databases.troubles.answers(&self.name);
-        let finding = match self.reach(database, self.connect_timeout.min(SILENCE_MAX)).await {
-            Err(finding) => finding,
-            Ok(()) => {
-                let left = SILENCE_MAX.saturating_sub(begun.elapsed());
-                if let Ok(result) = tokio::time::timeout(left, database.ping()).await {
-                    return self.databases.note(&self.name, &result, false);
+    /// Runs one probe to its end, so that the pool sees its timeout, but reports silence earlier.
+    async fn probe(&self, database: &Database) -> Result<(), StoreError> {
+        let troubles = &self.databases.troubles;
+        let before = troubles.answers(&self.name);
+        let mut probe = pin!(database.probe());
+        let result = match within(SILENCE_MAX, probe.as_mut()).await {
+            Some(result) => result,
+            None => {
+                if troubles.answers(&self.name) == before && troubles.at(&self.name).is_none() {
+                    let (name, place, seconds) = (&self.name, database.place(), SILENCE_MAX.as_secs());
+                    let observed = format!("database {name} ({place}) has not responded for {seconds} s");
+                    troubles.told(name, Report::new(&causes::TIMEOUT, observed), Evidence::MayPass);
                 }
-                let (name, seconds) = (&self.name, SILENCE_MAX.as_secs());
-                let observed =
-                    format!("database {name} accepts connections but has not responded for {seconds} s");
-                (Report::new(&causes::TIMEOUT, observed), Evidence::MayPass)
+                probe.await
             }
         };
-        let others_were_answered = self.databases.troubles.answers(&self.name) != answers;
-        if finding.1 == Evidence::Certain || !others_were_answered {
-            self.databases.told(&self.name, finding.0, finding.1);
-        }
+        troubles.probed(&self.name, &result, before, crate::clock::now());
+        result
     }
 }
 
 /// Opens a database and keeps it open until the process ends.
 pub(super) async fn keep(keeper: Keeper) {
     let mut used = None;
-    while let Err((report, evidence)) = Box::pin(keeper.open(&mut used)).await {
-        keeper.databases.told(&keeper.name, report, evidence);
-        tokio::time::sleep(keeper.retry_interval).await;
-    }
+    let mut database = keeper.open_until_ready(&mut used).await;
     // Before it counts as open: whoever hears that it is also hears which schema it has.
     figures::learn_schema(&keeper.databases, &keeper.name).await;
     keeper.databases.is_open_now(&keeper.name);
@@ -159,5 +152,9 @@ pub(super) async fn keep(keeper: Keeper) {
         Arc::clone(&keeper.databases),
         keeper.name.clone(),
     ));
-    keeper.look_after(used).await;
+    loop {
+        keeper.monitor(&database, &mut used).await;
+        database = keeper.open_until_ready(&mut used).await;
+        tracing::info!(database = %keeper.name, "database reopened");
+    }
 }

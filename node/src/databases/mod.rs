@@ -162,7 +162,7 @@ impl Databases {
         match result {
             Ok(_) => self.troubles.answered(database, wrote),
             Err(StoreError::FenceRefused { .. }) => self.need_map.notify_one(),
-            Err(error) => self.troubles.failed(database, error),
+            Err(error) => self.troubles.failed(database, error, wrote, crate::clock::now()),
         }
     }
 }
