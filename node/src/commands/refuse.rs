@@ -79,7 +79,8 @@ impl Refusal {
 
     /// The database cannot do it now.
     pub(crate) fn database(report: &Report) -> Self {
-        Self::of(ErrorCode::Database, report.cause(), report.observed())
+        // The report names hosts and database users, which are for administrators only.
+        Self::of(ErrorCode::Database, report.cause(), report.cause().what)
     }
 
     /// No database of the cluster takes a message of that size.
