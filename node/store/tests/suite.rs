@@ -20,10 +20,14 @@ mod append;
 mod binding;
 #[path = "suite/concurrency.rs"]
 mod concurrency;
+#[path = "suite/connections.rs"]
+mod connections;
 #[path = "suite/crash.rs"]
 mod crash;
 #[path = "suite/erase.rs"]
 mod erase;
+#[path = "suite/failover.rs"]
+mod failover;
 #[path = "suite/failures.rs"]
 mod failures;
 #[path = "suite/figures.rs"]
@@ -36,6 +40,8 @@ mod history;
 mod model;
 #[path = "suite/outbox.rs"]
 mod outbox;
+#[path = "suite/poolers.rs"]
+mod poolers;
 #[path = "suite/read.rs"]
 mod read;
 #[path = "suite/repartition.rs"]

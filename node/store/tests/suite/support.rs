@@ -13,7 +13,7 @@ use tim_core::id::{
 };
 use tim_core::map::PartitionMap;
 use tim_core::placement;
-use tim_store::{Database, StorageKeys, Store, StoreConfig};
+use tim_store::{Database, Limits, StorageKeys, Store, StoreConfig, StoreError};
 
 use crate::database::{Kind, Server};
 
@@ -36,6 +36,17 @@ macro_rules! on_every_engine {
     };
 }
 pub(crate) use on_every_engine;
+
+/// As [`on_every_engine`], without SQLite.
+macro_rules! on_every_server {
+    ($($test:ident),+ $(,)?) => {
+        mod postgres { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            async fn $test() { crate::support::within_limit(super::$test(crate::support::Engine::Postgres)).await; })+ }
+        mod mariadb { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            async fn $test() { crate::support::within_limit(super::$test(crate::support::Engine::MariaDb)).await; })+ }
+    };
+}
+pub(crate) use on_every_server;
 
 pub(crate) const CLUSTER: &str = "cluster-1";
 pub(crate) const KEY: [u8; 32] = [0x5a; 32];
@@ -106,6 +117,23 @@ impl Fresh {
             .await
     }
 
+    /// The port of its server.
+    pub(crate) fn port(&self) -> u16 {
+        let (_, rest) = self.dsn.rsplit_once(':').unwrap();
+        rest.split_once('/').unwrap().0.parse().unwrap()
+    }
+
+    /// Its name on the server.
+    pub(crate) fn name(&self) -> &str {
+        self.dsn.rsplit_once('/').unwrap().1
+    }
+
+    /// Its DSN through a proxy or pooler on another port.
+    pub(crate) fn dsn_through(&self, port: u16) -> String {
+        self.dsn
+            .replace(&format!(":{}/", self.port()), &format!(":{port}/"))
+    }
+
     /// A node's view of the database, not prepared.
     pub(crate) fn raw_node(&self) -> (Store, Database) {
         node_with(CLUSTER, KEY, "d0", &self.dsn)
@@ -134,6 +162,22 @@ pub(crate) fn node_with(cluster: &str, key: [u8; 32], name: &str, dsn: &str) -> 
     store.configure([(database_name(name), dsn)]).unwrap();
     let database = store.database(&database_name(name)).unwrap();
     (store, database)
+}
+
+/// A database with the given limits, not prepared.
+pub(crate) fn limited(dsn: &str, limits: Limits) -> Database {
+    let (store, _) = node_with(CLUSTER, KEY, "d0", dsn);
+    store.add(database_name("d0"), dsn, limits).unwrap()
+}
+
+/// A migrated database in which alice and bob are friends, at version 2.
+pub(crate) async fn with_friends(dsn: &str, limits: Limits) -> (Database, Pair) {
+    let database = limited(dsn, limits);
+    database.prepare().await.unwrap();
+    database.create_fences(&whole("d0")).await.unwrap();
+    let pair = Pair::new("alice", "bob");
+    pair.befriend(&database).await;
+    (database, pair)
 }
 
 pub(crate) fn database_name(name: &str) -> DatabaseName {
@@ -180,6 +224,13 @@ impl Pair {
 
     pub(crate) fn message(&self, text: &[u8]) -> Submission {
         submission(self, &self.one, &self.other, Operation::Message, text)
+    }
+
+    /// Stores one message at `version`.
+    pub(crate) async fn send(&self, database: &Database, version: u64) -> Result<(), StoreError> {
+        let batch = self.batch(version, vec![self.message(b"text")]);
+        assert_eq!(stored(&database.append(&[batch], NOW_NS).await?[0]).len(), 1);
+        Ok(())
     }
 
     pub(crate) fn batch(&self, version: u64, submissions: Vec<Submission>) -> ConversationBatch {

@@ -1,0 +1,264 @@
+//! Connecting to a server: DSN forms, TLS, limits, and the causes of failures.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use tim_store::{Foreign, Limits, StoreError};
+use tim_test_support::Proxy;
+
+use crate::database::{Kind, Server};
+use crate::support::{
+    CLUSTER, Engine, Fresh, KEY, NOW_NS, Pair, limited, node_with, on_every_server, until, with_friends,
+};
+
+on_every_server!(
+    tls_is_verified_as_asked_and_unix_sockets_work,
+    ipv6_address_connects,
+    pool_stays_within_its_limit,
+    server_connection_limit_is_shared_or_named,
+    statement_timeout_applies,
+    probe_fails_when_messages_cannot_be_stored,
+    batch_that_stores_nothing_is_an_error,
+);
+
+fn authority(name: &str) -> CertifiedIssuer<'static, KeyPair> {
+    let mut parameters = CertificateParams::default();
+    parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    parameters.distinguished_name.push(DnType::CommonName, name);
+    CertifiedIssuer::self_signed(parameters, KeyPair::generate().unwrap()).unwrap()
+}
+
+async fn report_of(dsn: &str) -> String {
+    let error = limited(dsn, Limits::default()).prepare().await.unwrap_err();
+    error.report().to_string()
+}
+
+async fn tls_is_verified_as_asked_and_unix_sockets_work(engine: Engine) {
+    let (kind, ca, require, full) = match engine {
+        Engine::Postgres => (
+            Kind::Postgres,
+            "sslrootcert",
+            "sslmode=require",
+            "sslMode=verify-full",
+        ),
+        _ => (
+            Kind::MariaDb,
+            "ssl-ca",
+            "ssl-mode=REQUIRED",
+            "sslMode=VERIFY_IDENTITY",
+        ),
+    };
+    let directory = tempfile::tempdir().unwrap();
+    let folder = directory.path().display();
+    let (right, wrong) = (authority("right"), authority("wrong"));
+    std::fs::write(format!("{folder}/right"), right.pem()).unwrap();
+    std::fs::write(format!("{folder}/wrong"), wrong.pem()).unwrap();
+    let key = KeyPair::generate().unwrap();
+    let certificate = CertificateParams::new(["localhost".to_owned()]).unwrap();
+    let certificate = certificate.signed_by(&key, &right).unwrap();
+    let mut server = Server::start(kind).unwrap();
+    server
+        .enable_tls(&certificate.pem(), &key.serialize_pem())
+        .unwrap();
+    let name = server.create_database().unwrap();
+    let by_address = server.dsn(&name);
+    let by_name = by_address.replace("127.0.0.1", "localhost");
+    for dsn in [
+        server.socket_dsn(&name),
+        format!("{by_address}?{require}"),
+        format!("{by_address}?{require}&{ca}={folder}/right"),
+        format!("{by_name}?{full}&{ca}={folder}/right"),
+    ] {
+        let database = limited(&dsn, Limits::default());
+        database.prepare().await.unwrap();
+        database.probe().await.unwrap();
+    }
+    for (dsn, cause) in [
+        (
+            format!("{by_name}?{require}&{ca}={folder}/wrong"),
+            "UnknownIssuer",
+        ),
+        (format!("{by_name}?{full}"), "UnknownIssuer"),
+        (
+            format!("{by_address}?{full}&{ca}={folder}/right"),
+            "not valid for name",
+        ),
+        (
+            format!("{by_name}?{full}&{ca}={folder}/missing"),
+            "/missing: No such file",
+        ),
+    ] {
+        let report = report_of(&dsn).await;
+        assert!(
+            report.contains(cause) && report.contains("CA file"),
+            "{dsn}: {report}"
+        );
+        let users = Foreign::open(&dsn, 1, Duration::from_secs(60), 1).unwrap();
+        let error = users.rows("SELECT 1", &[], 1).await.unwrap_err();
+        assert!(error.to_string().contains(cause), "{dsn}: {error}");
+    }
+}
+
+async fn ipv6_address_connects(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let proxy = Proxy::listen("::1", fresh.port()).unwrap();
+    let dsn = fresh.dsn_through(proxy.port()).replace("127.0.0.1", "[::1]");
+    limited(&dsn, Limits::default()).prepare().await.unwrap();
+}
+
+/// Limits under which a busy machine causes no timeout.
+fn patient(connections: u32) -> Limits {
+    Limits {
+        connections,
+        connect: Duration::from_secs(60),
+        statement: Duration::from_secs(60),
+    }
+}
+
+async fn pool_stays_within_its_limit(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let proxy = Proxy::start(fresh.port()).unwrap();
+    let database = limited(&fresh.dsn_through(proxy.port()), patient(2));
+    while proxy.open() < 2 {
+        join_all((0..20).map(|_| database.ping())).await;
+    }
+    for result in join_all((0..200).map(|_| database.ping())).await {
+        result.unwrap();
+    }
+    assert!(proxy.open() <= 2, "{}", proxy.open());
+    database.close().await;
+    until("all connections are closed", || async { proxy.open() == 0 }).await;
+}
+
+/// Creates a user who may use the database's tables, with a password that needs no encoding in libpq. Returns its DSN.
+async fn user(fresh: &Fresh, connections: u32) -> String {
+    let name = fresh.name();
+    if fresh.engine == Engine::Postgres {
+        let create = format!("CREATE ROLE user_{name} LOGIN CONNECTION LIMIT {connections}");
+        fresh.sql(&create).await;
+        fresh
+            .sql(&format!(
+                "GRANT ALL ON ALL TABLES IN SCHEMA public TO user_{name}"
+            ))
+            .await;
+        return fresh.dsn.replace("postgres@", &format!("user_{name}@"));
+    }
+    let user = format!("user_{name}@'127.0.0.1'");
+    let create = format!("CREATE USER {user} IDENTIFIED BY 'a+b#c/' WITH MAX_USER_CONNECTIONS {connections}");
+    fresh.sql(&create).await;
+    fresh.sql(&format!("GRANT ALL ON {name}.* TO {user}")).await;
+    fresh.dsn.replace("root@", &format!("user_{name}:a+b#c%2F@"))
+}
+
+async fn server_connection_limit_is_shared_or_named(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    fresh.node().await;
+    let dsn = user(&fresh, 1).await;
+    let first = limited(&dsn, patient(8));
+    for result in join_all((0..100).map(|_| first.ping())).await {
+        result.unwrap();
+    }
+    first.close().await;
+    // Unlike a partition's connection, this one is not closed by MySQL when idle.
+    let holder = Foreign::open(&dsn, 1, Duration::from_secs(60), 1).unwrap();
+    until("the slot is taken", || async {
+        holder.rows("SELECT 1", &[], 1).await.is_ok()
+    })
+    .await;
+    let report = report_of(&dsn).await;
+    let is_named = report.contains("too many connections") || report.contains("max_user_connections");
+    assert!(is_named && report.contains("storage.connections_max"), "{report}");
+}
+
+async fn statement_timeout_applies(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    fresh.node().await;
+    let sleep = if engine == Engine::Postgres {
+        "pg_sleep(3)::text = ''"
+    } else {
+        "SLEEP(3) = 0"
+    };
+    fresh.sql("ALTER TABLE tim_fence RENAME TO fast").await;
+    fresh
+        .sql(&format!(
+            "CREATE VIEW tim_fence AS SELECT * FROM fast WHERE {sleep}"
+        ))
+        .await;
+    let limits = Limits {
+        statement: Duration::from_millis(300),
+        ..patient(1)
+    };
+    // The statement would finish within the default timeout.
+    let error = limited(&fresh.dsn, limits).fences().await.unwrap_err();
+    assert!(matches!(error, StoreError::Timeout { .. }), "{error}");
+}
+
+async fn probe_fails_when_messages_cannot_be_stored(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    fresh.node().await;
+    let dsn = user(&fresh, 10).await;
+    let database = limited(&dsn, patient(1));
+    database.probe().await.unwrap();
+    let name = fresh.name();
+    let (on, user) = match engine {
+        Engine::Postgres => ("tim_message".to_owned(), format!("user_{name}")),
+        _ => (format!("{name}.*"), format!("user_{name}@'127.0.0.1'")),
+    };
+    fresh.sql("ALTER TABLE tim_message RENAME TO elsewhere").await;
+    let error = database.probe().await.unwrap_err().report().to_string();
+    assert!(
+        error.contains("TIM-S116") && error.contains("tim_message"),
+        "{error}"
+    );
+    fresh.sql("ALTER TABLE elsewhere RENAME TO tim_message").await;
+    fresh.sql("UPDATE tim_binding SET cluster = 'other'").await;
+    assert_eq!(database.probe().await.unwrap_err().cause().code, "TIM-S105");
+    fresh
+        .sql(&format!("UPDATE tim_binding SET cluster = '{CLUSTER}'"))
+        .await;
+    database.close().await;
+
+    fresh.sql(&format!("REVOKE INSERT ON {on} FROM {user}")).await;
+    let database = limited(&dsn, patient(1));
+    let error = database.probe().await.unwrap_err().report().to_string();
+    assert!(
+        error.contains("TIM-S104") && error.contains("tim_message"),
+        "{error}"
+    );
+    fresh.sql(&format!("GRANT INSERT ON {on} TO {user}")).await;
+    database.probe().await.unwrap();
+}
+
+async fn batch_that_stores_nothing_is_an_error(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (database, one) = with_friends(&fresh.dsn, patient(2)).await;
+    let other = Pair::new("carol", "dave");
+    other.befriend(&database).await;
+    fresh.sql("ALTER TABLE tim_message RENAME TO elsewhere").await;
+    let batches = [&one, &other].map(|pair| pair.batch(2, vec![pair.message(b"text")]));
+    let error = database.append(&batches, NOW_NS).await.unwrap_err().to_string();
+    assert!(error.contains("tim_message"), "{error}");
+}
+
+#[tokio::test]
+async fn failed_migration_names_the_missing_privilege() {
+    let fresh = Fresh::new(Engine::Postgres).await;
+    fresh.sql("REVOKE CREATE ON SCHEMA public FROM PUBLIC").await;
+    let (_, database) = node_with(CLUSTER, KEY, "d0", &user(&fresh, 10).await);
+    let error = database.prepare().await.unwrap_err().to_string();
+    assert!(error.contains("permission denied for schema public"), "{error}");
+}
+
+#[tokio::test]
+async fn postgres_parameters_reach_the_session() {
+    let fresh = Fresh::new(Engine::Postgres).await;
+    let dsn = format!(
+        "{}?application_name=a+b&options=-c+search_path%3Dchat&keepalives_idle=17",
+        fresh.dsn
+    );
+    let users = Foreign::open(&dsn, 1, Duration::from_secs(60), 1).unwrap();
+    let text = "SELECT 1 WHERE current_setting('application_name') = 'a+b' \
+        AND current_setting('search_path') = 'chat' AND current_setting('tcp_keepalives_idle') = '17'";
+    assert_eq!(users.rows(text, &[], 1).await.unwrap().len(), 1);
+}

@@ -1,0 +1,180 @@
+//! The server behind an address changes: connections go silent, or lead to a server that rejects writes.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use tim_store::{Changed, Foreign, Limits};
+use tim_test_support::Proxy;
+
+use crate::database::{Kind, PgBouncer, Server};
+use crate::support::{Engine, Fresh, limited, on_every_server, until, with_friends};
+
+on_every_server!(
+    silent_connections_are_closed_and_replaced,
+    silent_connections_to_a_user_database_are_replaced,
+    server_that_becomes_read_only_is_left,
+);
+
+const FOUR: Limits = Limits {
+    connections: 4,
+    connect: Duration::from_secs(3),
+    statement: Duration::from_secs(5),
+};
+
+async fn silent_connections_are_closed_and_replaced(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let proxy = Proxy::start(fresh.port()).unwrap();
+    let (database, pair) = with_friends(&fresh.dsn_through(proxy.port()), FOUR).await;
+    while proxy.open() < 4 {
+        join_all((0..20).map(|_| database.ping())).await;
+    }
+    proxy.silence();
+    let silent = proxy.accepted();
+    // One timeout evicts all of them: a request is retried only once.
+    pair.send(&database, 2).await.unwrap();
+    until("the silent connections are closed", || async {
+        proxy.open() <= proxy.accepted() - silent
+    })
+    .await;
+
+    // The same when every connection is in use, and more requests are waiting.
+    while proxy.open() < 4 {
+        join_all((0..20).map(|_| database.ping())).await;
+    }
+    proxy.silence();
+    join_all((0..10).map(|_| database.ping())).await;
+    pair.send(&database, 3).await.unwrap();
+}
+
+async fn silent_connections_to_a_user_database_are_replaced(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let proxy = Proxy::start(fresh.port()).unwrap();
+    let users = Foreign::open(&fresh.dsn_through(proxy.port()), 4, Duration::from_secs(1), 1).unwrap();
+    let query = || users.rows("SELECT 1", &[], 1);
+    while proxy.open() < 4 {
+        join_all((0..20).map(|_| query())).await;
+    }
+    proxy.silence();
+    let silent = proxy.accepted();
+    let _ = query().await;
+    until("the silent connections are closed", || async {
+        proxy.open() <= proxy.accepted() - silent
+    })
+    .await;
+    until("a query succeeds", || async { query().await.is_ok() }).await;
+}
+
+async fn server_that_becomes_read_only_is_left(engine: Engine) {
+    let kind = if engine == Engine::Postgres {
+        Kind::Postgres
+    } else {
+        Kind::MariaDb
+    };
+    let server = Server::start(kind).unwrap();
+    let name = server.create_database().unwrap();
+    let proxy = Proxy::start(server.port()).unwrap();
+    let dsn = server
+        .dsn(&name)
+        .replace(&server.port().to_string(), &proxy.port().to_string());
+    let (database, pair) = with_friends(&dsn, FOUR).await;
+    let set_read_only = |value: &str| match kind {
+        Kind::Postgres => {
+            server
+                .sql(&format!(
+                    "ALTER SYSTEM SET default_transaction_read_only = {value}"
+                ))
+                .unwrap();
+            server.sql("SELECT pg_reload_conf()").unwrap();
+        }
+        // The test's user is privileged, so its writes would go on to succeed.
+        Kind::MariaDb => drop(server.sql(&format!("SET GLOBAL read_only = {value}")).unwrap()),
+    };
+    set_read_only("ON");
+    until("the probe notices", || async {
+        database
+            .probe()
+            .await
+            .is_err_and(|error| error.cause().code == "TIM-S119")
+    })
+    .await;
+    let error = pair.send(&database, 2).await.unwrap_err();
+    assert_eq!(
+        (error.cause().code, error.changed()),
+        ("TIM-S119", Changed::No),
+        "{error}"
+    );
+    until("no connection is kept", || async { proxy.open() == 0 }).await;
+    set_read_only("OFF");
+    until("the probe passes", || async { database.probe().await.is_ok() }).await;
+    pair.send(&database, 2).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn host_list_and_pooler_follow_a_promotion() {
+    let mut primary = Server::start(Kind::Postgres).unwrap();
+    let name = primary.create_database().unwrap();
+    let (_, pair) = with_friends(&primary.dsn(&name), FOUR).await;
+    let standby = primary.standby().unwrap();
+    let hosts = format!("127.0.0.1:{},127.0.0.1:{}", standby.port(), primary.port());
+    let list = |role: &str| format!("postgres://postgres@{hosts}/{name}?target_session_attrs={role}");
+    let listed = limited(&list("read-write"), FOUR);
+    listed.probe().await.unwrap();
+    for (role, rows) in [
+        ("any", 1),
+        ("standby", 1),
+        ("read-only", 1),
+        ("primary", 0),
+        ("read-write", 0),
+    ] {
+        let users = Foreign::open(&list(role), 1, Duration::from_secs(60), 1).unwrap();
+        let found = users.rows("SELECT 1 WHERE pg_is_in_recovery()", &[], 1).await;
+        assert_eq!(found.unwrap().len(), rows, "{role}");
+    }
+    let address = Proxy::start(primary.port()).unwrap();
+    let pooler = PgBouncer::start(address.port(), "pool_mode = transaction").unwrap();
+    let pooled = limited(
+        &format!("postgres://postgres@127.0.0.1:{}/{name}", pooler.port()),
+        FOUR,
+    );
+    pooled.probe().await.unwrap();
+
+    address.switch_to(standby.port());
+    primary.crash().unwrap();
+    address.cut();
+    for database in [&listed, &pooled] {
+        until("even reads are refused on the standby", || async {
+            database
+                .ping()
+                .await
+                .is_err_and(|error| error.cause().code == "TIM-S119")
+        })
+        .await;
+    }
+    let error = pair.send(&listed, 2).await.unwrap_err().to_string();
+    assert!(
+        error.contains("is a standby") && error.contains("refused"),
+        "{error}"
+    );
+
+    standby.sql("SELECT pg_promote()").unwrap();
+    pair.send(&listed, 2).await.unwrap();
+    pair.send(&pooled, 3).await.unwrap();
+}
+
+#[tokio::test]
+async fn unresponsive_server_gets_one_handshake_at_a_time() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let dsn = format!("mysql://tim@{}/tim", listener.local_addr().unwrap());
+    let limits = Limits {
+        connect: Duration::from_millis(500),
+        ..Limits::default()
+    };
+    let database = limited(&dsn, limits);
+    for result in join_all((0..50).map(|_| database.probe())).await {
+        let error = result.unwrap_err().to_string();
+        assert!(error.contains("connecting timed out after 500 ms"), "{error}");
+    }
+    listener.set_nonblocking(true).unwrap();
+    let handshakes = listener.incoming().take_while(Result::is_ok).count();
+    assert!((1..=2).contains(&handshakes), "{handshakes}");
+}
