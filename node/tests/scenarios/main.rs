@@ -78,6 +78,7 @@ mod operation {
     //! What a cluster stands on, and how it is watched.
 
     mod certificates;
+    mod database_servers;
     mod databases;
     mod failures;
     mod lost_commits;

@@ -63,6 +63,8 @@ pub struct Cluster {
     pub extra: String,
     /// Lines added to the section of membership.
     pub membership: &'static str,
+    /// Lines added to the section of storage.
+    pub storage: &'static str,
     /// Lines added to the section of telemetry.
     pub telemetry: String,
     /// Lines added to the section of passwords.
@@ -115,6 +117,7 @@ impl Cluster {
             directory,
             extra: String::new(),
             membership: "",
+            storage: "",
             telemetry: String::new(),
             passwords: String::new(),
             listeners: String::new(),
@@ -270,7 +273,7 @@ seeds = [{seeds}]
 databases = [{databases}]
 dsn_directory = "{root}/dsn"
 retry_interval_millis = 200
-[drain]
+{storage}[drain]
 settle_seconds = {settle_seconds}
 [accounts.passwords]
 memory_kib = 64
@@ -294,6 +297,7 @@ log_filter = "info,tim_node=debug"
             databases = databases.join(", "),
             extra = self.extra,
             membership = self.membership,
+            storage = self.storage,
             telemetry = self.telemetry,
             passwords = self.passwords,
             listeners = self.listeners,
