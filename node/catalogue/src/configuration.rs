@@ -32,7 +32,7 @@ pub static UNREADABLE_FILE: Cause = Cause {
     name: "unreadable_file",
     reason: "UnreadableFile",
     what: "A configuration file cannot be read.",
-    why: "The file is missing, lacks read permission, or is not valid YAML or TOML.",
+    why: "The file is missing, lacks read permission, is neither UTF-8 nor UTF-16, or is not valid YAML or TOML.",
     meaning: "The file is not applied: startup fails, or the admin credentials in it are rejected.",
     remedy: "check the file's path, permissions and syntax",
     severity: Severity::Stays,
@@ -110,6 +110,34 @@ pub static GRACE_TOO_SHORT: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// A telemetry setting or variable cannot be used as written.
+pub static TELEMETRY_SETTING: Cause = Cause {
+    code: "TIM-C110",
+    name: "telemetry_setting",
+    reason: "TelemetrySetting",
+    what: "A telemetry setting cannot be used as written.",
+    why: "The log filter, the OTLP endpoint or an OpenTelemetry environment variable has an invalid or unsupported value.",
+    meaning: "The process runs without that setting. If it is an endpoint, the signal is not exported.",
+    remedy: "correct the reported setting and restart",
+    severity: Severity::Stays,
+};
+
+/// Returns advice if a syntax error on `line` (from 1) may come from a character that is pasted from web pages and
+/// looks like a valid one. Parsers often notice it only on the following line.
+pub fn lookalike_remedy(text: &str, line: usize) -> Option<String> {
+    let mut nearby = (1..).zip(text.lines()).take(line).skip(line.saturating_sub(2));
+    nearby.find_map(|(number, content): (usize, &str)| {
+        let code = content.split('#').next().unwrap_or_default();
+        let name = code.chars().find_map(|character| match character {
+            '\u{a0}' | '\u{202f}' | '\u{3000}' => Some("non-ASCII space"),
+            '\u{200b}' | '\u{feff}' => Some("zero-width space"),
+            '‘' | '’' | '“' | '”' => Some("typographic quote"),
+            _ => None,
+        })?;
+        Some(format!("retype line {number}, which contains a {name}"))
+    })
+}
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &UNKNOWN_FIELD,
@@ -121,4 +149,5 @@ pub(crate) static ALL: &[&Cause] = &[
     &SQLITE_ONE_REPLICA,
     &INVALID_LAYOUT,
     &GRACE_TOO_SHORT,
+    &TELEMETRY_SETTING,
 ];
