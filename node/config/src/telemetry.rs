@@ -3,15 +3,17 @@
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
 
-/// Section `[telemetry]`. The standard `OTEL_*` variables are honoured where a key is left empty.
+/// Section `[telemetry]`. The standard `OTEL_*` variables also apply.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Telemetry {
-    /// OTLP/gRPC endpoint, such as `http://host:4317`. If empty, `OTEL_EXPORTER_OTLP_ENDPOINT` is used; without
-    /// either, export is disabled.
+    /// OTLP endpoint, such as `http://host:4317` or `https://host:4317`. If empty, `OTEL_EXPORTER_OTLP_ENDPOINT` is
+    /// used; without an endpoint, export is disabled. `OTEL_EXPORTER_OTLP_PROTOCOL` selects `grpc` (the default) or
+    /// `http/protobuf`.
     pub otlp_endpoint: String,
-    /// Log filter in `RUST_LOG` syntax, such as `info` or `tim_node=debug,info`.
+    /// Log filter in `RUST_LOG` syntax, such as `info` or `tim_node=debug,info`. The default level is `warn`
+    /// if the filter names only targets. `RUST_LOG` overrides it.
     pub log_filter: String,
     /// Writes logs as JSON instead of plain text.
     pub log_json: bool,

@@ -1,71 +1,70 @@
-//! OTLP exporters, each behind a processor with its own thread and a bounded queue that drops.
+//! The SDK's providers. Each OTLP exporter has its own thread and a bounded queue that drops data when full.
 
+use crate::environment::Environment;
+use crate::otlp::{Destination, HttpSender, Signal, Transport, grpc_channel};
 use crate::{Settings, StartError};
-use opentelemetry::KeyValue;
-use opentelemetry_otlp::{LogExporter, MetricExporter, SpanExporter, WithExportConfig};
+use opentelemetry_otlp::{
+    LogExporter, MetricExporter, Protocol, SpanExporter, WithExportConfig, WithHttpConfig, WithTonicConfig,
+};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::logs::SdkLoggerProvider;
 use opentelemetry_sdk::metrics::SdkMeterProvider;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 
-pub(crate) fn resource(settings: &Settings) -> Resource {
-    let mut attributes = vec![KeyValue::new("service.version", settings.service_version)];
-    if !settings.service_namespace.is_empty() {
-        attributes.push(KeyValue::new(
-            "service.namespace",
-            settings.service_namespace.clone(),
-        ));
-    }
-    if !settings.service_instance_id.is_empty() {
-        attributes.push(KeyValue::new(
-            "service.instance.id",
-            settings.service_instance_id.clone(),
-        ));
-    }
-    let builder = Resource::builder().with_schema_url(attributes, crate::names::SCHEMA_URL);
-    // The standard variable outranks the built-in name.
-    if std::env::var_os("OTEL_SERVICE_NAME").is_some() {
-        builder.build()
-    } else {
-        builder.with_service_name(settings.service_name).build()
-    }
-}
-
+/// Builds a signal's exporter. Evaluates to `None` if the signal is not exported or its settings are unusable.
 macro_rules! exporter {
-    ($kind:ident, $settings:expr) => {{
-        let builder = $kind::builder().with_tonic();
-        let builder = if $settings.otlp_endpoint.is_empty() {
-            builder
-        } else {
-            builder.with_endpoint($settings.otlp_endpoint.clone())
-        };
-        builder.build().map_err(|error| StartError::Exporter {
-            reason: error.to_string(),
+    ($kind:ident, $signal:expr, $settings:expr, $environment:expr) => {
+        Destination::resolve($signal, &$settings.otlp_endpoint, $environment).and_then(|destination| {
+            let grpc = || $kind::builder().with_tonic().with_timeout(destination.timeout);
+            let built = match &destination.transport {
+                Transport::Grpc(uri) => grpc().with_channel(grpc_channel(uri, &destination)).build(),
+                Transport::GrpcSocket(address) => grpc().with_endpoint(address).build(),
+                Transport::Http(uri) => $kind::builder()
+                    .with_http()
+                    .with_protocol(Protocol::HttpBinary)
+                    .with_endpoint(uri.to_string())
+                    .with_timeout(destination.timeout)
+                    .with_http_client(HttpSender::new($signal, uri, &destination))
+                    .build(),
+            };
+            built
+                .map_err(|error| $environment.warn(format!("{} are not exported: {error}", $signal.name())))
+                .ok()
         })
-    }};
+    };
 }
 
 /// Spans arrive here only if they are wanted: messages are sampled at their root ([`crate::Span::root`]).
-pub(crate) fn tracer(settings: &Settings, resource: Resource) -> Result<SdkTracerProvider, StartError> {
-    Ok(SdkTracerProvider::builder()
+pub(crate) fn tracer(
+    settings: &Settings,
+    environment: &Environment,
+    resource: Resource,
+) -> Option<SdkTracerProvider> {
+    let exporter = exporter!(SpanExporter, Signal::Traces, settings, environment)?;
+    let provider = SdkTracerProvider::builder()
         .with_sampler(Sampler::ParentBased(Box::new(Sampler::AlwaysOn)))
         .with_resource(resource)
-        .with_batch_exporter(exporter!(SpanExporter, settings)?)
-        .build())
+        .with_batch_exporter(exporter);
+    Some(provider.build())
 }
 
-pub(crate) fn logger(settings: &Settings, resource: Resource) -> Result<SdkLoggerProvider, StartError> {
-    Ok(SdkLoggerProvider::builder()
+pub(crate) fn logger(
+    settings: &Settings,
+    environment: &Environment,
+    resource: Resource,
+) -> Option<SdkLoggerProvider> {
+    let exporter = exporter!(LogExporter, Signal::Logs, settings, environment)?;
+    let provider = SdkLoggerProvider::builder()
         .with_resource(resource)
-        .with_batch_exporter(exporter!(LogExporter, settings)?)
-        .build())
+        .with_batch_exporter(exporter);
+    Some(provider.build())
 }
 
 pub(crate) fn meter(
     settings: &Settings,
+    environment: &Environment,
     resource: Resource,
     registry: &prometheus::Registry,
-    export: bool,
 ) -> Result<SdkMeterProvider, StartError> {
     let scrape = opentelemetry_prometheus::exporter()
         .with_registry(registry.clone())
@@ -77,8 +76,8 @@ pub(crate) fn meter(
     let mut builder = SdkMeterProvider::builder()
         .with_resource(resource)
         .with_reader(scrape);
-    if export {
-        builder = builder.with_periodic_exporter(exporter!(MetricExporter, settings)?);
+    if let Some(exporter) = exporter!(MetricExporter, Signal::Metrics, settings, environment) {
+        builder = builder.with_periodic_exporter(exporter);
     }
     Ok(builder.build())
 }

@@ -11,11 +11,14 @@
 //! sampled: the decision falls once, at the sender's frame, and travels with [`TraceContext`].
 
 mod context;
+mod environment;
 mod exporters;
 mod instruments;
 mod logs;
 pub mod names;
+mod otlp;
 mod reference;
+mod resource;
 mod settings;
 mod span;
 mod start;

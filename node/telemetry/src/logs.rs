@@ -1,6 +1,8 @@
 //! Log lines: JSON for collectors, text for people, always on stderr so that stdout stays for results.
 
+use crate::environment::Environment;
 use std::io::IsTerminal;
+use tracing_subscriber::filter::{Directive, LevelFilter};
 use tracing_subscriber::fmt::time::SystemTime;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{EnvFilter, Layer};
@@ -12,11 +14,49 @@ pub(crate) type BoxedLayer<S> = Box<dyn Layer<S> + Send + Sync>;
 /// that names it brings it back.
 const QUIET: &str = "openraft=off";
 
-pub(crate) fn filter(configured: &str, variable: Option<String>) -> EnvFilter {
-    let text = variable
-        .filter(|text| !text.is_empty())
-        .unwrap_or_else(|| configured.to_owned());
-    EnvFilter::try_new(format!("{QUIET},{text}")).unwrap_or_else(|_| EnvFilter::new(format!("{QUIET},info")))
+/// Builds the filter from `RUST_LOG`, or else from the configuration. A mistake in it never hides warnings.
+pub(crate) fn filter(configured: &str, environment: &Environment) -> EnvFilter {
+    let (source, text) = match environment.get("RUST_LOG") {
+        Some(text) => ("RUST_LOG", text),
+        None => ("the log filter", configured),
+    };
+    let mut filter = EnvFilter::new(QUIET);
+    let mut default = LevelFilter::WARN;
+    let mut explicit_default = None;
+    for written in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
+        if let Some(level) = level(written) {
+            explicit_default = Some(level);
+        } else if let Some(directive) = directive(written) {
+            filter = filter.add_directive(directive);
+        } else {
+            default = LevelFilter::INFO;
+            environment.warn(format!(
+                "{source}: {written:?} is ignored; valid: LEVEL or TARGET=LEVEL, with the levels off, error, warn, \
+                 info, debug and trace"
+            ));
+        }
+    }
+    filter.add_directive(explicit_default.unwrap_or(default).into())
+}
+
+/// Parses a level, including the names that other logging libraries use.
+fn level(name: &str) -> Option<LevelFilter> {
+    match name.trim().to_ascii_lowercase().as_str() {
+        "" => None,
+        "warning" => Some(LevelFilter::WARN),
+        "information" | "notice" => Some(LevelFilter::INFO),
+        "err" | "fatal" | "critical" => Some(LevelFilter::ERROR),
+        other => other.parse().ok(),
+    }
+}
+
+fn directive(written: &str) -> Option<Directive> {
+    match written.rsplit_once('=').filter(|_| !written.ends_with(']')) {
+        Some((target, name)) => format!("{}={}", target.trim(), level(name)?).parse().ok(),
+        // `RUST_LOG` syntax takes any other word for a target, but a single word is more likely a misspelt level.
+        None if written.contains(['_', ':', '[']) => written.parse().ok(),
+        None => None,
+    }
 }
 
 pub(crate) fn layer<S>(json: bool) -> BoxedLayer<S>
@@ -45,7 +85,7 @@ mod tests {
 
     #[test]
     fn the_consensus_library_is_quiet_until_it_is_named() {
-        let shown = |text: &str| filter(text, None).to_string();
+        let shown = |text: &str| filter(text, &Environment::default()).to_string();
         assert!(shown("info").contains("openraft=off"));
         let named = shown("info,openraft=debug");
         assert!(
@@ -53,5 +93,27 @@ mod tests {
             "{named}"
         );
         assert!(shown("no=such=level").contains("info"));
+    }
+
+    #[test]
+    fn mistakes_in_a_filter_never_hide_warnings() {
+        for (written, expected, warnings) in [
+            ("warning", "warn", 0),
+            (" WARNING ", "warn", 0),
+            ("error", "error", 0),
+            ("info, tim_node = Warning", "info,tim_node=warn", 0),
+            ("tim_node=debug", "warn,tim_node=debug", 0),
+            ("inof", "info", 1),
+            ("debug,tim_node=loud", "debug", 1),
+        ] {
+            let environment = Environment::default();
+            let actual = filter(written, &environment).to_string();
+            assert_eq!(
+                actual,
+                EnvFilter::new(format!("{QUIET},{expected}")).to_string(),
+                "{written}"
+            );
+            assert_eq!(environment.into_warnings().len(), warnings, "{written}");
+        }
     }
 }

@@ -1,7 +1,8 @@
 //! Setting everything up once, and shutting it down in bounded time.
 
+use crate::environment::Environment;
 use crate::logs::BoxedLayer;
-use crate::{Settings, exporters, logs, span};
+use crate::{Settings, exporters, logs, resource, span};
 use opentelemetry::global;
 use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_appender_tracing::layer::OpenTelemetryTracingBridge;
@@ -10,6 +11,7 @@ use opentelemetry_sdk::metrics::SdkMeterProvider;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use std::time::Duration;
+use tim_catalogue::{Report, configuration};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry};
@@ -21,7 +23,7 @@ const EXPORT_FILTER: &str = "info,kube_runtime=off,kube_client=off,h2=off,hyper=
 /// Telemetry could not be set up; the process can run without it.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The endpoint or a standard variable is wrong. Nothing was set up; will not change by itself.
+    /// The Prometheus exporter could not be registered. No setting causes this. Nothing was set up.
     #[error("telemetry exporter: {reason}")]
     Exporter {
         /// In the words of the exporter.
@@ -43,37 +45,33 @@ pub struct Telemetry {
 
 /// Installs log lines, metrics and, where an endpoint is configured, OTLP for all three signals.
 /// Call it inside the runtime that lives until [`Telemetry::shutdown`]: the exporters' connections belong to it.
+/// An unusable setting is logged as a warning and never prevents the start.
 ///
 /// # Errors
 /// [`StartError`]; nothing is left behind but what the global providers already were.
 pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
-    let environment = |name: &str| std::env::var(name).ok();
-    let export = settings.exports(environment);
-    let wanted = |variable| export && !Settings::switched_off(environment, variable);
-    let resource = exporters::resource(settings);
+    let environment = Environment::of_process();
+    let resource = resource::resource(settings, &environment);
     let registry = prometheus::Registry::new();
-    let meter = exporters::meter(
-        settings,
-        resource.clone(),
-        &registry,
-        wanted("OTEL_METRICS_EXPORTER"),
-    )?;
-    let tracer = wanted("OTEL_TRACES_EXPORTER")
-        .then(|| exporters::tracer(settings, resource.clone()))
-        .transpose()?;
-    let logger = wanted("OTEL_LOGS_EXPORTER")
-        .then(|| exporters::logger(settings, resource))
-        .transpose()?;
+    let meter = exporters::meter(settings, &environment, resource.clone(), &registry)?;
+    let ratio = settings.ratio(&environment);
+    let tracer = ratio.and_then(|_| exporters::tracer(settings, &environment, resource.clone()));
+    let logger = exporters::logger(settings, &environment, resource);
     global::set_meter_provider(meter.clone());
     global::set_text_map_propagator(TraceContextPropagator::new());
-    if let Some(tracer) = &tracer {
+    if let (Some(tracer), Some(ratio)) = (&tracer, ratio) {
         global::set_tracer_provider(tracer.clone());
-        span::sample(settings.ratio(environment));
+        span::sample(ratio);
     }
+    let filter = logs::filter(&settings.log_filter, &environment);
     tracing_subscriber::registry()
-        .with(layers(settings, tracer.as_ref(), logger.as_ref()))
+        .with(layers(settings, filter, tracer.as_ref(), logger.as_ref()))
         .try_init()
         .map_err(|_| StartError::Installed)?;
+    for warning in environment.into_warnings() {
+        let report = Report::new(&configuration::TELEMETRY_SETTING, warning);
+        tracing::warn!(code = report.cause().code, "{report}");
+    }
     Ok(Telemetry {
         tracer,
         logger,
@@ -84,10 +82,10 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
 
 fn layers(
     settings: &Settings,
+    filter: EnvFilter,
     tracer: Option<&SdkTracerProvider>,
     logger: Option<&SdkLoggerProvider>,
 ) -> Vec<BoxedLayer<Registry>> {
-    let filter = logs::filter(&settings.log_filter, std::env::var("RUST_LOG").ok());
     let mut layers: Vec<BoxedLayer<Registry>> =
         vec![logs::layer(settings.log_json).with_filter(filter).boxed()];
     if let Some(tracer) = tracer {
