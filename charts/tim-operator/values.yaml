@@ -50,7 +50,7 @@ log:
   filter: info
 
 telemetry:
-  # -- OTLP/gRPC endpoint for traces, metrics and logs, such as http://host:4317.
+  # -- OTLP endpoint for traces, metrics and logs, such as http://host:4317.
   otlpEndpoint: ""
 
 # -- Resources of the operator container. There is no CPU limit by default.

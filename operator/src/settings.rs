@@ -34,7 +34,7 @@ pub(crate) struct Settings {
     #[arg(long, env = "TIM_OPERATOR_LISTEN", default_value = "0.0.0.0:8080")]
     pub(crate) listen: SocketAddr,
 
-    /// OTLP/gRPC endpoint; defaults to OTEL_EXPORTER_OTLP_ENDPOINT
+    /// OTLP endpoint; defaults to OTEL_EXPORTER_OTLP_ENDPOINT
     #[arg(long, env = "TIM_OPERATOR_OTLP_ENDPOINT", default_value = "")]
     pub(crate) otlp_endpoint: String,
 

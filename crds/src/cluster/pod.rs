@@ -141,7 +141,7 @@ impl Default for Disruption {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Telemetry {
-    /// OTLP/gRPC endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without them,
+    /// OTLP endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without them,
     /// export is disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512), regex(pattern = r"^(https?://.+)?$"))]
