@@ -44,27 +44,6 @@ pub static DB_OPERATION_NAME: Attribute = Attribute {
     stability: Stability::Stable,
 };
 
-/// `rpc.system.name`
-pub static RPC_SYSTEM_NAME: Attribute = Attribute {
-    name: "rpc.system.name",
-    description: "`grpc`",
-    stability: Stability::Development,
-};
-
-/// `rpc.method`
-pub static RPC_METHOD: Attribute = Attribute {
-    name: "rpc.method",
-    description: "fully qualified method",
-    stability: Stability::Development,
-};
-
-/// `rpc.status_code`
-pub static RPC_STATUS_CODE: Attribute = Attribute {
-    name: "rpc.status_code",
-    description: "gRPC status of a failed call",
-    stability: Stability::Development,
-};
-
 /// `messaging.system`
 pub static MESSAGING_SYSTEM: Attribute = Attribute {
     name: "messaging.system",
@@ -76,13 +55,6 @@ pub static MESSAGING_SYSTEM: Attribute = Attribute {
 pub static MESSAGING_DESTINATION_TEMPLATE: Attribute = Attribute {
     name: "messaging.destination.template",
     description: "`direct`, `room`, `notice`, `stream`, `system`",
-    stability: Stability::Development,
-};
-
-/// `messaging.destination.partition.id`
-pub static MESSAGING_PARTITION: Attribute = Attribute {
-    name: "messaging.destination.partition.id",
-    description: "lower bound of the partition",
     stability: Stability::Development,
 };
 
@@ -121,13 +93,6 @@ pub static HOME_REMOTE: Attribute = Attribute {
     stability: Stability::Development,
 };
 
-/// `tim.message.seq`
-pub static MESSAGE_SEQ: Attribute = Attribute {
-    name: "tim.message.seq",
-    description: "sequence number in the conversation (opt-in)",
-    stability: Stability::Development,
-};
-
 /// `tim.partition.epoch`
 pub static PARTITION_EPOCH: Attribute = Attribute {
     name: "tim.partition.epoch",
@@ -146,13 +111,6 @@ pub static PARTITION_FROM: Attribute = Attribute {
 pub static DATABASE_NAME: Attribute = Attribute {
     name: "tim.database.name",
     description: "database name in the partition map",
-    stability: Stability::Development,
-};
-
-/// `tim.presence.shard.count`
-pub static PRESENCE_SHARD_COUNT: Attribute = Attribute {
-    name: "tim.presence.shard.count",
-    description: "shards queried in one lookup",
     stability: Stability::Development,
 };
 
@@ -250,7 +208,7 @@ pub static ADMIN_OUTCOME: Attribute = Attribute {
 /// `tim.webhook.outcome`
 pub static WEBHOOK_OUTCOME: Attribute = Attribute {
     name: "tim.webhook.outcome",
-    description: "`accepted`, `failed` (the request is retried), `dropped` (the event is discarded)",
+    description: "`accepted`, `failed` (the request is retried), `dropped` (the event is discarded), `content_omitted` (accepted without its content; also counted as `accepted`)",
     stability: Stability::Development,
 };
 
@@ -293,13 +251,6 @@ pub static RECONCILE_ACTION_COUNT: Attribute = Attribute {
 pub static REPARTITION_ID: Attribute = Attribute {
     name: "tim.repartition.id",
     description: "repartition ID",
-    stability: Stability::Development,
-};
-
-/// `tim.repartition.phase`
-pub static REPARTITION_PHASE: Attribute = Attribute {
-    name: "tim.repartition.phase",
-    description: "repartition phase",
     stability: Stability::Development,
 };
 
@@ -409,22 +360,16 @@ pub static ATTRIBUTES: &[&Attribute] = &[
     &DB_OPERATION_BATCH_SIZE,
     &DB_QUERY_SUMMARY,
     &DB_OPERATION_NAME,
-    &RPC_SYSTEM_NAME,
-    &RPC_METHOD,
-    &RPC_STATUS_CODE,
     &MESSAGING_SYSTEM,
     &MESSAGING_DESTINATION_TEMPLATE,
-    &MESSAGING_PARTITION,
     &MESSAGING_BATCH_MESSAGE_COUNT,
     &MESSAGING_BODY_SIZE,
     &K8S_NAMESPACE_NAME,
     &FRAME_TYPE,
     &HOME_REMOTE,
-    &MESSAGE_SEQ,
     &PARTITION_EPOCH,
     &PARTITION_FROM,
     &DATABASE_NAME,
-    &PRESENCE_SHARD_COUNT,
     &PRESENCE_FOUND,
     &DELIVER_OUTCOME,
     &MEMBER_STATE,
@@ -445,7 +390,6 @@ pub static ATTRIBUTES: &[&Attribute] = &[
     &RECONCILE_OUTCOME,
     &RECONCILE_ACTION_COUNT,
     &REPARTITION_ID,
-    &REPARTITION_PHASE,
     &SLOT_FROM,
     &SLOT_TO,
     &DATABASE_SOURCE,

@@ -128,7 +128,7 @@ pub static WEBHOOK_LAG: Metric = Metric {
     name: "tim.webhook.lag",
     unit: "s",
     kind: MetricKind::Gauge,
-    description: "age of the oldest webhook event awaiting delivery by this node",
+    description: "age of the oldest webhook event awaiting delivery by this node, excluding deferred events",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -208,7 +208,7 @@ pub static UNDELIVERED_AGE: Metric = Metric {
     name: "tim.undelivered.age",
     unit: "s",
     kind: MetricKind::Gauge,
-    description: "age of the oldest unconfirmed delivery",
+    description: "age of the oldest unconfirmed delivery to a connected client of this node; 0 if there is none",
     attributes: &[],
     stability: Stability::Development,
 };

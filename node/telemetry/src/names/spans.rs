@@ -24,7 +24,7 @@ pub static HOME_APPEND: SpanName = SpanName {
     name: "tim.home append",
     kind: "INTERNAL",
     description: "round trip from the sender's node to the conversation's home (owner node); child of the frame span",
-    attributes: &[&HOME_REMOTE, &MESSAGE_SEQ, &ERROR_TYPE],
+    attributes: &[&HOME_REMOTE, &ERROR_TYPE],
     stability: Stability::Development,
 };
 
@@ -61,7 +61,7 @@ pub static PRESENCE_LOOKUP: SpanName = SpanName {
     name: "tim.presence lookup",
     kind: "INTERNAL",
     description: "lookup of the recipients' sessions; child of the append span",
-    attributes: &[&PRESENCE_SHARD_COUNT, &PRESENCE_FOUND],
+    attributes: &[&PRESENCE_FOUND],
     stability: Stability::Development,
 };
 
@@ -74,11 +74,11 @@ pub static DELIVER: SpanName = SpanName {
     stability: Stability::Development,
 };
 
-/// `tim.repartition`
+/// `tim.repartition STEP`
 pub static REPARTITION: SpanName = SpanName {
-    name: "tim.repartition",
+    name: "tim.repartition STEP",
     kind: "INTERNAL",
-    description: "an entire repartition",
+    description: "one repartition step: `prepare`, `mark`, `copy`, `catch-up`, `verify`, `cutover` or `clean`",
     attributes: &[
         &REPARTITION_ID,
         &SLOT_FROM,
@@ -86,15 +86,6 @@ pub static REPARTITION: SpanName = SpanName {
         &DATABASE_SOURCE,
         &DATABASE_TARGET,
     ],
-    stability: Stability::Development,
-};
-
-/// `tim.repartition step`
-pub static REPARTITION_STEP: SpanName = SpanName {
-    name: "tim.repartition step",
-    kind: "INTERNAL",
-    description: "one repartition step on a database; root span",
-    attributes: &[&REPARTITION_ID, &REPARTITION_PHASE, &ERROR_TYPE],
     stability: Stability::Development,
 };
 
@@ -154,7 +145,6 @@ pub static SPANS: &[&SpanName] = &[
     &PRESENCE_LOOKUP,
     &DELIVER,
     &REPARTITION,
-    &REPARTITION_STEP,
     &RECONCILE,
     &PASSWORD_LOOKUP,
     &ROOM_ALIGN,
