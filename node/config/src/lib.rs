@@ -22,6 +22,7 @@ mod retention;
 mod sessions;
 mod storage;
 mod telemetry;
+pub mod text;
 mod trust;
 mod users;
 mod webhooks;

@@ -1,6 +1,8 @@
 //! Reading the tree from files and environment, and saying what is wrong with it.
 
-use crate::NodeConfig;
+mod variables;
+
+use crate::{NodeConfig, text};
 use figment::Figment;
 use figment::providers::Serialized;
 use figment::value::{Dict, Value};
@@ -8,6 +10,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use tim_catalogue::{Cause, Report, configuration};
+use toml::de::DeValue;
 
 /// Renamed keys as (section, alias, current name). Each field also has a serde alias, for callers that
 /// deserialise a single document.
@@ -39,6 +42,32 @@ impl LoadError {
         Self {
             report: Report::new(cause, observed),
         }
+    }
+
+    fn with_remedy(self, remedy: &str) -> Self {
+        Self {
+            report: self.report.with_remedy(remedy),
+        }
+    }
+
+    /// A TOML error, with its line in `content`.
+    pub(crate) fn toml(place: &str, content: &str, error: &toml::de::Error) -> Self {
+        let line = text::line_at(content.as_bytes(), error.span().map_or(0, |span| span.start));
+        let reason = error.message().lines().next().unwrap_or_default();
+        if toml::de::DeTable::parse(content).is_ok() {
+            return Self::new(
+                &configuration::UNREADABLE_FILE,
+                format!("{place}:{line}: {reason}"),
+            )
+            .with_remedy("correct the reported key or value");
+        }
+        let remedy = configuration::lookalike_remedy(content, line);
+        let observed = format!("{place}:{line}: not valid TOML: {reason}");
+        Self::new(&configuration::UNREADABLE_FILE, observed).with_remedy(
+            remedy
+                .as_deref()
+                .unwrap_or("correct the TOML syntax on that line"),
+        )
     }
 
     pub(crate) fn missing(key: &str) -> Self {
@@ -85,15 +114,21 @@ pub fn load(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Result
 /// As [`load`], but for values outside their valid set.
 pub fn merge(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Result<NodeConfig, LoadError> {
     let mut figment = Figment::from(Serialized::defaults(NodeConfig::default()));
+    let variables = read_variables(environment, &figment);
+    let mut sources = Vec::new();
     for file in files {
-        figment = figment.merge(Serialized::defaults(resolve_aliases(read(file)?)));
+        let (content, tree) = read(file)?;
+        figment = figment.merge(Serialized::defaults(resolve_aliases(tree)));
+        sources.push((file.as_path(), content));
+    }
+    let mut tree = Dict::new();
+    for variable in &variables {
+        insert(&mut tree, &variable.keys, variable.value.clone());
     }
     figment
-        .merge(Serialized::globals(resolve_aliases(environment_tree(
-            environment,
-        ))))
+        .merge(Serialized::globals(resolve_aliases(tree)))
         .extract()
-        .map_err(|error| explain(&error, files))
+        .map_err(|error| explain(&error, &place_of(&error, &sources, &variables)))
 }
 
 /// Renames aliases in one source, so that it overrides earlier sources whichever name they use.
@@ -120,31 +155,27 @@ fn subsection<'a>(parent: &'a mut Dict, name: &str) -> Option<&'a mut Dict> {
     }
 }
 
-fn read(file: &Path) -> Result<Dict, LoadError> {
-    let text = std::fs::read_to_string(file).map_err(|error| {
-        LoadError::new(
-            &configuration::UNREADABLE_FILE,
-            format!("{}: {error}", file.display()),
-        )
+/// Returns a file's text and its parsed form.
+fn read(file: &Path) -> Result<(String, Dict), LoadError> {
+    let place = file.display().to_string();
+    let content = text::read(file).map_err(|error| {
+        LoadError::new(&configuration::UNREADABLE_FILE, format!("{place}: {error}"))
+            .with_remedy(text::remedy(&error))
     })?;
-    toml::from_str::<Dict>(&text).map_err(|error| {
-        let line = error.span().map_or(1, |span| {
-            text[..span.start.min(text.len())].lines().count().max(1)
-        });
-        LoadError::new(
-            &configuration::UNREADABLE_FILE,
-            format!(
-                "{}:{line}: not valid TOML: {}",
-                file.display(),
-                error.message().lines().next().unwrap_or("")
-            ),
-        )
-    })
+    let tree = toml::from_str(&content).map_err(|error| LoadError::toml(&place, &content, &error))?;
+    Ok((content, tree))
+}
+
+/// An environment variable that sets a key.
+struct Variable<'a> {
+    name: &'a str,
+    keys: Vec<String>,
+    value: Value,
 }
 
 /// Turns `TIM_STORAGE__CONNECTIONS_MAX=4` into `storage.connections_max = 4`; names without `__` are not ours.
-fn environment_tree(environment: &BTreeMap<String, String>) -> Dict {
-    let mut tree = Dict::new();
+fn read_variables<'a>(environment: &'a BTreeMap<String, String>, defaults: &Figment) -> Vec<Variable<'a>> {
+    let mut found = Vec::new();
     for (name, value) in environment {
         let Some(path) = name.strip_prefix(environment_prefix()) else {
             continue;
@@ -153,14 +184,58 @@ fn environment_tree(environment: &BTreeMap<String, String>) -> Dict {
         if keys.len() < 2 || keys.iter().any(String::is_empty) {
             continue;
         }
-        insert(&mut tree, &keys, parse_value(value));
+        let key = current_name(&keys);
+        let value = variables::parse(&key, value, defaults.find_value(&key).ok().as_ref());
+        found.push(Variable { name, keys, value });
     }
-    tree
+    found
 }
 
-fn parse_value(text: &str) -> Value {
-    // The parser of figment's own environment provider: numbers, booleans, lists in brackets, else text.
-    text.parse().unwrap_or_else(|_| Value::from(text))
+/// Joins a key's parts and resolves an alias.
+fn current_name(keys: &[String]) -> String {
+    let key = keys.join(".");
+    let renamed = ALIASES
+        .iter()
+        .find(|(section, alias, _)| key == format!("{section}.{alias}"));
+    renamed.map_or(key, |(section, _, name)| format!("{section}.{name}"))
+}
+
+/// Returns the variable, or the file and line, of the last source that sets the key at fault.
+fn place_of(error: &figment::Error, files: &[(&Path, String)], variables: &[Variable<'_>]) -> String {
+    let mut path = error.path.clone();
+    if let figment::error::Kind::UnknownField(field, _) = &error.kind
+        && path.last() != Some(field)
+    {
+        path.push(field.clone());
+    }
+    let key = format!("{}.", path.join("."));
+    let sets_key = |variable: &&Variable<'_>| {
+        let own = format!("{}.", current_name(&variable.keys));
+        own.starts_with(&key) || key.starts_with(&own)
+    };
+    if let Some(variable) = variables.iter().find(sets_key).filter(|_| !path.is_empty()) {
+        return format!("environment variable {}", variable.name);
+    }
+    let in_file =
+        |(file, content): &(&Path, String)| Some(format!("{}:{}", file.display(), line_of(content, &path)?));
+    files.iter().rev().find_map(in_file).unwrap_or_else(|| {
+        let names = files.iter().map(|(file, _)| file.display().to_string());
+        let environment = (!variables.is_empty()).then(|| "environment".to_owned());
+        names.chain(environment).collect::<Vec<_>>().join(", ")
+    })
+}
+
+fn line_of(content: &str, path: &[String]) -> Option<usize> {
+    let root = DeValue::Table(toml::de::DeTable::parse(content).ok()?.into_inner());
+    let (mut value, mut offset) = (&root, None);
+    for part in path {
+        let inner = match value {
+            DeValue::Array(_) => value.get(part.parse::<usize>().ok()?)?,
+            _ => value.get(part.as_str())?,
+        };
+        (value, offset) = (inner.get_ref(), Some(inner.span().start));
+    }
+    offset.map(|offset| text::line_at(content.as_bytes(), offset))
 }
 
 fn insert(tree: &mut Dict, keys: &[String], value: Value) {
@@ -179,18 +254,8 @@ fn insert(tree: &mut Dict, keys: &[String], value: Value) {
     tree.insert(first.clone(), Value::from(inner));
 }
 
-fn explain(error: &figment::Error, files: &[PathBuf]) -> LoadError {
+fn explain(error: &figment::Error, place: &str) -> LoadError {
     use figment::error::Kind;
-    let place = files
-        .iter()
-        .map(|file| file.display().to_string())
-        .collect::<Vec<_>>()
-        .join(", ");
-    let place = if place.is_empty() {
-        String::from("environment")
-    } else {
-        place
-    };
     let path = error.path.join(".");
     match &error.kind {
         Kind::UnknownField(field, valid) => {
@@ -224,3 +289,6 @@ fn explain(error: &figment::Error, files: &[PathBuf]) -> LoadError {
         kind => LoadError::new(&configuration::INVALID_VALUE, format!("{place}: {path}: {kind}")),
     }
 }
+
+#[cfg(test)]
+mod tests;
