@@ -3,7 +3,6 @@
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
-use tim_catalogue::configuration;
 
 /// Hexadecimal digits of a SHA-256.
 const SHA256_DIGITS: usize = 64;
@@ -163,19 +162,7 @@ impl Administrators {
     /// # Errors
     /// What is wrong with it: not TOML (`TIM-C103`), an unknown key (`TIM-C101`), a value outside its valid set (`TIM-C102`).
     pub fn parse(text: &str, place: &str) -> Result<Self, LoadError> {
-        let read: Self = toml::from_str(text).map_err(|error| {
-            let before = error.span().map_or(0, |span| span.start.min(text.len()));
-            let line = text.as_bytes()[..before]
-                .iter()
-                .filter(|byte| **byte == b'\n')
-                .count()
-                + 1;
-            let reason = error.message().lines().next().unwrap_or_default();
-            LoadError::new(
-                &configuration::UNREADABLE_FILE,
-                format!("{place}:{line}: {reason}"),
-            )
-        })?;
+        let read: Self = toml::from_str(text).map_err(|error| LoadError::toml(place, text, &error))?;
         read.validate(&format!("{place}: "))?;
         Ok(read)
     }
