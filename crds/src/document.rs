@@ -22,7 +22,7 @@ pub use problem::{Problem, Problems};
 pub use secret::Secret;
 
 use crate::{API_VERSION, GROUP, TimCluster, TimRepartition, yaml};
-use node::Node;
+use node::{Content, Node};
 
 /// Largest text that is read, in bytes; Kubernetes itself takes objects up to 1.5 MiB.
 pub const TEXT_BYTES_MAX: usize = 4 << 20;
@@ -86,8 +86,9 @@ pub fn read(file: &str, text: &str) -> Result<Documents, Problems> {
     }
     let mut documents = Documents::default();
     let mut problems = Vec::new();
-    for root in node::parse(file, text)? {
-        match document(file, &root) {
+    let roots = node::parse(file, text)?;
+    for root in roots.iter().flat_map(list_items) {
+        match document(file, root) {
             Ok(Read::Object(document)) => documents.objects.push(*document),
             Ok(Read::Skipped(skipped)) => documents.skipped.push(skipped),
             Err(found) => problems.extend(found.0),
@@ -97,6 +98,15 @@ pub fn read(file: &str, text: &str) -> Result<Documents, Problems> {
         Ok(documents)
     } else {
         Err(Problems(problems))
+    }
+}
+
+/// Returns the items of a `List`, as `kubectl get -o yaml` prints it, or else the document itself.
+fn list_items(root: &Node) -> Vec<&Node> {
+    let is_list = root.text("kind").is_some_and(|kind| kind.ends_with("List"));
+    match root.get("items").map(|items| &items.value) {
+        Some(Content::List(items)) if is_list => items.iter().flat_map(list_items).collect(),
+        _ => vec![root],
     }
 }
 

@@ -89,9 +89,13 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Vec<Node>, Problems> {
             .collect()),
         Err(error) => {
             let line = error.location().map_or(1, |location| location.line());
+            let remedy = configuration::lookalike_remedy(text, usize::try_from(line).unwrap_or(1));
             let message = format!(
-                "invalid YAML: {}",
-                first_line(&error.without_snippet().to_string())
+                "invalid YAML: {}. try: {}",
+                first_line(&error.without_snippet().to_string()),
+                remedy
+                    .as_deref()
+                    .unwrap_or("correct the YAML syntax on or before that line, and indent with spaces")
             );
             Err(Problem::new(&configuration::UNREADABLE_FILE, file, line, message).into())
         }

@@ -175,3 +175,26 @@ fn changes_are_judged_against_what_was_before() -> anyhow::Result<()> {
     assert_eq!(problems[0].cause.code, "TIM-C104");
     Ok(())
 }
+
+#[test]
+fn syntax_errors_get_advice_about_syntax() {
+    let report = read("chat.yaml", "a: [1\nb: 2").unwrap_err().0[0].report();
+    assert!(report.remedy().starts_with("correct the YAML syntax"), "{report}");
+}
+
+#[test]
+fn items_of_lists_are_read_with_their_lines() {
+    let item = "- apiVersion: timcluster.io/v1alpha1\n  kind: TimCluster\n  metadata: {name: chat}\n  spec: {replicas: 1}\n";
+    for head in [
+        "apiVersion: v1\nkind: List",
+        "apiVersion: timcluster.io/v1alpha1\nkind: TimClusterList",
+    ] {
+        let list = format!("{head}\nitems:\n{item}");
+        assert_eq!(cluster(&list).metadata.name.as_deref(), Some("chat"));
+        let misspelt = problem(&list.replace("replicas", "replica"));
+        assert!(
+            misspelt.starts_with("TIM-C101 examples/chat.yaml:7:"),
+            "{misspelt}"
+        );
+    }
+}
