@@ -88,7 +88,7 @@ impl Source {
         let mut loaded = Partial::default();
         for path in &self.files {
             let file = path.display().to_string();
-            let text = std::fs::read_to_string(path).map_err(|error| unreadable(&file, &error))?;
+            let text = tim_config::text::read(path).map_err(|error| unreadable(&file, &error))?;
             let documents = document::read(&file, &text)?;
             loaded.skipped.extend(documents.skipped);
             for document in documents.objects {
@@ -102,6 +102,7 @@ impl Source {
             }
         }
         let (cluster, origin) = self.only_one(clusters)?;
+        crate::inline::check(&cluster, &origin).map_err(Problems::from)?;
         let Partial {
             repartitions,
             secrets,
@@ -134,10 +135,13 @@ impl Source {
             return Ok((cluster, origin));
         }
         if clusters.is_empty() {
-            return Err(refused(
+            let report = Report::new(
                 &command_line::NOT_ONE_CLUSTER,
                 format!("{files}: no TimCluster found"),
-            ));
+            );
+            let remedy =
+                "specify a manifest with kind: TimCluster, or run tim up without a file to use an example";
+            return Err(SourceError::Refused(report.with_remedy(remedy)));
         }
         let names: Vec<String> = clusters
             .iter()
@@ -307,7 +311,8 @@ fn stored(secret: &Secret) -> StoredSecret {
 }
 
 fn unreadable(file: &str, error: &std::io::Error) -> SourceError {
-    refused(&configuration::UNREADABLE_FILE, format!("{file}: {error}"))
+    let report = Report::new(&configuration::UNREADABLE_FILE, format!("{file}: {error}"));
+    SourceError::Refused(report.with_remedy(tim_config::text::remedy(error)))
 }
 
 fn refused(cause: &'static tim_catalogue::Cause, observed: String) -> SourceError {

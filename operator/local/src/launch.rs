@@ -184,26 +184,26 @@ impl Launcher {
             },
         ))
     }
+}
 
-    /// Why no configuration can be made of the spec, if it cannot.
-    pub fn problem(&self, cluster: &TimCluster) -> Option<Report> {
-        let nowhere = port::loopback(0);
-        let surroundings = Surroundings {
-            client: nowhere,
-            admin: nowhere,
-            peer: nowhere,
-            seeds: Vec::new(),
-            data_directory: PathBuf::new(),
-            keyring_file: PathBuf::new(),
-            storage_key_file: PathBuf::new(),
-            administrator_token_file: None,
-            tls_directory: PathBuf::new(),
-            dsn_directory: PathBuf::new(),
-            certificates: BTreeMap::new(),
-            node: None,
-        };
-        render(&for_this_machine(cluster), &surroundings).err()
-    }
+/// Why no configuration can be made of the spec, if it cannot.
+pub(crate) fn configuration_problem(cluster: &TimCluster) -> Option<Report> {
+    let nowhere = port::loopback(0);
+    let surroundings = Surroundings {
+        client: nowhere,
+        admin: nowhere,
+        peer: nowhere,
+        seeds: Vec::new(),
+        data_directory: PathBuf::new(),
+        keyring_file: PathBuf::new(),
+        storage_key_file: PathBuf::new(),
+        administrator_token_file: None,
+        tls_directory: PathBuf::new(),
+        dsn_directory: PathBuf::new(),
+        certificates: BTreeMap::new(),
+        node: None,
+    };
+    render(&for_this_machine(cluster), &surroundings).err()
 }
 
 /// Names the program in its present form: a rebuilt one is another image.

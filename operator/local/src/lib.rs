@@ -11,6 +11,7 @@ pub mod directory;
 pub mod documents;
 pub mod event;
 pub mod file;
+mod inline;
 pub mod launch;
 pub mod load;
 pub mod lock;

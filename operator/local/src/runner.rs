@@ -193,11 +193,6 @@ impl Runner {
         self.launcher.use_certificates(folders);
     }
 
-    /// Why no configuration can be made of the spec, if it cannot.
-    pub fn configuration_problem(&self, cluster: &TimCluster) -> Option<Report> {
-        self.launcher.problem(cluster)
-    }
-
     /// Forgets the volume of a node that does not run.
     ///
     /// # Errors

@@ -75,16 +75,17 @@ fn an_insisted_port_that_is_taken_is_refused_naming_the_process() {
 
 #[test]
 fn a_mistake_in_the_configuration_shows_before_any_node_starts() {
-    let folder = tempfile::tempdir().unwrap();
-    let launcher = launcher(folder.path(), None);
-    assert_eq!(launcher.problem(&cluster()), None);
+    assert_eq!(configuration_problem(&cluster()), None);
     let mut configured = cluster();
     configured
         .spec
         .config
         .inline
         .insert("sessions".into(), serde_json::json!({"nonsense": 1}));
-    assert_eq!(launcher.problem(&configured).unwrap().cause().code, "TIM-C101");
+    assert_eq!(
+        configuration_problem(&configured).unwrap().cause().code,
+        "TIM-C101"
+    );
 }
 
 #[test]

@@ -35,7 +35,7 @@ impl Supervisor {
             now: Timestamp::now(),
             default_image: self.image.clone(),
             shared_disk: true,
-            config_problem: self.runner.configuration_problem(&cluster),
+            config_problem: crate::launch::configuration_problem(&cluster),
             secrets: self.secrets.clone(),
             databases: databases::as_observed(&self.places),
             listener_certificates: issued.observed,

@@ -1,0 +1,95 @@
+//! Checks `spec.config.inline` as the nodes will, and finds the line of the key at fault.
+
+use crate::launch::configuration_problem;
+use serde_json::{Value, json};
+use tim_catalogue::Report;
+use tim_crds::TimCluster;
+use tim_crds::document::{Origin, Problem};
+
+const INLINE: &str = "spec.config.inline";
+
+/// # Errors
+/// The nodes would refuse the configuration.
+pub(crate) fn check(cluster: &TimCluster, origin: &Origin) -> Result<(), Problem> {
+    let Some(report) = configuration_problem(cluster) else {
+        return Ok(());
+    };
+    let keys = keys_at_fault(cluster, &report).join(".");
+    let reason = report.observed();
+    let reason = reason.strip_prefix(&format!("{INLINE}: ")).unwrap_or(reason);
+    let message = match reason.contains(&keys) {
+        true => format!("{INLINE}: {reason}. try: {}", report.remedy()),
+        false => format!("{INLINE}: {keys}: {reason}. try: {}", report.remedy()),
+    };
+    Err(origin.problem(report.cause(), &format!("{INLINE}.{keys}"), message))
+}
+
+/// Returns the path of the innermost key that causes the same report on its own.
+fn keys_at_fault(cluster: &TimCluster, report: &Report) -> Vec<String> {
+    let inline = json!(cluster.spec.config.inline);
+    let mut path: Vec<String> = Vec::new();
+    let mut section = &inline;
+    let reproduces = |path: &[String], key: &str, value: &Value| {
+        let alone = path
+            .iter()
+            .rfold(json!({key: value}), |inner, key| json!({key: inner}));
+        let mut reduced = cluster.clone();
+        reduced.spec.config.inline = serde_json::from_value(alone).unwrap_or_default();
+        configuration_problem(&reduced).as_ref() == Some(report)
+    };
+    while let Some(entries) = section.as_object()
+        && let Some((key, value)) = entries.iter().find(|(key, value)| reproduces(&path, key, value))
+    {
+        path.push(key.clone());
+        section = value;
+    }
+    path
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::documents::Source;
+
+    const HEAD: &str = "apiVersion: timcluster.io/v1alpha1\nkind: TimCluster\nmetadata: {name: chat}\n\
+                        spec:\n  config:\n    inline:\n      sessions: {per_account_max: 3}\n";
+
+    #[test]
+    fn mistakes_are_refused_with_file_line_and_key() {
+        let directory = tempfile::tempdir().unwrap();
+        let source = Source {
+            files: vec![directory.path().join("chat.yaml")],
+            replicas: None,
+        };
+        for (inline, code, line, key) in [
+            ("limits.nope: 1", "TIM-C101", 8, "limits.nope"),
+            (
+                "limits:\n        connections_max: 5\n        nope: 1",
+                "TIM-C101",
+                10,
+                "limits.nope",
+            ),
+            ("node:\n        zone: 1", "TIM-C102", 9, "node.zone"),
+            (
+                "telemetry:\n        trace_ratio: 7",
+                "TIM-C102",
+                9,
+                "telemetry.trace_ratio",
+            ),
+            ("node.cluster_id: other", "TIM-C102", 8, "node.cluster_id"),
+            (
+                "webhooks:\n        url: http://127.0.0.1/",
+                "TIM-C105",
+                9,
+                "webhooks.secret_file",
+            ),
+        ] {
+            std::fs::write(&source.files[0], format!("{HEAD}      {inline}\n")).unwrap();
+            let error = source.load().unwrap_err().to_string();
+            let place = format!("chat.yaml:{line}:");
+            assert!(
+                error.starts_with(code) && error.contains(&place) && error.contains(key),
+                "{error}"
+            );
+        }
+    }
+}
