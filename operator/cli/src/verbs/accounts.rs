@@ -125,6 +125,14 @@ async fn import(
         ..AccountsDocument::default()
     };
     let mut batches = Batches::new(input);
+    let encoding = batches.wide_encoding().await;
+    if let Some(encoding) = encoding.map_err(|error| stopped(&batches, &error.to_string()))? {
+        let name = encoding.name();
+        return Err(
+            Failure::usage(format!("the input is encoded in {name}, not UTF-8"))
+                .remedy(format!("iconv -f {name} -t UTF-8 FILE | tim accounts import -")),
+        );
+    }
     while let Some(batch) = batches
         .next()
         .await
@@ -213,8 +221,7 @@ async fn endpoint(global: &Global, arguments: &AccountsArguments) -> Outcome<End
         },
     };
     let file = &place.token_file;
-    let token = tokio::fs::read_to_string(file)
-        .await
+    let token = tim_config::text::read(file)
         .map_err(|error| Failure::usage(format!("--token-file {}: {error}", file.display())))?;
     Endpoint::new(&place.url, token.trim(), place.trust)
 }

@@ -3,6 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use tim_client::wire::StoredPassword;
+use tim_config::text::{UTF8_BOM, WideEncoding};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 
 /// Lines of one batch: each is a transaction at the node, and a call has 15 seconds there.
@@ -55,6 +56,11 @@ impl Batches {
         }
     }
 
+    /// Detects input in UTF-16 or UTF-32, without consuming any.
+    pub(super) async fn wide_encoding(&mut self) -> std::io::Result<Option<WideEncoding>> {
+        Ok(WideEncoding::detect(self.input.fill_buf().await?))
+    }
+
     /// Lines that were read so far.
     pub(super) fn read(&self) -> u64 {
         self.number
@@ -74,7 +80,8 @@ impl Batches {
                     None => break,
                 },
             };
-            let line_bytes = line.trim_ascii();
+            // Concatenated files have a byte order mark on later lines too.
+            let line_bytes = line.strip_prefix(UTF8_BOM).unwrap_or(&line).trim_ascii();
             if line_bytes.is_empty() {
                 continue;
             }
@@ -130,6 +137,14 @@ fn check(line: &[u8]) -> Result<(), String> {
     if line.len() > LINE_BYTES_MAX {
         return Err(format!("longer than {LINE_BYTES_MAX} bytes"));
     }
+    if std::str::from_utf8(line).is_err() {
+        return Err("not valid UTF-8; save the file as UTF-8".to_owned());
+    }
+    if !line.starts_with(b"{") {
+        return Err(
+            "not a JSON object; write one account per line (jq -c '.[]' converts an array)".to_owned(),
+        );
+    }
     let line: Line = serde_json::from_slice(line).map_err(|error| {
         // The place in the line; of the line itself there is only one.
         error.to_string().replace(" at line 1 column", " at column")
@@ -183,6 +198,19 @@ mod tests {
         assert!(told[1].1.contains("passwrdHash"), "{told:?}");
         assert!(told[2].1.contains("longer than"), "{told:?}");
         assert!(!format!("{told:?}").contains("secret"), "no content is told");
+    }
+
+    #[tokio::test]
+    async fn byte_order_marks_are_skipped_and_utf16_is_detected() {
+        let good = r#"{"name": "bob", "passwordHash": "-8617911111022407800"}"#;
+        let text = format!("\u{feff}{good}\r\n\u{feff}{good}\r\n");
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(
+            batches(text).await[0].body,
+            format!("{good}\n{good}\n").into_bytes()
+        );
+        let mut wide = Batches::new(Box::new(std::io::Cursor::new(utf16)));
+        assert_eq!(wide.wide_encoding().await.unwrap(), Some(WideEncoding::Utf16Le));
     }
 
     #[tokio::test]
