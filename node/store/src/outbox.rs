@@ -168,12 +168,18 @@ pub struct Event {
     pub id: [u8; 16],
     /// When it happened, in Unix nanoseconds.
     pub at_ns: i64,
-    /// What has happened; nothing when this version does not understand it.
+    /// What has happened; nothing when the row is damaged or this version does not understand it.
     pub happened: Option<Happened>,
     slot: Slot,
 }
 
 impl Event {
+    /// Returns the time and ID, by which the outbox is ordered.
+    #[must_use]
+    pub fn position(&self) -> (i64, [u8; 16]) {
+        (self.at_ns, self.id)
+    }
+
     /// Where it stands: events about one account, or in one conversation, have the same slot.
     #[must_use]
     pub fn slot(&self) -> Slot {
@@ -239,9 +245,22 @@ impl Database {
     /// # Errors
     /// Any of the database.
     pub async fn waiting_events(&self, to: Recipient, limit: u32) -> Result<Vec<Event>, StoreError> {
+        self.waiting_events_after(to, None, limit).await
+    }
+
+    /// Like [`Self::waiting_events`], but starts after an [`Event::position`].
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn waiting_events_after(
+        &self,
+        to: Recipient,
+        after: Option<(i64, [u8; 16])>,
+        limit: u32,
+    ) -> Result<Vec<Event>, StoreError> {
         self.transact(Access::Read, &move |transaction| {
             Box::pin(async move {
-                let events = transaction.events_of(to.code(), None, limit).await?;
+                let events = transaction.events_of(to.code(), after, limit).await?;
                 Ok((transaction, events))
             })
         })
@@ -298,11 +317,12 @@ impl Database {
         let id = read::key(row, 1).map_err(error)?;
         let at_ns = row.try_get_by_index::<i64>(2).map_err(error)?;
         let sealed = row.try_get_by_index::<Vec<u8>>(3).map_err(error)?;
-        let plain = self.open_sealed(place(&[&id]), sealed)?;
+        // One damaged row must not make the rows around it unreadable.
+        let plain = self.open_sealed(place(&[&id]), sealed).ok();
         Ok(Event {
             id,
             at_ns,
-            happened: postcard::from_bytes(&plain).ok(),
+            happened: plain.and_then(|plain| postcard::from_bytes(&plain).ok()),
             slot: Slot(slot.max(0) as u32),
         })
     }
@@ -326,7 +346,7 @@ impl Transaction {
     async fn events_of(
         &self,
         target: i64,
-        after: Option<&Event>,
+        after: Option<(i64, [u8; 16])>,
         limit: u32,
     ) -> Result<Vec<Event>, StoreError> {
         let ranges = ranges_here(&self.all_fences().await?);
@@ -336,9 +356,9 @@ impl Transaction {
         let mut values: Vec<Value> = vec![target.into()];
         let mut text =
             String::from("SELECT slot, event, made_ns, sealed FROM tim_outbox WHERE target = ? AND sent = 0");
-        if let Some(after) = after {
+        if let Some((at_ns, id)) = after {
             text.push_str(" AND made_ns >= ? AND (made_ns > ? OR event > ?)");
-            values.extend([after.at_ns.into(), after.at_ns.into(), after.id.to_vec().into()]);
+            values.extend([at_ns.into(), at_ns.into(), id.to_vec().into()]);
         }
         // Before the limit is counted, else old rows of a range that moves would hide all others.
         if ranges != [(Slot(0), Slot(SLOT_COUNT))] {

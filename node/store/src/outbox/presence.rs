@@ -77,7 +77,9 @@ impl Database {
     pub async fn held_for_online(&self, after: Option<&Event>, limit: u32) -> Result<Vec<Event>, StoreError> {
         self.transact(Access::Read, &move |transaction| {
             Box::pin(async move {
-                let held = transaction.events_of(HELD_FOR_ONLINE, after, limit).await?;
+                let held = transaction
+                    .events_of(HELD_FOR_ONLINE, after.map(Event::position), limit)
+                    .await?;
                 Ok((transaction, held))
             })
         })
