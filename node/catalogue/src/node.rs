@@ -201,7 +201,7 @@ pub static WEBHOOK_FAILS: Cause = Cause {
     reason: "WebhookFails",
     what: "Webhook delivery failed.",
     why: "The endpoint timed out or returned an error, or the signing secret is unreadable.",
-    meaning: "Events are queued in the databases, where they use space, and are retried. The oldest are dropped only if webhooks.waiting_max is set. Messaging continues.",
+    meaning: "Events are queued in the databases, where they use space, and are retried. Beyond webhooks.waiting_max, the oldest are dropped. Messaging continues.",
     remedy: "check the endpoint's log, webhooks.url and webhooks.secret_file",
     severity: Severity::Retried,
 };
@@ -213,7 +213,7 @@ pub static WEBHOOK_BEHIND: Cause = Cause {
     reason: "WebhookBehind",
     what: "Webhook delivery is falling behind.",
     why: "The endpoint responds slowly or is catching up after a long outage.",
-    meaning: "Events are queued in the databases, where they use space. None are lost, and messaging continues.",
+    meaning: "Events are queued in the databases, where they use space. Beyond webhooks.waiting_max, the oldest are dropped. Messaging continues.",
     remedy: "monitor tim.webhook.lag; if it grows, make the endpoint respond before it processes events, raise webhooks.batch_max, or list fewer webhooks.events",
     severity: Severity::Retried,
 };
@@ -300,6 +300,16 @@ pub static INVALID_PROXY_HEADER: Cause = Cause {
     meaning: "The connection was closed. The node logs this at most once a minute per listener.",
     remedy: "configure the proxy to send PROXY protocol version 1 or 2",
     severity: Severity::Stays,
+/// Some webhook events keep failing while others are accepted.
+pub static WEBHOOK_EVENTS_DEFERRED: Cause = Cause {
+    code: "TIM-N165",
+    name: "webhook_events_deferred",
+    reason: "WebhookEventsDeferred",
+    what: "Some webhook events cannot be delivered.",
+    why: "The endpoint keeps failing on these events although it accepts others, or this node cannot decode them.",
+    meaning: "The events stay queued and are retried one by one. Later events are delivered before them. Messaging continues.",
+    remedy: "find the event's ID in the endpoint's log, and make the endpoint return 2xx even for events that it discards",
+    severity: Severity::Retried,
 };
 
 /// Every cause of this class, by number.
@@ -329,4 +339,5 @@ pub(crate) static ALL: &[&Cause] = &[
     &LISTENER_CERTIFICATE_EXPIRED,
     &USER_RECORD_UNUSABLE,
     &INVALID_PROXY_HEADER,
+    &WEBHOOK_EVENTS_DEFERRED,
 ];
