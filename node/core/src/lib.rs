@@ -23,6 +23,7 @@
 //!
 //! The same machines run in the node and, with virtual time, in `tim-simulator`.
 
+pub mod backlog;
 pub mod control;
 pub mod conversation;
 pub mod cursor_sets;
@@ -43,3 +44,4 @@ pub mod stream;
 pub mod submit;
 pub mod time;
 pub mod view;
+pub mod webhook;
