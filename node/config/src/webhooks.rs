@@ -42,8 +42,8 @@ pub struct Webhooks {
     pub timeout_millis: u64,
     /// Maximum events per request to `url`. Batches fill only when there is a backlog.
     pub batch_max: u32,
-    /// Maximum queued events per database and endpoint. At the limit, the oldest are dropped. If 0, none are dropped
-    /// and the backlog can use unlimited database space.
+    /// Maximum queued events per database and endpoint. At the limit, the oldest are dropped and a warning is logged.
+    /// If 0, none are dropped and the backlog can use unlimited database space.
     pub waiting_max: u32,
 }
 
@@ -62,7 +62,7 @@ impl Default for Webhooks {
             login_states_url: String::new(),
             timeout_millis: 5_000,
             batch_max: 1_000,
-            waiting_max: 0,
+            waiting_max: 1_000_000,
         }
     }
 }

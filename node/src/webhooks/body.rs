@@ -9,7 +9,21 @@ use tim_wire::{Encoding, WireStruct};
 
 /// Several events for the webhook.
 pub(super) fn batch(cluster: &str, events: &[Event]) -> Vec<u8> {
-    let events: Vec<Value> = events.iter().filter_map(event).collect();
+    envelope(cluster, &events.iter().filter_map(event).collect::<Vec<_>>())
+}
+
+/// A batch of one message event without its content. Returns `None` if the event has no content.
+pub(super) fn without_content(cluster: &str, oversized: &Event) -> Option<Vec<u8>> {
+    let mut event = event(oversized)?;
+    let message = event
+        .get_mut("message")
+        .filter(|message| !message["content"].is_null())?;
+    message["content"] = Value::Null;
+    message["contentOmitted"] = Value::Bool(true);
+    Some(envelope(cluster, &[event]))
+}
+
+fn envelope(cluster: &str, events: &[Value]) -> Vec<u8> {
     json!({"cluster": cluster, "events": events})
         .to_string()
         .into_bytes()

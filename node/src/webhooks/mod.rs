@@ -3,7 +3,7 @@
 //! What they are owed stands in the outbox of each database: of a message since its own transaction, so neither is there
 //! without the other. Per database and address one node, chosen by rendezvous hashing, hands over the oldest events,
 //! and removes them when they were accepted; when another node takes its place, or an answer was lost, events are handed
-//! over again under the same id.
+//! over again under the same id. [`tim_core::webhook`] decides which events each request carries.
 
 mod body;
 mod request;
@@ -12,7 +12,7 @@ mod sender;
 pub(crate) use sender::{is_our_turn, run};
 
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_config::{WebhookEvent, shown_address};
@@ -27,21 +27,29 @@ const BEHIND_AFTER: Duration = Duration::from_secs(600);
 pub(crate) struct Webhooks {
     config: tim_config::Webhooks,
     /// What waits for this node to hand it over.
-    waiting: Mutex<HashMap<(DatabaseName, Recipient), Waiting>>,
+    waiting: Mutex<BTreeMap<(DatabaseName, Recipient), Waiting>>,
 }
 
 /// The events of one database for one address.
-#[derive(Debug)]
+#[derive(Debug, Clone, Default)]
 struct Waiting {
-    /// When the oldest happened, in Unix nanoseconds.
-    oldest_ns: i64,
+    /// When the oldest event that is not deferred happened, in Unix nanoseconds.
+    oldest_ns: Option<i64>,
     /// Why the last request was not accepted.
     refusal: Option<String>,
+    /// Why events are deferred, if any are.
+    deferred: Option<String>,
 }
 
 impl Waiting {
+    fn is_empty(&self) -> bool {
+        self.oldest_ns.is_none() && self.deferred.is_none()
+    }
+
     fn is_behind(&self) -> bool {
-        let waited = crate::clock::wall_ns().saturating_sub(self.oldest_ns);
+        let waited = self
+            .oldest_ns
+            .map_or(0, |oldest| crate::clock::wall_ns().saturating_sub(oldest));
         u128::try_from(waited).is_ok_and(|waited| waited > BEHIND_AFTER.as_nanos())
     }
 }
@@ -92,18 +100,15 @@ impl Webhooks {
     }
 
     /// Notes what waits in a database for an address, or that nothing does; what is wrong with the address, by all databases.
-    fn note(&self, database: &DatabaseName, to: Recipient, now: Option<Waiting>) -> Option<Report> {
+    fn note(&self, database: &DatabaseName, to: Recipient, now: Waiting) -> Option<Report> {
         let mut all = self.waiting.lock();
-        match now {
-            Some(now) => drop(all.insert((database.clone(), to), now)),
-            None => drop(all.remove(&(database.clone(), to))),
-        }
+        all.insert((database.clone(), to), now);
         let place = match to {
             Recipient::Webhook => (&self.config.url, "url"),
             Recipient::LoginStates => (&self.config.login_states_url, "login_states_url"),
         };
         let place = format!("{} (webhooks.{})", shown_address(place.0), place.1);
-        let mut behind = None;
+        let (mut behind, mut deferred) = (None, None);
         for (_, waiting) in all.iter().filter(|((_, other), _)| *other == to) {
             if let Some(refusal) = &waiting.refusal {
                 let observed = format!("{place}: {refusal}");
@@ -114,8 +119,14 @@ impl Webhooks {
                 let observed = format!("{place}: events have been queued for more than {minutes} minutes");
                 behind = Some(Report::new(&causes::WEBHOOK_BEHIND, observed));
             }
+            if let Some(cause) = &waiting.deferred {
+                deferred = Some(Report::new(
+                    &causes::WEBHOOK_EVENTS_DEFERRED,
+                    format!("{place}: {cause}"),
+                ));
+            }
         }
-        behind
+        behind.or(deferred)
     }
 
     /// How long the oldest event that this node has to hand over has waited, in seconds.
@@ -124,7 +135,7 @@ impl Webhooks {
             .waiting
             .lock()
             .values()
-            .map(|waiting| waiting.oldest_ns)
+            .filter_map(|waiting| waiting.oldest_ns)
             .min();
         let waited = oldest.map_or(0, |oldest| crate::clock::wall_ns().saturating_sub(oldest));
         u64::try_from(waited / 1_000_000_000).unwrap_or(0)

@@ -7,9 +7,28 @@ use http_body_util::Full;
 use hyper::{Method, Request};
 use std::path::Path;
 use std::time::Duration;
+use tim_core::webhook::Failure;
 
 /// Longest secret that is read.
 const SECRET_BYTES_MAX: usize = 4_096;
+
+/// Why a request was not accepted.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Refusal {
+    #[error("returned {0}")]
+    Status(u16),
+    #[error("{0}")]
+    NoResponse(String),
+}
+
+impl Refusal {
+    pub(super) fn failure(&self) -> Failure {
+        match self {
+            Self::Status(status) => Failure::of_status(*status),
+            Self::NoResponse(_) => Failure::Unavailable,
+        }
+    }
+}
 
 /// Posts events; cheap to clone.
 #[derive(Debug, Clone)]
@@ -26,7 +45,7 @@ impl Poster {
         url: &str,
         headers: Vec<(&'static str, String)>,
         body: Vec<u8>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Refusal> {
         let mut request = Request::builder()
             .method(Method::POST)
             .uri(url)
@@ -36,12 +55,13 @@ impl Poster {
             request = request.header(name, value);
         }
         let request = request.body(Full::new(Bytes::from(body)));
-        let request = request.map_err(|error| format!("cannot build the request: {error}"))?;
-        let answer = self.0.send(request).await?;
+        let request =
+            request.map_err(|error| Refusal::NoResponse(format!("cannot build the request: {error}")))?;
+        let answer = self.0.send(request).await.map_err(Refusal::NoResponse)?;
         // A redirection is not followed: what is signed for one address is for nobody else.
         match answer.status() {
             status if status.is_success() => Ok(()),
-            status => Err(format!("returned {}", status.as_u16())),
+            status => Err(Refusal::Status(status.as_u16())),
         }
     }
 }

@@ -1,29 +1,30 @@
-//! Handing over: per database and address one loop, which does something only on the node whose turn it is.
+//! Delivers events: one loop per database and endpoint, which is active only on the node that owns the outbox.
 
-use super::request::{Poster, secret, signature};
+use super::request::{Poster, Refusal, secret, signature};
 use super::{Waiting, body, name};
 use crate::board::{Effect, Place};
 use crate::node::Node;
+use crate::random::jittered_ms;
 use futures::StreamExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tim_catalogue::node as causes;
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::placement;
+use tim_core::webhook::{Kind, Outcome, POLL_MS, Schedule, Step, backoff_ms};
 use tim_store::{Event, Happened, MAX_EVENTS_READ, Recipient};
 
-/// How often an outbox that was empty is looked at, and whose turn it is.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// First wait after events were not accepted; doubles up to the longest.
-const RETRY_MIN: Duration = Duration::from_millis(500);
-const RETRY_MAX: Duration = Duration::from_secs(60);
-/// Events in a request while none pile up, and how large a request grows while they do, in bytes.
-const BATCH_FIRST: u32 = 100;
-const REQUEST_BYTES: usize = 1 << 20;
 /// Requests side by side where each holds one event.
 const STATES_AT_ONCE: usize = 8;
-/// How often it is counted whether more wait than may, while any do.
+/// How often the length of a non-empty outbox is checked against `webhooks.waiting_max`.
 const COUNT_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum events that are dropped after one count.
+const EXCESS_MAX: u32 = 100_000;
+const CONTENT_TOO_LARGE: u16 = 413;
+
+/// An event's place in the outbox: its time and ID.
+type Position = (i64, [u8; 16]);
 
 /// Hands over what the outboxes hold, until the process ends.
 pub(crate) async fn run(node: Arc<Node>) {
@@ -49,7 +50,7 @@ pub(crate) async fn run(node: Arc<Node>) {
                 }
             }
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
     }
 }
 
@@ -68,110 +69,155 @@ struct Outbox {
     to: Recipient,
 }
 
-/// What became of a turn.
-struct Handed {
-    /// As many events as asked for were waiting.
-    is_full: bool,
-    /// Size of the request.
-    bytes: usize,
+async fn pause(millis: u64) {
+    if millis > 0 {
+        tokio::time::sleep(Duration::from_millis(jittered_ms(millis))).await;
+    }
 }
 
 impl Outbox {
     async fn serve(self) {
-        let (mut wait, mut counted, mut batch) = (RETRY_MIN, Instant::now(), BATCH_FIRST);
         loop {
-            let turn = if is_our_turn(&self.node, &self.database) {
-                self.turn(batch).await
-            } else {
-                self.rests();
-                Ok(None)
-            };
-            // Also of an address that accepts all, but slower than events come.
-            if !matches!(turn, Ok(None)) && counted.elapsed() >= COUNT_INTERVAL {
+            self.deliver().await;
+            self.show(Waiting::default());
+            pause(POLL_MS).await;
+        }
+    }
+
+    /// Returns when another node owns the outbox.
+    async fn deliver(&self) {
+        let mut schedule = Schedule::new(self.node.config.webhooks.batch_max.min(MAX_EVENTS_READ));
+        let (mut waiting, mut counted, mut errors) = (Waiting::default(), Instant::now(), 0);
+        loop {
+            let (due, step) = schedule.next_step();
+            pause(due.since_ms(crate::clock::now())).await;
+            if !is_our_turn(&self.node, &self.database) {
+                return;
+            }
+            let outcome = self.step(step, &mut waiting).await;
+            if let Some(outcome) = outcome {
+                errors = 0;
+                schedule.finish(crate::clock::now(), step.kind, outcome);
+            }
+            if !schedule.has_deferred() {
+                waiting.deferred = None;
+            }
+            self.show(waiting.clone());
+            if !waiting.is_empty() && counted.elapsed() >= COUNT_INTERVAL {
+                self.drop_excess().await;
                 counted = Instant::now();
-                self.give_up_oldest().await;
             }
-            batch = next_batch(batch, &turn).min(self.batch_max());
-            let pause = pause(
-                turn.map(|handed| handed.is_some_and(|handed| handed.is_full)),
-                &mut wait,
-            );
-            if !pause.is_zero() {
-                let millis = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
-                tokio::time::sleep(Duration::from_millis(crate::random::jittered_ms(millis))).await;
+            if outcome.is_none() {
+                pause(backoff_ms(errors)).await;
+                errors = errors.saturating_add(1);
             }
         }
     }
 
-    fn batch_max(&self) -> u32 {
-        self.node.config.webhooks.batch_max.min(MAX_EVENTS_READ)
-    }
-
-    /// Hands over the oldest events, at most so many; nothing when none waits.
-    async fn turn(&self, batch: u32) -> Result<Option<Handed>, ()> {
+    /// Runs a step and updates `waiting`. Returns `None` if the database or the secret cannot be read.
+    async fn step(&self, step: Step<Position>, waiting: &mut Waiting) -> Option<Outcome<Position>> {
         if self.node.databases.trouble_at(&self.database).is_some() {
-            // Told elsewhere.
-            return Err(());
+            // Reported elsewhere.
+            return None;
         }
-        let database = self
-            .node
-            .databases
-            .store()
-            .database(&self.database)
-            .map_err(drop)?;
-        let batch = batch.min(self.batch_max());
-        let waiting = database.waiting_events(self.to, batch).await.map_err(drop)?;
-        let is_full = waiting.len() >= batch as usize;
-        // What a newer version has written waits for a node of that version.
-        let events: Vec<Event> = waiting
-            .into_iter()
-            .filter(|event| event.happened.is_some())
-            .collect();
-        let Some(oldest_ns) = events.first().map(|oldest| oldest.at_ns) else {
-            self.rests();
-            return Ok(None);
+        let database = self.node.databases.store().database(&self.database).ok()?;
+        let read = database
+            .waiting_events_after(self.to, step.after, step.limit)
+            .await;
+        let mut events = read.ok()?;
+        events.retain(|event| step.until.is_none_or(|until| event.position() <= until));
+        if step.kind == Kind::Head {
+            waiting.oldest_ns = events.first().map(|oldest| oldest.at_ns);
+            waiting.refusal.take_if(|_| events.is_empty());
+        }
+        let Some(last_read) = events.last().map(Event::position) else {
+            return Some(Outcome::Empty);
         };
-        let (accepted, answer) = self.hand_over(events).await;
+        if step.kind == Kind::Peek {
+            return Some(Outcome::Found);
+        }
+        let first_id = body::id(events.first()?);
+        events.retain(|event| event.happened.is_some());
+        let Some(last) = events.last().map(Event::position) else {
+            waiting.deferred = Some(format!(
+                "event {first_id} is damaged or was written by a newer version"
+            ));
+            return Some(Outcome::Unreadable { last: last_read });
+        };
+        let file = &self.node.config.webhooks.secret_file;
+        let secret = match file.as_os_str().is_empty() {
+            true => None,
+            false => Some(
+                secret(file)
+                    .await
+                    .map_err(|reason| waiting.refusal = Some(reason))
+                    .ok()?,
+            ),
+        };
+        let count = u32::try_from(events.len()).unwrap_or(u32::MAX);
+        let (accepted, answer) = match self.to {
+            Recipient::Webhook => self.send_batch(events, secret.as_deref()).await,
+            Recipient::LoginStates => self.send_states(events, secret.as_deref(), step.kind).await,
+        };
         if !accepted.is_empty() {
-            database.remove_events(&accepted).await.map_err(drop)?;
+            database.remove_events(&accepted).await.ok()?;
             self.node
                 .metrics
                 .webhook_events(accepted.len() as u64, "accepted");
         }
-        let refusal = answer.as_ref().err().cloned();
-        self.show(Some(Waiting { oldest_ns, refusal }));
-        answer.map(|bytes| Some(Handed { is_full, bytes })).map_err(drop)
-    }
-
-    /// Which of the events were accepted; how many bytes the largest request had, or why not all were.
-    async fn hand_over(&self, events: Vec<Event>) -> (Vec<Event>, Result<usize, String>) {
-        let config = &self.node.config.webhooks;
-        let secret = match config.secret_file.as_os_str().is_empty() {
-            true => None,
-            false => match secret(&config.secret_file).await {
-                Ok(secret) => Some(secret),
-                Err(trouble) => return (Vec::new(), Err(trouble)),
-            },
-        };
-        match self.to {
-            Recipient::Webhook => {
-                let body = body::batch(&self.node.config.node.cluster_id, &events);
-                let bytes = body.len();
-                match self.post(&config.url, secret.as_deref(), Vec::new(), body).await {
-                    Ok(()) => (events, Ok(bytes)),
-                    Err(trouble) => (Vec::new(), Err(trouble)),
-                }
+        let reason = answer.as_ref().err().map(ToString::to_string);
+        match (step.kind, reason) {
+            (Kind::Head, reason) => waiting.refusal = reason,
+            // Only the first cause is kept, so that the status and the log do not change with every retry.
+            (Kind::Retry, Some(reason)) => {
+                waiting
+                    .deferred
+                    .get_or_insert_with(|| format!("event {first_id}: {reason}"));
             }
-            Recipient::LoginStates => self.hand_over_states(events, secret.as_deref()).await,
+            _ => {}
         }
+        Some(match answer {
+            Ok(bytes) => Outcome::Accepted { last, count, bytes },
+            Err(refusal) => Outcome::Failed {
+                last,
+                count,
+                failure: refusal.failure(),
+            },
+        })
     }
 
-    /// One request each, those of one account one after the other.
-    async fn hand_over_states(
+    /// Returns the accepted events, and the request's size or why it failed.
+    async fn send_batch(
         &self,
         events: Vec<Event>,
         secret: Option<&[u8]>,
-    ) -> (Vec<Event>, Result<usize, String>) {
+    ) -> (Vec<Event>, Result<usize, Refusal>) {
+        let (config, cluster) = (&self.node.config.webhooks, &self.node.config.node.cluster_id);
+        let mut answer = self
+            .post(&config.url, secret, Vec::new(), body::batch(cluster, &events))
+            .await;
+        if let (Err(Refusal::Status(CONTENT_TOO_LARGE)), [event]) = (&answer, events.as_slice())
+            && let Some(body) = body::without_content(cluster, event)
+        {
+            answer = self.post(&config.url, secret, Vec::new(), body).await;
+            if answer.is_ok() {
+                self.node.metrics.webhook_events(1, "content_omitted");
+                tracing::warn!(
+                    event = body::id(event),
+                    "the webhook endpoint returned 413, so the event was delivered without its content"
+                );
+            }
+        }
+        (if answer.is_ok() { events } else { Vec::new() }, answer)
+    }
+
+    /// One request each, those of one account one after the other.
+    async fn send_states(
+        &self,
+        events: Vec<Event>,
+        secret: Option<&[u8]>,
+        kind: Kind,
+    ) -> (Vec<Event>, Result<usize, Refusal>) {
         let mut by_account: BTreeMap<Slot, Vec<Event>> = BTreeMap::new();
         for event in events {
             by_account.entry(event.slot()).or_default().push(event);
@@ -180,7 +226,7 @@ impl Outbox {
             let mut accepted = Vec::with_capacity(events.len());
             for event in events {
                 if let Some(body) = body::login_state(&event)
-                    && !self.is_outdated(&event).await
+                    && !self.is_outdated(&event, kind).await
                 {
                     let headers = vec![("tim-event-id", body::id(&event))];
                     let url = &self.node.config.webhooks.login_states_url;
@@ -200,123 +246,71 @@ impl Outbox {
 
     /// Whether who had gone is back. A backend of tim 2.0 forgets whom it hears to have gone, and has begun to remember a user again
     /// before the login that brings them back.
-    async fn is_outdated(&self, event: &Event) -> bool {
-        match &event.happened {
-            Some(Happened::Presence {
-                account,
-                online: false,
-            }) => !self.node.look_up(account).await.is_empty(),
-            _ => false,
+    async fn is_outdated(&self, event: &Event, kind: Kind) -> bool {
+        let Some(Happened::Presence { account, online }) = &event.happened else {
+            return false;
+        };
+        match online {
+            // The logout may have overtaken a deferred login, and this format has no timestamps.
+            true => kind == Kind::Retry && self.node.is_absent(account).await,
+            false => !self.node.look_up(account).await.is_empty(),
         }
     }
 
+    /// Returns the size of the accepted body.
     async fn post(
         &self,
         url: &str,
         secret: Option<&[u8]>,
         mut headers: Vec<(&'static str, String)>,
         body: Vec<u8>,
-    ) -> Result<(), String> {
+    ) -> Result<usize, Refusal> {
         if let Some(secret) = secret {
             headers.extend(signature(secret, crate::clock::wall_ms() / 1_000, &body));
         }
-        let begun = Instant::now();
+        let (begun, bytes) = (Instant::now(), body.len());
         let posted = self.poster.post(url, headers, body).await;
         let outcome = if posted.is_ok() { "accepted" } else { "failed" };
         self.node.metrics.webhook_request(begun.elapsed(), outcome);
-        posted
+        posted.map(|()| bytes)
     }
 
-    /// More than may wait, where that is limited: the oldest are of the least use.
-    async fn give_up_oldest(&self) {
+    /// Enforces `webhooks.waiting_max` by dropping the oldest events.
+    async fn drop_excess(&self) {
         let waiting_max = self.node.config.webhooks.waiting_max;
-        let Ok(database) = self.node.databases.store().database(&self.database) else {
-            return;
-        };
-        if waiting_max == 0 {
-            return;
-        }
-        loop {
-            let at_most = waiting_max.saturating_add(MAX_EVENTS_READ);
-            let Ok(waiting) = database.count_waiting_events(self.to, at_most).await else {
-                return;
-            };
-            let excess = waiting.saturating_sub(u64::from(waiting_max));
-            let limit = u32::try_from(excess).unwrap_or(MAX_EVENTS_READ);
-            if limit == 0 {
-                return;
-            }
-            let Ok(oldest) = database.waiting_events(self.to, limit).await else {
-                return;
-            };
-            if oldest.is_empty() || database.remove_events(&oldest).await.is_err() {
-                return;
-            }
-            self.node.metrics.webhook_events(oldest.len() as u64, "dropped");
+        let mut dropped = 0;
+        while waiting_max > 0 && self.drop_counted(waiting_max, &mut dropped).await == Some(true) {}
+        if dropped > 0 {
+            self.node.metrics.webhook_events(dropped, "dropped");
+            tracing::warn!(
+                code = causes::WEBHOOK_BEHIND.code,
+                database = self.database.as_str(),
+                endpoint = name(self.to),
+                dropped,
+                "the webhook backlog exceeds webhooks.waiting_max; the oldest events were dropped"
+            );
         }
     }
 
-    /// Nothing waits for this node to hand it over.
-    fn rests(&self) {
-        self.show(None);
+    /// Counts the outbox and drops the excess. Returns whether more may remain, or `None` after a database error.
+    async fn drop_counted(&self, waiting_max: u32, dropped: &mut u64) -> Option<bool> {
+        let database = self.node.databases.store().database(&self.database).ok()?;
+        let count = database.count_waiting_events(self.to, waiting_max.saturating_add(EXCESS_MAX));
+        let excess = u32::try_from(count.await.ok()?).ok()?.saturating_sub(waiting_max);
+        let mut remaining = excess;
+        while remaining > 0 {
+            let oldest = database.waiting_events(self.to, remaining).await.ok()?;
+            let count = u32::try_from(oldest.len()).ok().filter(|count| *count > 0)?;
+            database.remove_events(&oldest).await.ok()?;
+            *dropped += u64::from(count);
+            remaining = remaining.saturating_sub(count);
+        }
+        Some(excess > EXCESS_MAX)
     }
 
-    fn show(&self, waiting: Option<Waiting>) {
+    fn show(&self, waiting: Waiting) {
         let trouble = self.node.webhooks.note(&self.database, self.to, waiting);
         let place = Place::Webhook(name(self.to));
         self.node.board.observe(place, Effect::Told, trouble);
-    }
-}
-
-/// How many events the next request may hold: twice as many while they pile up, half as many after a failure, so that a
-/// receiver that cannot take many at once gets them all the same.
-fn next_batch(batch: u32, turn: &Result<Option<Handed>, ()>) -> u32 {
-    match turn {
-        Ok(Some(handed)) if handed.bytes > REQUEST_BYTES => (batch / 2).max(1),
-        Ok(Some(handed)) if handed.is_full => batch.saturating_mul(2),
-        Ok(_) => batch.max(BATCH_FIRST),
-        Err(()) => (batch / 2).max(1),
-    }
-}
-
-/// How long to wait after a turn (whether there may be more, or that it failed), and how long after the next failure.
-fn pause(turn: Result<bool, ()>, wait: &mut Duration) -> Duration {
-    let pause = match turn {
-        Ok(true) => Duration::ZERO,
-        Ok(false) => LOOK_INTERVAL,
-        Err(()) => *wait,
-    };
-    *wait = match turn {
-        Ok(_) => RETRY_MIN,
-        Err(()) => (*wait * 2).min(RETRY_MAX),
-    };
-    pause
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn waits_grow_while_nothing_is_accepted_and_begin_anew() {
-        let mut wait = RETRY_MIN;
-        let waits: Vec<u128> = (0..9).map(|_| pause(Err(()), &mut wait).as_millis()).collect();
-        assert_eq!(
-            waits,
-            [500, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 60_000, 60_000]
-        );
-        assert_eq!(pause(Ok(true), &mut wait), Duration::ZERO);
-        assert_eq!(pause(Err(()), &mut wait), RETRY_MIN);
-    }
-    #[test]
-    fn requests_grow_while_events_pile_up_and_shrink_after_failures() {
-        let handed = |is_full, bytes| Ok(Some(Handed { is_full, bytes }));
-        let full = next_batch(BATCH_FIRST, &handed(true, 9_000));
-        assert_eq!(full, 2 * BATCH_FIRST);
-        assert_eq!(next_batch(full, &handed(true, REQUEST_BYTES + 1)), BATCH_FIRST);
-        assert_eq!(next_batch(full, &handed(false, 9_000)), full);
-        assert_eq!(next_batch(3, &Err(())), 1);
-        assert_eq!(next_batch(1, &Err(())), 1);
-        assert_eq!(next_batch(1, &handed(true, 90)), 2);
     }
 }
