@@ -1,11 +1,14 @@
-//! Telling who has come.
+//! Reports accounts that come online.
 
 use super::{ANSWER_LIMIT, Came, record};
 use crate::node::Node;
+use parking_lot::Mutex;
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_core::backlog::Backlog;
 use tim_core::id::AccountId;
-use tokio::sync::mpsc;
+use tokio::sync::Notify;
 
 /// Most logins that one transaction is about.
 const AT_ONCE: usize = 200;
@@ -13,31 +16,81 @@ const AT_ONCE: usize = 200;
 const RETRY_MIN: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(30);
 
-pub(super) async fn tell(node: Arc<Node>, mut logins: mpsc::UnboundedReceiver<Came>) {
-    let mut batch = Vec::with_capacity(AT_ONCE);
-    while logins.recv_many(&mut batch, AT_ONCE).await > 0 {
-        if node.online_news.is_watched() {
-            tell_watchers(&node, &batch).await;
+/// Logins that have not been reported yet.
+#[derive(Debug)]
+pub(super) struct Logins {
+    pub(super) queue: Mutex<Backlog<Came>>,
+    pub(super) added: Notify,
+}
+
+/// Accounts whose event a database did not store. Only those with a session on this node are kept.
+#[derive(Default)]
+struct Unrecorded {
+    accounts: Mutex<HashSet<AccountId>>,
+    added: Notify,
+}
+
+pub(super) async fn tell(node: Arc<Node>) {
+    let unrecorded = Unrecorded::default();
+    tokio::join!(report(&node, &unrecorded), record_later(&node, &unrecorded));
+}
+
+async fn report(node: &Node, unrecorded: &Unrecorded) {
+    let logins = &node.comings.logins;
+    loop {
+        let batch = logins.queue.lock().take(AT_ONCE);
+        if batch.is_empty() {
+            logins.added.notified().await;
+            continue;
         }
-        let mut accounts: Vec<AccountId> = batch.drain(..).map(|came| came.account).collect();
+        if node.online_news.is_watched() {
+            tell_watchers(node, &batch).await;
+        }
+        let mut accounts: Vec<AccountId> = batch.into_iter().map(|came| came.account).collect();
         accounts.sort_unstable();
         accounts.dedup();
-        let left = Box::pin(record(&node, accounts, true)).await;
-        if !left.is_empty() {
-            tokio::spawn(record_later(Arc::clone(&node), left));
-        }
+        unrecorded.add(node, Box::pin(record(node, accounts, true)).await);
+        // Nothing above waits if only watchers are notified.
+        tokio::task::yield_now().await;
     }
 }
 
-/// As long as they are here: once they have gone there is nothing to tell.
-async fn record_later(node: Arc<Node>, mut accounts: Vec<AccountId>) {
+impl Unrecorded {
+    fn add(&self, node: &Node, failed: Vec<AccountId>) {
+        if failed.is_empty() {
+            return;
+        }
+        let mut accounts = self.accounts.lock();
+        accounts.extend(failed);
+        if accounts.len() > 2 * node.sessions.count() + AT_ONCE {
+            accounts.retain(|account| has_session(node, account));
+        }
+        self.added.notify_one();
+    }
+}
+
+fn has_session(node: &Node, account: &AccountId) -> bool {
+    !node.local_accounts.sessions_of(account).is_empty()
+}
+
+/// Retries as long as an account is online: afterwards there is nothing to report.
+async fn record_later(node: &Node, unrecorded: &Unrecorded) {
     let mut wait = RETRY_MIN;
-    while !accounts.is_empty() {
+    loop {
+        let is_empty = unrecorded.accounts.lock().is_empty();
+        if is_empty {
+            wait = RETRY_MIN;
+            unrecorded.added.notified().await;
+        }
         let millis = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
         tokio::time::sleep(Duration::from_millis(crate::random::jittered_ms(millis))).await;
         wait = (wait * 2).min(RETRY_MAX);
-        accounts.retain(|account| !node.local_accounts.sessions_of(account).is_empty());
-        accounts = record(&node, accounts, true).await;
+        let accounts = Vec::from_iter(std::mem::take(&mut *unrecorded.accounts.lock()));
+        for chunk in accounts.chunks(AT_ONCE) {
+            let online = chunk.iter().filter(|account| has_session(node, account));
+            let online: Vec<AccountId> = online.cloned().collect();
+            unrecorded.add(node, Box::pin(record(node, online, true)).await);
+        }
     }
 }
 

@@ -85,6 +85,6 @@ async fn tell(node: &Node, absent: Vec<AccountId>) {
     let found = node.look_up_all(absent).await.into_iter();
     for (account, _) in found.filter(|(_, sessions)| !sessions.is_empty()) {
         // It came while this was written.
-        node.comings.has_come(account, None);
+        node.comings.has_come(account);
     }
 }

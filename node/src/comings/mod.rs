@@ -13,13 +13,16 @@ use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_core::backlog::Backlog;
 use tim_core::id::{AccountId, SessionId};
 use tim_core::presence::{Departure, Registration};
 use tim_store::Recipient;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 
 /// How long it may take to find out where accounts are.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+/// Smallest limit of the login queue.
+const LOGINS_MIN: usize = 10_000;
 
 /// An account has a session.
 #[derive(Debug)]
@@ -33,40 +36,40 @@ struct Came {
 /// Takes what others notice; cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Comings {
-    came: mpsc::UnboundedSender<Came>,
+    logins: Arc<came::Logins>,
     gone: mpsc::UnboundedSender<Departure>,
     /// Accounts that wait to be told as gone: the owners say it again.
     waiting: Arc<Mutex<HashSet<AccountId>>>,
 }
 
-/// The receiving end, until it is started. There are never more logins in it than sessions, nor more departures than
-/// accounts that have gone.
+/// The receiving end, until it is started. It holds at most one departure per account.
 #[derive(Debug)]
 pub(crate) struct Inputs {
-    came: mpsc::UnboundedReceiver<Came>,
     gone: mpsc::UnboundedReceiver<Departure>,
 }
 
 /// Both ends.
-pub(crate) fn channel() -> (Comings, Inputs) {
-    let (came, coming) = mpsc::unbounded_channel();
+pub(crate) fn channel(limits: &tim_config::Limits) -> (Comings, Inputs) {
     let (gone, going) = mpsc::unbounded_channel();
+    // The login of every open session fits, even after a quarter of the queue was freed.
+    let logins = came::Logins {
+        queue: Mutex::new(Backlog::new(
+            (2 * limits.connections_max as usize).max(LOGINS_MIN),
+        )),
+        added: Notify::new(),
+    };
     let comings = Comings {
-        came,
+        logins: Arc::new(logins),
         gone,
         waiting: Arc::default(),
     };
-    let inputs = Inputs {
-        came: coming,
-        gone: going,
-    };
-    (comings, inputs)
+    (comings, Inputs { gone: going })
 }
 
 /// Tells, until the process ends.
 pub(crate) async fn run(node: Arc<Node>, inputs: Inputs) {
     tokio::join!(
-        came::tell(Arc::clone(&node), inputs.came),
+        came::tell(Arc::clone(&node)),
         gone::tell(Arc::clone(&node), inputs.gone),
         forgotten::look(node),
     );
@@ -76,20 +79,45 @@ impl Comings {
     /// A session has logged in.
     pub(crate) fn logged_in(&self, node: &Node, account: &AccountId, login: (u64, SessionId)) {
         if node.webhooks.tells_presence() || node.online_news.is_watched() {
-            self.has_come(account.clone(), Some(login));
+            let is_open = |came: &Came| {
+                came.login
+                    .is_none_or(|(_, session)| node.sessions.contains(session))
+            };
+            self.enqueue(account.clone(), Some(login), is_open);
         }
     }
 
     /// Accounts that were told to be gone are there.
     pub(crate) fn back(&self, sessions: Vec<Registration>) {
         for session in sessions {
-            self.has_come(session.account, None);
+            self.has_come(session.account);
         }
     }
 
-    fn has_come(&self, account: AccountId, login: Option<(u64, SessionId)>) {
-        // Nobody takes it only when the process ends.
-        let _ = self.came.send(Came { account, login });
+    fn has_come(&self, account: AccountId) {
+        self.enqueue(account, None, |_| true);
+    }
+
+    fn enqueue(
+        &self,
+        account: AccountId,
+        login: Option<(u64, SessionId)>,
+        is_current: impl Fn(&Came) -> bool,
+    ) {
+        let dropped = self.logins.queue.lock().push(Came { account, login }, is_current);
+        self.logins.added.notify_one();
+        if dropped > 0 {
+            tracing::warn!(
+                dropped,
+                "the login event queue is full; events were dropped, first those of closed sessions"
+            );
+        }
+    }
+
+    /// Returns the length and the limit of the login queue.
+    pub(crate) fn login_queue(&self) -> (u64, u64) {
+        let (length, limit) = self.logins.queue.lock().usage();
+        (length as u64, limit as u64)
     }
 
     /// Accounts have had no session for a while.

@@ -105,7 +105,7 @@ pub(super) async fn build(
     let accounts = accounts(&config, &board, keys.password_tags().clone()).await?;
     let databases = databases(&config, keys, &board)?;
     let (engine, inputs) = engine::channel();
-    let (comings, coming_inputs) = comings::channel();
+    let (comings, coming_inputs) = comings::channel(&config.limits);
     let (streams, stream_inputs) = streams::channel(links.clone(), &config.limits);
     let (drain, drain_inputs) = drain::channel();
     let node = Arc::new(Node::from(Components {
