@@ -33,12 +33,14 @@ pub struct Limits {
     pub outbound_bytes_per_node_max: u32,
     /// Maximum messages per transaction on a home (a conversation's owner node).
     pub batch_messages_max: u32,
-    /// Maximum messages queued for commit, per database.
+    /// Maximum messages queued for commit on a node, across all databases.
     pub home_queue_max: u32,
-    /// Maximum conversations whose head and version a home caches.
+    /// Maximum conversations whose head and version a home caches. The least recently used are evicted. If all are in
+    /// use, messages to other conversations wait.
     pub home_conversations_max: u32,
     /// Maximum room members that a home caches across all rooms, at about 60 bytes each. The least recently used
-    /// rooms are evicted and reloaded on demand. A single room may exceed the limit.
+    /// rooms are evicted and reloaded on demand. If all are in use, messages to other rooms wait. A room exceeds the
+    /// limit only while it is the only one cached.
     pub home_room_members_max: u32,
     /// Rate limit and burst size for messages and requests per session, per second. Excess requests fail with 5104. 0
     /// disables the limit.

@@ -185,10 +185,10 @@ pub struct Config {
     pub fence_retry_ms: u64,
     /// Most members of a room.
     pub room_members_max: u32,
-    /// Most conversations kept in memory; beyond, those used longest ago are forgotten. Those at work are kept all the same,
-    /// of which there are no more than may wait.
+    /// Most conversations kept in memory. If none can be evicted, opening another is answered busy.
     pub max_conversations: usize,
-    /// Most members of all rooms kept in memory; beyond, the rooms used longest ago are forgotten. One room may have more.
+    /// Most members of all rooms kept in memory. If no room can be evicted, opening another is answered busy. A room that
+    /// is the only one may have more.
     pub max_room_members_held: usize,
     /// A conversation that was not used for this long is forgotten, in milliseconds.
     pub idle_ms: u64,

@@ -170,8 +170,10 @@ impl Home {
         hosted.waiting.retain(|other| other.lane != waiting.lane);
         hosted.waiting.push(waiting);
         if !known {
-            self.list_load(conversation);
-            self.hold_conversations(now);
+            self.hold_conversations(now, conversation, effects);
+            if self.hosted.contains_key(&conversation) {
+                self.list_load(conversation);
+            }
         }
     }
 
@@ -217,6 +219,15 @@ impl Home {
 
     /// Answers all that waits, in order. What is in a transaction is answered when that has ended.
     fn end_tenure(&mut self, conversation: ConversationId, effects: &mut Vec<Effect>) {
+        self.end_tenure_because(conversation, OpenRefusal::NotHome, effects);
+    }
+
+    fn end_tenure_because(
+        &mut self,
+        conversation: ConversationId,
+        reason: OpenRefusal,
+        effects: &mut Vec<Effect>,
+    ) {
         let Some(hosted) = self.hosted.get_mut(&conversation) else {
             return;
         };
@@ -225,7 +236,7 @@ impl Home {
             effects.push(answer(queued, Answer::Conflict));
         }
         for waiting in hosted.waiting.drain(..) {
-            effects.push(refuse(waiting, OpenRefusal::NotHome));
+            effects.push(refuse(waiting, reason));
         }
         hosted.lanes.clear();
         hosted.stage = Stage::Ending;

@@ -1,4 +1,5 @@
 mod forgetting;
+mod limits;
 mod room_news;
 
 use bytes::Bytes;

@@ -70,6 +70,10 @@ impl Home {
                 let tenure = *tenure;
                 let loaded = members.as_ref().map_or(0, Members::len);
                 hosted.members = members;
+                self.hold_members(loaded, conversation, effects);
+                let Some(hosted) = self.hosted.get_mut(&conversation) else {
+                    return;
+                };
                 hosted.stage = Stage::Active { tenure, version };
                 hosted.last_used = now;
                 let waiting = std::mem::take(&mut hosted.waiting);
@@ -79,7 +83,6 @@ impl Home {
                 }
                 self.list_ready(conversation);
                 self.schedule(now.plus_ms(self.config.idle_ms));
-                self.hold_members(loaded, conversation);
             }
             Some(Load::Fenced(refusal)) => {
                 *request = None;
@@ -167,7 +170,7 @@ impl Home {
                 );
                 let after = hosted.members.as_ref().map_or(0, Members::len);
                 self.ended_or_ready(now, conversation);
-                self.hold_members(after.saturating_sub(before), conversation);
+                self.hold_members(after.saturating_sub(before), conversation, effects);
             }
             ConversationOutcome::Conflict { known } => self.conflict(now, conversation, known, effects),
             ConversationOutcome::Fenced(refusal) => {
