@@ -67,11 +67,18 @@ pub(crate) fn register(node: &Arc<Node>) {
     );
     repartition(node);
     observe_u64(&names::PROCESS_MEMORY_USAGE, of(|_| plain(resident_bytes())));
-    let uptime = Arc::downgrade(node);
-    observe_f64(&names::PROCESS_UPTIME, move || {
-        Weak::upgrade(&uptime).map_or_else(Vec::new, |node| {
-            vec![(node.started.elapsed().as_secs_f64(), Vec::new())]
-        })
+    seconds(node, &names::PROCESS_UPTIME, |node| {
+        node.started.elapsed().as_secs_f64()
+    });
+    seconds(node, &names::UNDELIVERED_AGE, |node| {
+        node.metrics.unconfirmed.age_seconds(crate::clock::now())
+    });
+}
+
+fn seconds(node: &Arc<Node>, metric: &names::Metric, read: fn(&Node) -> f64) {
+    let node = Arc::downgrade(node);
+    observe_f64(metric, move || {
+        Weak::upgrade(&node).map_or_else(Vec::new, |node| vec![(read(&node), Vec::new())])
     });
 }
 
@@ -87,12 +94,16 @@ fn queues(node: &Node) -> Readings {
     vec![
         of("home", figures.waiting.load(Ordering::Relaxed)),
         of("engine", figures.inputs.load(Ordering::Relaxed)),
+        of("login_events", node.comings.login_queue().0),
     ]
 }
 
 fn queue_limits(node: &Node) -> Readings {
-    let limit = u64::from(node.config.limits.home_queue_max);
-    vec![(limit, vec![attribute(&names::QUEUE_NAME, "home")])]
+    let of = |name: &'static str, limit: u64| (limit, vec![attribute(&names::QUEUE_NAME, name)]);
+    vec![
+        of("home", u64::from(node.config.limits.home_queue_max)),
+        of("login_events", node.comings.login_queue().1),
+    ]
 }
 
 fn epochs(node: &Node) -> Readings {

@@ -1,5 +1,7 @@
 //! The instruments of the node, made once; names and units are in `tim_telemetry::names`.
 
+mod unconfirmed;
+
 use crate::recent::{Recent, RecentFigures};
 use parking_lot::RwLock;
 use std::collections::HashMap;
@@ -37,6 +39,7 @@ pub(crate) struct Metrics {
     pub(crate) repair_duration: Histogram,
     /// Messages answered as stored, from the frame to its answer.
     pub(crate) recent: Recent,
+    pub(crate) unconfirmed: unconfirmed::Unconfirmed,
     commits: RwLock<HashMap<DatabaseName, Arc<Recent>>>,
     direct: [KeyValue; 1],
     room: [KeyValue; 1],
@@ -70,6 +73,7 @@ impl Metrics {
             lookup_duration: histogram(&names::PRESENCE_LOOKUP_DURATION),
             repair_duration: histogram(&names::PRESENCE_REPAIR_DURATION),
             recent: Recent::new(Instant::now()),
+            unconfirmed: unconfirmed::Unconfirmed::default(),
             commits: RwLock::default(),
             direct: [attribute(&names::MESSAGING_DESTINATION_TEMPLATE, "direct")],
             room: [attribute(&names::MESSAGING_DESTINATION_TEMPLATE, "room")],
