@@ -229,6 +229,7 @@ impl Live {
         // What follows from an effect has its turn after the others: it may write more, and they come before that.
         let mut following = Vec::new();
         let mut next = Some(event);
+        let oldest = self.core.oldest_unconfirmed();
         while let Some(event) = next {
             let mut effects = Vec::new();
             self.core.handle(crate::clock::now(), event, &mut effects);
@@ -236,6 +237,11 @@ impl Live {
                 self.effect(node, mailbox, effect, &mut following, out);
             }
             next = following.pop();
+        }
+        if self.core.oldest_unconfirmed() != oldest {
+            node.metrics
+                .unconfirmed
+                .set(self.id, self.core.oldest_unconfirmed());
         }
         if self.settled.is_some()
             && self.core.is_settled()
@@ -339,6 +345,7 @@ impl Live {
     /// Takes the session out of the tables of this node.
     pub(crate) fn forget(&self, node: &Node) {
         node.sessions.remove(self.id);
+        node.metrics.unconfirmed.set(self.id, None);
         node.local_accounts.leave(&self.account, self.id);
     }
 

@@ -44,6 +44,7 @@ mod administration {
     mod administrators;
     mod server_api;
     mod system_messages;
+    mod webhook_refusals;
     mod webhooks;
 }
 
@@ -83,6 +84,7 @@ mod operation {
     mod failures;
     mod lost_commits;
     mod proxies;
+    mod gauges;
     mod telemetry;
     mod three_nodes;
 }

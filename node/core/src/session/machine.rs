@@ -160,6 +160,13 @@ impl Session {
         self.scan_at
     }
 
+    /// When the oldest unconfirmed delivery was first sent.
+    #[must_use]
+    pub fn oldest_unconfirmed(&self) -> Option<Moment> {
+        let due = self.unconfirmed.first_due()?;
+        Some(Moment(due.0.saturating_sub(self.config.confirm_timeout_ms)))
+    }
+
     /// No confirmation is outstanding, and all of them are durable.
     #[must_use]
     pub fn is_settled(&self) -> bool {

@@ -22,6 +22,8 @@ pub(super) struct Frame {
     pub(super) entries: Entries,
     pub(super) offline: bool,
     pub(super) due: Moment,
+    /// When the confirmation of its first transmission was due.
+    first_due: Moment,
 }
 
 impl Frame {
@@ -65,6 +67,7 @@ impl Unconfirmed {
             entries,
             offline,
             due,
+            first_due: due,
         });
         sync_id
     }
@@ -158,6 +161,11 @@ impl Unconfirmed {
                 frame.due = frame.due.max(due);
             }
         }
+    }
+
+    /// When the confirmation of the oldest frame was first due.
+    pub(super) fn first_due(&self) -> Option<Moment> {
+        self.frames.front().map(|frame| frame.first_due)
     }
 
     /// The earliest moment at which a frame has to be sent again.
