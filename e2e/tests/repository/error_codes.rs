@@ -204,10 +204,10 @@ const NEED_NONE: [(&str, &str, &str); 40] = [
 ];
 const CONDITIONS: &str = "operator/plan/src/cluster/status/conditions.rs";
 
-struct Source {
-    path: String,
+pub(crate) struct Source {
+    pub(crate) path: String,
     /// Without its tests.
-    text: String,
+    pub(crate) text: String,
 }
 
 /// Every file below, as path relative to the root.
@@ -232,7 +232,7 @@ fn relative(path: &Path) -> String {
 }
 
 /// The sources of the programs, without tests.
-fn sources() -> Vec<Source> {
+pub(crate) fn sources() -> Vec<Source> {
     let mut paths = Vec::new();
     let is_source = |path: &Path| path.extension().is_some_and(|ending| ending == "rs");
     for part in SOURCES {
@@ -346,7 +346,7 @@ fn names_in_the_catalogue() -> std::collections::HashMap<String, String> {
 }
 
 /// Whether the text has the name as a word of its own.
-fn has_word(text: &str, name: &str) -> bool {
+pub(crate) fn has_word(text: &str, name: &str) -> bool {
     let is_part = |character: Option<char>| character.is_some_and(|one| one.is_alphanumeric() || one == '_');
     text.match_indices(name).any(|(start, _)| {
         !is_part(text[..start].chars().next_back()) && !is_part(text[start + name.len()..].chars().next())

@@ -1,4 +1,5 @@
 //! Checks of the source tree and its generated files.
 
+mod effects;
 mod error_codes;
 mod generated_files;
