@@ -55,10 +55,10 @@ pub static IMAGE_UNAVAILABLE: Cause = Cause {
     code: "TIM-K105",
     name: "image_unavailable",
     reason: "ImageUnavailable",
-    what: "The node image cannot be pulled or fails to start.",
+    what: "An image of a node's pod cannot be pulled or fails to start.",
     why: "The image name or tag is wrong, or the registry denies access.",
     meaning: "Nodes on the previous image keep running.",
-    remedy: "correct spec.image",
+    remedy: "correct spec.image, or the image in spec.pod.overlay",
     severity: Severity::Retried,
 };
 
@@ -110,6 +110,54 @@ pub static REFUSED: Cause = Cause {
     severity: Severity::Retried,
 };
 
+/// A node's volume cannot be expanded.
+pub static VOLUME_NOT_EXPANDED: Cause = Cause {
+    code: "TIM-K110",
+    name: "volume_not_expanded",
+    reason: "VolumeNotExpanded",
+    what: "A volume cannot be expanded to spec.storage.size.",
+    why: "The StorageClass does not allow expansion, a quota is exhausted, or the storage provider failed.",
+    meaning: "The volume keeps its size. Scaling and updates continue, and the operator retries.",
+    remedy: "allow the expansion, or set spec.storage.size back to status.storageSize",
+    severity: Severity::Retried,
+};
+
+/// Kubernetes refuses to create a node's pod or volume claim.
+pub static POD_REFUSED: Cause = Cause {
+    code: "TIM-K111",
+    name: "pod_refused",
+    reason: "PodRefused",
+    what: "Kubernetes refuses to create a pod or its volume claim.",
+    why: "The pod violates a ResourceQuota, LimitRange, Pod Security Standard or admission policy.",
+    meaning: "Other nodes keep running. The StatefulSet controller retries.",
+    remedy: "change spec.pod, or the quota or policy named in the message",
+    severity: Severity::Retried,
+};
+
+/// A pod was not created, or did not start, in time.
+pub static PROGRESS_DEADLINE: Cause = Cause {
+    code: "TIM-K112",
+    name: "progress_deadline_exceeded",
+    reason: "ProgressDeadlineExceeded",
+    what: "A pod was not created or did not start within 60 seconds.",
+    why: "Common causes are a volume that cannot be mounted, a slow image pull and an init container that does not finish.",
+    meaning: "Other nodes keep running. A rolling update waits for this pod.",
+    remedy: "run kubectl describe on the pod, or on the StatefulSet if the pod does not exist",
+    severity: Severity::Retried,
+};
+
+/// A container of a node's pod exits or cannot be created.
+pub static CONTAINER_FAILING: Cause = Cause {
+    code: "TIM-K113",
+    name: "container_failing",
+    reason: "ContainerFailing",
+    what: "A container in a node's pod exits repeatedly or cannot be created.",
+    why: "The container ran out of memory, crashed, or refers to a missing Secret or ConfigMap.",
+    meaning: "Other nodes keep running. A rolling update waits for this pod.",
+    remedy: "read kubectl logs --previous and kubectl describe for the pod",
+    severity: Severity::Retried,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &API_UNREACHABLE,
@@ -121,4 +169,8 @@ pub(crate) static ALL: &[&Cause] = &[
     &CONFIG_SECRET_MISSING,
     &STORAGE_KEY_MISSING,
     &REFUSED,
+    &VOLUME_NOT_EXPANDED,
+    &POD_REFUSED,
+    &PROGRESS_DEADLINE,
+    &CONTAINER_FAILING,
 ];
