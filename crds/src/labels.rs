@@ -23,6 +23,8 @@ pub const LABEL_REVISION: &str = "timcluster.io/revision";
 pub const ANNOTATION_DESIRED: &str = "timcluster.io/desired-hash";
 /// On the StatefulSet: the default image the cluster was created with, used while `spec.image` is absent.
 pub const ANNOTATION_DEFAULT_IMAGE: &str = "timcluster.io/default-image";
+/// On pods: the zone of the pod's Kubernetes node, or `-` if it has none.
+pub const ANNOTATION_ZONE: &str = "timcluster.io/zone";
 /// Of the user: `"true"` stops all writes of the operator but the status.
 pub const ANNOTATION_PAUSE: &str = "timcluster.io/pause";
 /// Of the user: a changed value is a rolling restart.

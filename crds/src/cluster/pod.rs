@@ -18,8 +18,12 @@ pub struct Pod {
     /// resource is set here.
     #[serde(default, skip_serializing_if = "Resources::is_empty")]
     pub resources: Resources,
+    /// Omits the default `fsGroup` (65532), for platforms that assign user and group IDs, such as OpenShift.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub platform_assigns_ids: bool,
     /// Partial pod template (`metadata`, `spec`) applied to the operator's template as a strategic merge. Containers,
-    /// volumes and environment variables merge by name, other fields by key. The node container is named `node`.
+    /// volumes and environment variables merge by name, other fields by key. `$patch: delete` removes an object.
+    /// The node container is named `node`.
     #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
     #[schemars(schema_with = "crate::schema::open_object")]
     pub overlay: serde_json::Map<String, serde_json::Value>,
@@ -34,6 +38,7 @@ impl Default for Pod {
         Self {
             termination_grace_period_seconds: default_grace_seconds(),
             resources: Resources::default(),
+            platform_assigns_ids: false,
             overlay: serde_json::Map::new(),
         }
     }

@@ -44,6 +44,14 @@ pub struct TimClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub target_image: Option<String>,
+    /// Image used while `spec.image` is unset: the operator's default when the cluster was created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
+    pub default_image: Option<String>,
+    /// Size of the smallest volume, or 0 if none is provisioned. `spec.storage.size` can be lowered to this value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32))]
+    pub storage_size: Option<String>,
     /// Last revision that was rolled out to all nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

@@ -8,15 +8,13 @@ use serde::{Deserialize, Serialize};
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = Rule::new("quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0").message(Message::Expression(
-        "'TIM-C104 storage.size cannot shrink (from ' + oldSelf.size + ' to ' + self.size + '): volumes only grow. try: size: ' + oldSelf.size".into()
-    )),
     validation = Rule::new("has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)").message(
         "TIM-C104 storage.storageClassName cannot be changed, added or removed: existing volumes keep their class"
     )
 )]
 pub struct Storage {
-    /// Volume size. Can be increased if the StorageClass allows expansion, but never decreased.
+    /// Volume size. Can be increased if the StorageClass allows expansion. Cannot be decreased, except back to
+    /// `status.storageSize` after a failed expansion.
     #[serde(default = "default_size")]
     #[schemars(
         length(max = 16),
