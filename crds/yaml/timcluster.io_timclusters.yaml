@@ -378,9 +378,13 @@ spec:
                   overlay:
                     description: |-
                       Partial pod template (`metadata`, `spec`) applied to the operator's template as a strategic merge. Containers,
-                      volumes and environment variables merge by name, other fields by key. The node container is named `node`.
+                      volumes and environment variables merge by name, other fields by key. `$patch: delete` removes an object.
+                      The node container is named `node`.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  platformAssignsIds:
+                    description: Omits the default `fsGroup` (65532), for platforms that assign user and group IDs, such as OpenShift.
+                    type: boolean
                   resources:
                     description: |-
                       Compute resources of the node container. Requests default to `cpu: 100m` and `memory: 128Mi` unless that
@@ -448,7 +452,9 @@ spec:
                     type: object
                   size:
                     default: 1Gi
-                    description: Volume size. Can be increased if the StorageClass allows expansion, but never decreased.
+                    description: |-
+                      Volume size. Can be increased if the StorageClass allows expansion. Cannot be decreased, except back to
+                      `status.storageSize` after a failed expansion.
                     maxLength: 16
                     pattern: ^[1-9][0-9]{0,9}(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$
                     type: string
@@ -458,8 +464,6 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - messageExpression: '''TIM-C104 storage.size cannot shrink (from '' + oldSelf.size + '' to '' + self.size + ''): volumes only grow. try: size: '' + oldSelf.size'
-                  rule: quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0
                 - message: 'TIM-C104 storage.storageClassName cannot be changed, added or removed: existing volumes keep their class'
                   rule: has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               telemetry:
@@ -561,6 +565,10 @@ spec:
               currentRevision:
                 description: Last revision that was rolled out to all nodes.
                 maxLength: 64
+                type: string
+              defaultImage:
+                description: 'Image used while `spec.image` is unset: the operator''s default when the cluster was created.'
+                maxLength: 512
                 type: string
               nodes:
                 description: Status of each node.
@@ -717,6 +725,10 @@ spec:
                 description: Pod label selector for the scale subresource.
                 maxLength: 512
                 type: string
+              storageSize:
+                description: Size of the smallest volume, or 0 if none is provisioned. `spec.storage.size` can be lowered to this value.
+                maxLength: 32
+                type: string
               targetImage:
                 description: Desired node image.
                 maxLength: 512
@@ -742,6 +754,9 @@ spec:
         x-kubernetes-validations:
         - message: TIM-C106 metadata.name must start with a letter and have at most 40 lower-case letters, digits or '-', because pod and Service names derive from it
           rule: size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - fieldPath: .spec.storage.size
+          messageExpression: '''TIM-C104 storage.size cannot shrink (from '' + oldSelf.spec.storage.size + '' to '' + self.spec.storage.size + ''): volumes only grow. try: size: '' + (has(oldSelf.status) && has(oldSelf.status.storageSize) ? oldSelf.status.storageSize : oldSelf.spec.storage.size)'
+          rule: quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || has(oldSelf.status) && has(oldSelf.status.storageSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storageSize)) >= 0
     served: true
     storage: true
     subresources:
