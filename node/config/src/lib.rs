@@ -15,6 +15,7 @@ mod load;
 mod login_callback;
 mod membership;
 mod partitioning;
+pub mod pod;
 mod proxies;
 #[cfg(feature = "schema")]
 pub mod reference;
