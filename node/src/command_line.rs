@@ -111,12 +111,15 @@ pub fn main() -> ExitCode {
         _ => {}
     }
     let environment: BTreeMap<String, String> = std::env::vars().collect();
-    let config = match tim_config::load(&command_line.source.config, &environment) {
+    let mut config = match tim_config::load(&command_line.source.config, &environment) {
         Ok(config) => config,
         Err(error) => return say(error.report(), EXIT_USAGE),
     };
     if command_line.dump_config {
         return dump(&config);
+    }
+    if matches!(command_line.command, Some(Command::Run)) {
+        tim_config::pod::adapt(&mut config, &environment, tim_config::pod::ZONE_TIMEOUT);
     }
     let source = ConfigSource {
         files: command_line.source.config,
