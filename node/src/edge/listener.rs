@@ -63,7 +63,8 @@ impl BoundListener {
                     let _ = socket.set_nodelay(true);
                     #[cfg(target_os = "linux")]
                     let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES);
-                    return (socket, remote);
+                    // A dual-stack listener reports IPv4 clients as ::ffff:a.b.c.d.
+                    return (socket, SocketAddr::new(remote.ip().to_canonical(), remote.port()));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "failed to accept a connection");
