@@ -3,7 +3,7 @@
 
 use jiff::Timestamp;
 
-/// One thing to do. Actions of a plan are carried out in order; at the first failure the rest is left to the next plan.
+/// One thing to do. Actions of a plan are carried out in order; [`crate::steps`] says which may follow a failure.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Action {
     /// Put the finalizer on the TimCluster.
@@ -23,6 +23,15 @@ pub enum Action {
     ApplyObject(ObjectId),
     /// Delete an owned object that is not desired any more.
     RemoveObject(ObjectId),
+    /// Make the cluster the controller of one of its Secrets that has none.
+    AdoptSecret(String),
+    /// Annotate the storage key or a volume claim so that GitOps tools do not prune it.
+    ProtectFromPruning(ObjectId),
+    /// Tell a scheduled pod the zone of its Kubernetes node.
+    SetZone {
+        /// Name of the node.
+        node: String,
+    },
     /// Write the workload (StatefulSet, or the supervisor's list of processes) with that many ordinals.
     ApplyWorkload {
         /// Ordinals `0 .. replicas` exist.

@@ -9,6 +9,7 @@ mod disruption;
 mod facts;
 mod problems;
 mod status;
+mod volumes;
 mod workload;
 
 use std::time::Duration;
@@ -20,6 +21,7 @@ use crate::{
     action::{Action, SecretKind},
     intent::Intent,
     observed::Observed,
+    steps,
 };
 pub use disruption::Focus;
 use problems::Problem;
@@ -32,7 +34,7 @@ const REQUEUE_IDLE: Duration = Duration::from_secs(10);
 /// What has to be done, what to say about it, and when to look again.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// In order. At the first failure the rest is left to the next plan.
+    /// In order. [`steps`] says which may follow a failure.
     pub actions: Vec<Action>,
     /// What to write to `/status`; equal to the present one when there is nothing new.
     pub status: TimClusterStatus,
@@ -62,7 +64,13 @@ pub fn plan(observed: &Observed) -> Plan {
     } else {
         wanted(observed, &intent, &problems, &mut work)
     };
-    let status = status::build(observed, &intent, &problems, &work, &actions);
+    let feasible: Vec<Action> = actions
+        .iter()
+        .enumerate()
+        .filter(|(index, _)| !steps::is_stuck(observed, &actions, *index))
+        .map(|(_, action)| action.clone())
+        .collect();
+    let status = status::build(observed, &intent, &problems, &work, &feasible);
     let busy = !actions.is_empty() || status::is_busy(&status);
     Plan {
         actions,
@@ -79,12 +87,19 @@ fn wanted(observed: &Observed, intent: &Intent, problems: &[Problem], work: &mut
     }
     secrets(observed, &mut actions);
     certificates::plan(observed, intent, &mut actions);
-    objects(observed, &mut actions);
+    objects(observed, intent, &mut actions);
+    metadata(observed, &mut actions);
+    volumes::grow(observed, &mut actions);
     let blocked = problems.iter().any(|problem| problem.blocks);
+    let before = actions.len();
     let written = workload::shape(observed, intent, blocked, &mut actions);
-    disruption::plan(observed, intent, blocked, work, &mut actions);
+    // While the template cannot be written no node is replaced, but scale-in continues.
+    let stuck = (before..actions.len()).any(|index| {
+        matches!(actions[index], Action::ApplyWorkload { .. }) && steps::is_stuck(observed, &actions, index)
+    });
+    disruption::plan(observed, intent, blocked || stuck, work, &mut actions);
     workload::remove_lost_voters(observed, intent, work, &mut actions);
-    if !written {
+    if !written || stuck {
         workload::scale_in(observed, intent, work, &mut actions);
     }
     actions
@@ -115,7 +130,7 @@ fn secrets(observed: &Observed, actions: &mut Vec<Action>) {
     }
 }
 
-fn objects(observed: &Observed, actions: &mut Vec<Action>) {
+fn objects(observed: &Observed, intent: &Intent, actions: &mut Vec<Action>) {
     for (id, hash) in &observed.desired {
         match observed.present.get(id) {
             Some(present) if !present.owned => {}
@@ -123,12 +138,38 @@ fn objects(observed: &Observed, actions: &mut Vec<Action>) {
             _ => actions.push(Action::ApplyObject(id.clone())),
         }
     }
-    // While node.toml cannot be made, the one in use stays.
-    let keep_config = observed.config_problem.is_some();
+    // A pod that is being created may still refer to an earlier configuration.
+    let creating = !facts::uncreated(observed, intent).is_empty();
     for (id, present) in &observed.present {
-        let kept = keep_config && id.kind == "ConfigMap";
+        let is_config = matches!(id.kind.as_str(), "Secret" | "ConfigMap");
+        let kept = observed.kubernetes.mounted.contains(id) || is_config && creating;
         if present.owned && !kept && !observed.desired.contains_key(id) {
             actions.push(Action::RemoveObject(id.clone()));
         }
     }
+}
+
+fn metadata(observed: &Observed, actions: &mut Vec<Action>) {
+    let kubernetes = &observed.kubernetes;
+    actions.extend(
+        kubernetes
+            .without_zone
+            .iter()
+            .cloned()
+            .map(|node| Action::SetZone { node }),
+    );
+    actions.extend(
+        kubernetes
+            .orphaned_secrets
+            .iter()
+            .cloned()
+            .map(Action::AdoptSecret),
+    );
+    actions.extend(
+        kubernetes
+            .unprotected
+            .iter()
+            .cloned()
+            .map(Action::ProtectFromPruning),
+    );
 }

@@ -14,7 +14,7 @@ use tim_crds::{
 use crate::observed::Observed;
 
 /// Hexadecimal digits of a hash in names and labels: enough to tell apart what one cluster ever had.
-const HASH_DIGITS: usize = 12;
+pub(crate) const HASH_DIGITS: usize = 12;
 
 /// What the spec asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,13 +36,13 @@ pub struct Intent {
 impl Intent {
     /// Reads the intent out of an observation.
     pub fn of(observed: &Observed) -> Self {
-        let noted = observed
+        let on_workload = observed
             .workload
             .as_ref()
-            .and_then(|workload| workload.default_image.as_ref());
+            .and_then(|workload| workload.default_image.as_deref());
         Self::new(
             &observed.cluster,
-            noted.unwrap_or(&observed.default_image),
+            pinned_image(&observed.cluster, on_workload).unwrap_or(&observed.default_image),
             &observed.config_secrets,
         )
     }
@@ -81,6 +81,20 @@ impl Intent {
             deleting: cluster.metadata.deletion_timestamp.is_some(),
         }
     }
+}
+
+/// Returns the default image that the cluster was created with. It is recorded twice, because the workload is deleted
+/// when volumes grow and the status is lost in a restore.
+pub fn pinned_image<'a>(cluster: &'a TimCluster, on_workload: Option<&'a str>) -> Option<&'a str> {
+    on_workload.or_else(|| cluster.status.as_ref()?.default_image.as_deref())
+}
+
+/// Replaces the content of each configuration Secret by its hash, as [`Observed::config_secrets`] holds it.
+pub fn config_hashes(contents: &BTreeMap<String, Option<String>>) -> BTreeMap<String, Option<String>> {
+    contents
+        .iter()
+        .map(|(reference, content)| (reference.clone(), content.as_ref().map(hash)))
+        .collect()
 }
 
 /// A hash of what the user asked for, and of nothing that a release of the operator adds: an upgrade of the operator

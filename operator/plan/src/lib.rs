@@ -3,7 +3,7 @@
 //! ```text
 //!   substrate                     this crate                        substrate
 //!   Kubernetes, or    Observed ──▶ plan() ──▶ Plan { actions, ──▶   carries the actions out,
-//!   processes                                  status, requeue }    in order, stops at the first failure
+//!   processes                                  status, requeue }    in order; see `steps` for failures
 //! ```
 //!
 //! Nothing here reads a clock, a socket or a random number ([`trust`] makes keys and is told the time). A plan is made
@@ -20,7 +20,10 @@ pub mod names;
 pub mod node_config;
 pub mod objects;
 pub mod observed;
+pub mod ownership;
+pub mod quantity;
 pub mod repartition;
+pub mod steps;
 pub mod trust;
 
 pub use action::{Action, SecretKind};

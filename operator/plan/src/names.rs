@@ -37,9 +37,22 @@ pub fn admin_service(cluster: &str) -> String {
     format!("{cluster}-admin")
 }
 
-/// The ConfigMap with node.toml.
-pub fn config_map(cluster: &str) -> String {
+/// The ConfigMap in which earlier releases kept node.toml. It stays unchanged while a pod mounts it.
+pub fn legacy_config_map(cluster: &str) -> String {
     format!("{cluster}-config")
+}
+
+/// The immutable Secret that holds the configuration with this hash.
+pub fn config_secret(cluster: &str, hash: &str) -> String {
+    format!("{cluster}-config-{hash}")
+}
+
+/// Returns whether `name` has the form of [`config_secret`].
+pub fn is_config_secret(cluster: &str, name: &str) -> bool {
+    name.strip_prefix(&config_secret(cluster, ""))
+        .is_some_and(|hash| {
+            hash.len() == crate::intent::HASH_DIGITS && hash.bytes().all(|digit| digit.is_ascii_hexdigit())
+        })
 }
 
 /// ServiceAccount, PodDisruptionBudget and NetworkPolicy of the nodes.
@@ -108,6 +121,7 @@ mod tests {
         for name in [
             claim,
             nodes_service(&cluster),
+            config_secret(&cluster, &crate::intent::hash(&0)),
             secret(&cluster, SecretKind::Administrator),
         ] {
             assert!(name.len() <= 63, "{name}");

@@ -99,9 +99,65 @@ pub fn render(cluster: &TimCluster, surroundings: &Surroundings) -> Result<Strin
     let config = read(&text)?;
     // Only the node knows the whole configuration where files of Secrets or variables complete it.
     if cluster.spec.config.secret_refs.is_empty() && !environment_sets_keys(cluster) {
-        check(config)?;
+        check(config).map_err(|report| {
+            Report::new(
+                report.cause(),
+                format!("spec.config.inline: {}", report.observed()),
+            )
+        })?;
     }
     Ok(text)
+}
+
+/// Validates the content of `config.secretRefs`, given as (`NAME/KEY`, text), on top of the rendered `node.toml`.
+///
+/// # Errors
+/// A file is not TOML (`TIM-C103`), or has an unknown key (`TIM-C101`) or an invalid value (`TIM-C102`). The report
+/// names the key or line but never a value. Missing keys are left to the node, whose environment may supply them.
+pub fn check_secrets(
+    cluster: &TimCluster,
+    node_toml: &str,
+    secrets: &[(String, &str)],
+) -> Result<(), Report> {
+    let mut whole: Table = toml::from_str(node_toml).unwrap_or_default();
+    for (name, text) in secrets {
+        let report = |cause, error: &toml::de::Error, reason: &str| {
+            let before = error
+                .span()
+                .and_then(|span| text.get(..span.start))
+                .unwrap_or_default();
+            let line = before.matches('\n').count() + 1;
+            Report::new(cause, format!("Secret {name}, line {line}: {reason}"))
+        };
+        let table: Table = toml::from_str(text)
+            .map_err(|error| report(&configuration::UNREADABLE_FILE, &error, "not valid TOML"))?;
+        if let Err(error) = toml::from_str::<NodeConfig>(text) {
+            let reason = first_line(error.message());
+            if reason.starts_with("unknown field") {
+                return Err(report(&configuration::UNKNOWN_FIELD, &error, reason));
+            }
+            if !reason.starts_with("missing field") {
+                return Err(report(&configuration::INVALID_VALUE, &error, "invalid value"));
+            }
+        }
+        merge(&mut whole, table);
+    }
+    if secrets.is_empty() || environment_sets_keys(cluster) {
+        return Ok(());
+    }
+    // This fails if two files use different names of one key, which the node resolves.
+    let Ok(config) = whole.try_into::<NodeConfig>() else {
+        return Ok(());
+    };
+    match check(config) {
+        Err(report) if report.cause() == &configuration::INVALID_VALUE => {
+            let key = report.observed().split([':', ' ']).next().unwrap_or_default();
+            let observed =
+                format!("spec.config: {key} has an invalid value; see the configuration reference");
+            Err(Report::new(report.cause(), observed))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Reads the text as the node will, so that a mistake shows before any node restarts.
@@ -124,11 +180,7 @@ fn check(mut config: NodeConfig) -> Result<(), Report> {
             "node".clone_into(told);
         }
     }
-    config.validate().map_err(|error| {
-        let report = error.report();
-        let observed = format!("spec.config.inline: {}", report.observed());
-        Report::new(report.cause(), observed)
-    })
+    config.validate().map_err(|error| error.report().clone())
 }
 
 /// Whether `pod.overlay` sets keys by the node's environment.

@@ -23,8 +23,16 @@ use tim_crds::{TimCluster, labels};
 
 use crate::{
     action::ObjectId,
-    intent::{Intent, hash},
+    intent::{Intent, config_hashes, hash},
+    names,
 };
+
+/// Name of the node's container.
+pub const CONTAINER: &str = "node";
+/// Name of the volume with the pod's zone. Pods created by earlier releases lack it.
+pub const ZONE_VOLUME: &str = "tim-zone";
+/// Value of the component label on configuration Secrets.
+pub const CONFIG_COMPONENT: &str = "config";
 
 /// Where a node finds its files, inside the container.
 pub mod paths {
@@ -44,6 +52,8 @@ pub mod paths {
     pub const DATABASES: &str = "/etc/tim/databases";
     /// Folder of additions to the configuration, `0.toml`, `1.toml` and so on.
     pub const EXTRA: &str = "/etc/tim/extra";
+    /// Directory of the file in which the kubelet publishes the pod's zone annotation.
+    pub const ZONE: &str = "/etc/tim/zone";
     /// The node's volume.
     pub const DATA: &str = "/var/lib/tim";
     /// The program.
@@ -55,27 +65,33 @@ struct Source<'a> {
     cluster: &'a TimCluster,
     intent: &'a Intent,
     default_image: &'a str,
+    /// Name of the Secret with the configuration.
+    config_secret: &'a str,
 }
 
-/// The objects of a cluster, as they shall be. Secrets are not among them.
-#[derive(Debug, Clone)]
+/// The objects of a cluster, as they shall be. The only Secret among them is the configuration.
+#[derive(Clone)]
 pub struct Desired {
     objects: BTreeMap<ObjectId, Value>,
     workload: Value,
     problem: Option<Report>,
 }
 
-/// Makes the objects. `default_image` and `config_secrets` are as for [`Intent::new`].
+/// Makes the objects. `default_image` is as for [`Intent::new`]. `config_secrets` has the content of each of
+/// `config.secretRefs` by `NAME/KEY`, or `None` if it is missing.
 pub fn desired(
     cluster: &TimCluster,
     default_image: &str,
     config_secrets: &BTreeMap<String, Option<String>>,
 ) -> Desired {
-    let intent = Intent::new(cluster, default_image, config_secrets);
+    let intent = Intent::new(cluster, default_image, &config_hashes(config_secrets));
+    let files = config::files(cluster, config_secrets);
+    let config_secret = names::config_secret(&intent.name, &hash(&files.as_ref().ok()));
     let source = Source {
         cluster,
         intent: &intent,
         default_image,
+        config_secret: &config_secret,
     };
     let mut problem = None;
     let mut made = vec![
@@ -85,8 +101,8 @@ pub fn desired(
         services::client(&source),
         services::admin(&source),
     ];
-    match config::config_map(&source) {
-        Ok(object) => made.push(object),
+    match files {
+        Ok(files) => made.extend(files.map(|files| config::secret(&source, &files))),
         Err(report) => problem = Some(report),
     }
     made.extend(policy::network_policy(&source));
@@ -131,6 +147,14 @@ impl Desired {
     /// The hash of the workload, for [`crate::Observed::desired_workload`].
     pub fn workload_hash(&self) -> String {
         hash_of(&self.workload)
+    }
+
+    /// Uses the volume size of the existing StatefulSet, whose claim template is immutable. The hash is unchanged.
+    pub fn keep_volume_size(&mut self, size: &str) {
+        let path = "/spec/volumeClaimTemplates/0/spec/resources/requests/storage";
+        if let Some(storage) = self.workload.pointer_mut(path) {
+            *storage = size.into();
+        }
     }
 
     /// The StatefulSet with that many ordinals, ready to be applied.

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use tim_catalogue::Report;
 use tim_crds::{TimCluster, TimRepartition, cluster::ListenerName};
 
-use crate::action::{ObjectId, SecretKind};
+use crate::action::{Action, ObjectId, SecretKind};
 
 /// Everything a plan is made from.
 #[derive(Debug, Clone)]
@@ -46,6 +46,47 @@ pub struct Observed {
     pub nodes: Vec<Node>,
     /// The TimRepartitions of this cluster that have not ended.
     pub repartitions: Vec<RepartitionSummary>,
+    /// Observations that have no counterpart in a local cluster.
+    pub kubernetes: Kubernetes,
+}
+
+/// Observations that exist only on Kubernetes.
+#[derive(Debug, Clone, Default)]
+pub struct Kubernetes {
+    /// Actions whose last attempt failed.
+    pub failed: Vec<FailedAction>,
+    /// Secrets and ConfigMaps that a pod or the live pod template mounts.
+    pub mounted: BTreeSet<ObjectId>,
+    /// Names of the cluster's Secrets that have lost their owner reference.
+    pub orphaned_secrets: BTreeSet<String>,
+    /// The storage key and volume claims that lack protection from pruning.
+    pub unprotected: BTreeSet<ObjectId>,
+    /// Names of the scheduled pods that wait for their zone.
+    pub without_zone: BTreeSet<String>,
+    /// The latest Event in which the StatefulSet reports that it cannot create a pod or claim.
+    pub refusal: Option<Warning>,
+    /// Why each pending pod has not started, by name.
+    pub pending: BTreeMap<String, String>,
+}
+
+/// An action whose last attempt failed.
+#[derive(Debug, Clone, PartialEq)]
+pub struct FailedAction {
+    /// The action.
+    pub action: Action,
+    /// The cause, or `None` for a write conflict, which is not worth reporting.
+    pub report: Option<Report>,
+    /// Consecutive failed attempts.
+    pub attempts: u32,
+}
+
+/// A Kubernetes Event of type Warning.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Warning {
+    /// Time of its latest occurrence.
+    pub at: Timestamp,
+    /// Its message.
+    pub message: String,
 }
 
 /// Secrets that the operator makes.
@@ -116,7 +157,7 @@ impl ListenerCertificate {
 pub struct Present {
     /// The hash in its annotation: what was applied last. None: it was not made by an operator.
     pub hash: Option<String>,
-    /// Whether this cluster controls it.
+    /// Whether this cluster controls it or may adopt it.
     pub owned: bool,
     /// Whether its fields still are what was applied (somebody may have edited it).
     pub drifted: bool,
@@ -133,7 +174,7 @@ pub struct Workload {
     pub replicas: u32,
     /// Hash of what was applied last.
     pub hash: Option<String>,
-    /// Whether this cluster controls it.
+    /// Whether this cluster controls it or may adopt it.
     pub owned: bool,
     /// Whether its fields still are what was applied.
     pub drifted: bool,
@@ -150,6 +191,10 @@ pub struct Workload {
 pub struct Volume {
     /// The size asked for.
     pub requested_size: String,
+    /// The provisioned size, or `None` while the claim is unbound.
+    pub capacity: Option<String>,
+    /// The storage provider's error, if the last expansion failed.
+    pub expansion_error: Option<String>,
 }
 
 /// A pod or process.

@@ -101,6 +101,17 @@ pub(super) fn missing_ordinals(observed: &Observed, intent: &Intent) -> Vec<u32>
         .collect()
 }
 
+/// Returns the names of the wanted nodes that the workload should have created and has not.
+pub(super) fn uncreated(observed: &Observed, intent: &Intent) -> Vec<String> {
+    let workload = observed.workload.as_ref().filter(|workload| workload.owned);
+    let replicas = workload.map_or(0, |workload| workload.replicas);
+    missing_ordinals(observed, intent)
+        .into_iter()
+        .filter(|ordinal| *ordinal < replicas)
+        .map(|ordinal| names::node(&intent.name, ordinal))
+        .collect()
+}
+
 /// Voters of the control group whose node is gone for good: no node, and no ordinal that would bring it back.
 pub(super) fn lost_voters(observed: &Observed, intent: &Intent) -> Vec<String> {
     let kept = kept_ordinals(observed).max(intent.replicas);

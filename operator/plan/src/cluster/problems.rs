@@ -1,8 +1,9 @@
 //! What stands in the way, in the words of the catalogue.
 
+use jiff::SignedDuration;
 use tim_catalogue::{Report, Severity, configuration, kubernetes, node, storage};
 
-use super::facts;
+use super::{facts, volumes};
 use crate::{
     action::SecretKind,
     intent::Intent,
@@ -13,6 +14,15 @@ use crate::{
 /// Schemes of a DSN that nodes understand.
 const SCHEMES: [&str; 5] = ["sqlite", "postgres", "postgresql", "mysql", "mariadb"];
 
+/// Time allowed for creating a pod, and again for starting its containers. TIM-K112 quotes it.
+const PROGRESS_DEADLINE: SignedDuration = SignedDuration::from_secs(60);
+/// How long before the operator notices a missing pod the StatefulSet may have reported the refusal.
+const EVENT_LEAD: SignedDuration = SignedDuration::from_secs(30);
+/// Failed attempts after which an action counts as a problem. Earlier failures show only in `Reconciled`.
+const ATTEMPTS_UNTIL_STALLED: u32 = 3;
+/// Condition that is false while a pod is missing. Its transition time starts the progress deadline.
+pub(super) const NODES_CREATED: &str = "NodesCreated";
+
 /// One thing that is wrong.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Problem {
@@ -20,6 +30,8 @@ pub(super) struct Problem {
     pub(super) area: Area,
     /// Whether no node may be added or replaced while it lasts.
     pub(super) blocks: bool,
+    /// Whether part of the spec is unlikely to be reached without an administrator.
+    pub(super) stalls: bool,
 }
 
 /// Which condition speaks of it.
@@ -35,6 +47,7 @@ pub(super) enum Area {
 impl Problem {
     fn blocking(area: Area, report: Report) -> Self {
         Self {
+            stalls: report.cause().severity == Severity::Stays,
             report,
             area,
             blocks: true,
@@ -46,12 +59,20 @@ impl Problem {
             report,
             area,
             blocks: false,
+            stalls: false,
+        }
+    }
+
+    fn stalling(area: Area, report: Report) -> Self {
+        Self {
+            stalls: true,
+            ..Self::noted(area, report)
         }
     }
 
     /// Whether nothing will change until somebody acts.
     pub(super) fn stays(&self) -> bool {
-        self.blocks && self.report.cause().severity == Severity::Stays
+        self.blocks && self.stalls
     }
 }
 
@@ -66,8 +87,40 @@ pub(super) fn find(observed: &Observed, intent: &Intent) -> Vec<Problem> {
     databases(observed, intent, &mut problems);
     listener_certificates(observed, &mut problems);
     names_taken(observed, intent, &mut problems);
+    problems.extend(uncreated(observed, intent));
     nodes(observed, intent, &mut problems);
+    let failed = observed.kubernetes.failed.iter();
+    let failures = failed
+        .filter(|failed| failed.attempts >= ATTEMPTS_UNTIL_STALLED)
+        .filter_map(|failed| failed.report.clone())
+        .chain(volumes::failed_expansion(observed));
+    problems.extend(failures.map(|report| Problem::stalling(Area::Objects, report)));
     problems
+}
+
+/// Reports a pod that Kubernetes refuses, or has not created in time.
+fn uncreated(observed: &Observed, intent: &Intent) -> Option<Problem> {
+    let name = facts::uncreated(observed, intent).into_iter().next()?;
+    let mut conditions = observed
+        .cluster
+        .status
+        .iter()
+        .flat_map(|status| &status.conditions);
+    let since = conditions
+        .find(|condition| condition.type_ == NODES_CREATED && condition.status == "False")
+        .map_or(observed.now, |condition| condition.last_transition_time.0);
+    let report = match &observed.kubernetes.refusal {
+        Some(refusal) if since.duration_since(refusal.at) <= EVENT_LEAD => {
+            Report::new(&kubernetes::POD_REFUSED, refusal.message.clone())
+        }
+        // A local cluster has no pods, and its supervisor reports a process that does not start.
+        _ if !observed.shared_disk && observed.now.duration_since(since) >= PROGRESS_DEADLINE => Report::new(
+            &kubernetes::PROGRESS_DEADLINE,
+            format!("the StatefulSet has not created {name}"),
+        ),
+        _ => return None,
+    };
+    Some(Problem::stalling(Area::Nodes, report))
 }
 
 fn spec(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
@@ -217,7 +270,7 @@ fn names_taken(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>
     let taken = observed
         .present
         .iter()
-        .filter(|(_, present)| !present.owned)
+        .filter(|(id, present)| !present.owned && observed.desired.contains_key(id))
         .map(|(id, _)| id.to_string());
     let secrets = observed
         .secrets
@@ -256,6 +309,15 @@ fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
             Area::Nodes,
             Report::new(trouble.cause, format!("{}: {}", node.name, trouble.observed)),
         ));
+    }
+    if let Some(reason) = observed.kubernetes.pending.get(&node.name)
+        && observed.now.duration_since(node.created) >= PROGRESS_DEADLINE
+    {
+        let report = Report::new(
+            &kubernetes::PROGRESS_DEADLINE,
+            format!("{} has not started: {reason}", node.name),
+        );
+        return Some(Problem::noted(Area::Nodes, report));
     }
     let Some(report) = &node.report else {
         let lost = node.phase == NodePhase::Running && facts::is_broken(observed, node);

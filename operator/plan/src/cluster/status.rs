@@ -9,11 +9,11 @@ use tim_crds::{
     cluster::{Certificates, PartitionRange, Partitions},
 };
 
-use super::{Work, certificates, facts, problems::Problem};
+use super::{Work, certificates, facts, problems::Problem, volumes};
 use crate::{
     action::Action,
     condition::{is_true, whole_seconds},
-    intent::{Intent, selector},
+    intent::{Intent, pinned_image, selector},
     observed::Observed,
     trust,
 };
@@ -29,6 +29,7 @@ struct Picture<'a> {
     intent: &'a Intent,
     problems: &'a [Problem],
     work: &'a Work,
+    /// The planned actions, without those that have failed or are held back.
     actions: &'a [Action],
     /// Nodes of wanted ordinals that users can use.
     healthy: usize,
@@ -86,6 +87,8 @@ pub(super) fn build(
         ),
         version: version(&picture).or(before.version),
         target_image: Some(intent.image.clone()).filter(|image| !image.is_empty()),
+        default_image: default_image(observed),
+        storage_size: volumes::smallest(observed),
         current_revision: if settled && wanted > 0 {
             Some(intent.revision.clone())
         } else {
@@ -102,6 +105,14 @@ pub(super) fn build(
 /// Whether the status says that something is under way.
 pub(super) fn is_busy(status: &TimClusterStatus) -> bool {
     is_true(&status.conditions, "Progressing") || is_true(&status.conditions, "Degraded")
+}
+
+fn default_image(observed: &Observed) -> Option<String> {
+    let on_workload = observed
+        .workload
+        .as_ref()
+        .and_then(|workload| workload.default_image.as_deref());
+    pinned_image(&observed.cluster, on_workload).map(str::to_owned)
 }
 
 fn count(number: usize) -> i32 {

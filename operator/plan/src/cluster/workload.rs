@@ -1,11 +1,12 @@
-//! The workload itself: made, changed, scaled out at once and in by one ordinal at a time, its volumes grown.
+//! The workload itself: made, changed, scaled out at once and in by one ordinal at a time.
 
-use super::{Work, facts};
+use super::{Work, facts, volumes};
 use crate::{
     action::Action,
     intent::Intent,
     names,
     observed::{NodePhase, Observed, Workload},
+    steps,
 };
 
 /// Plans the workload's shape: that it is there, its template, more ordinals. New templates come before the nodes that
@@ -25,23 +26,33 @@ pub(super) fn shape(observed: &Observed, intent: &Intent, blocked: bool, actions
     if workload.deleting || !workload.owned {
         return true;
     }
-    grow_volumes(observed, actions);
     if blocked {
         return false;
     }
-    let size = &observed.cluster.spec.storage.size;
-    if workload
-        .volume_size
-        .as_ref()
-        .is_some_and(|present| present != size)
-    {
-        actions.push(Action::OrphanWorkload {
-            uid: workload.uid.clone(),
-        });
-        return true;
-    }
     let changed = workload.hash.as_deref() != Some(observed.desired_workload.as_str()) || workload.drifted;
-    let replicas = workload.replicas.max(intent.replicas);
+    let mut replicas = workload.replicas.max(intent.replicas);
+    if volumes::template_is_outdated(observed, workload) {
+        let orphan = Action::OrphanWorkload {
+            uid: workload.uid.clone(),
+        };
+        let refused = steps::has_failed(observed, &orphan);
+        // Delete it only once the API server has accepted the new template and the status has recorded the image.
+        let recorded = observed
+            .cluster
+            .status
+            .as_ref()
+            .and_then(|status| status.default_image.as_ref());
+        if !changed && recorded == workload.default_image.as_ref() {
+            actions.push(orphan);
+            if !refused {
+                return true;
+            }
+        }
+        if !refused {
+            // New nodes wait for the new claim template.
+            replicas = workload.replicas;
+        }
+    }
     if changed || replicas != workload.replicas {
         apply(workload, replicas, actions);
         return true;
@@ -54,7 +65,7 @@ pub(super) fn scale_in(observed: &Observed, intent: &Intent, work: &mut Work, ac
     let Some(workload) = observed
         .workload
         .as_ref()
-        .filter(|workload| intent.replicas < workload.replicas)
+        .filter(|workload| workload.owned && intent.replicas < workload.replicas)
     else {
         return;
     };
@@ -150,17 +161,5 @@ pub(super) fn remove_lost_voters(
     actions.extend(lost.into_iter().map(|voter| Action::RemoveVoter {
         voter,
         via: via.name.clone(),
-    }));
-}
-
-fn grow_volumes(observed: &Observed, actions: &mut Vec<Action>) {
-    let size = &observed.cluster.spec.storage.size;
-    let smaller = observed
-        .volumes
-        .iter()
-        .filter(|(_, volume)| volume.requested_size != *size);
-    actions.extend(smaller.map(|(node, _)| Action::GrowVolume {
-        node: node.clone(),
-        size: size.clone(),
     }));
 }

@@ -1,16 +1,22 @@
-//! The ConfigMap: node.toml, the same for all nodes; name and address of each come from its environment.
+//! The configuration of one revision: an immutable Secret, named by its content, with node.toml and a copy of each
+//! of `config.secretRefs`. A node that restarts reads the configuration that its pod was created with.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 use tim_catalogue::Report;
-use tim_crds::cluster::{ListenerName, PEER_PORT};
+use tim_crds::{
+    TimCluster,
+    cluster::{ListenerName, PEER_PORT},
+    labels,
+};
 
-use super::{Source, meta::metadata, paths};
+use super::{CONFIG_COMPONENT, Source, meta::metadata, paths};
 use crate::{
     names,
-    node_config::{Surroundings, render},
+    node_config::{Surroundings, check_secrets, render},
     trust,
 };
 
@@ -19,11 +25,52 @@ pub(super) const NODE_TOML: &str = "node.toml";
 /// Key of the only database's DSN, where none is declared.
 pub(super) const ONLY_DSN: &str = "only-dsn";
 
-pub(super) fn config_map(source: &Source<'_>) -> Result<Value, Report> {
-    let cluster = source.cluster;
+/// Returns the key and file name of the copy of `config.secretRefs[index]`.
+pub(super) fn extra_file(index: usize) -> String {
+    format!("{index}.toml")
+}
+
+/// Returns the files by key, or `None` while one of `config.secretRefs` is missing.
+pub(super) fn files(
+    cluster: &TimCluster,
+    config_secrets: &BTreeMap<String, Option<String>>,
+) -> Result<Option<BTreeMap<String, String>>, Report> {
+    let node_toml = node_toml(cluster)?;
+    let mut secrets = Vec::new();
+    for reference in &cluster.spec.config.secret_refs {
+        let name = format!("{}/{}", reference.name, reference.key);
+        let Some(Some(content)) = config_secrets.get(&name) else {
+            return Ok(None);
+        };
+        secrets.push((name, content.as_str()));
+    }
+    check_secrets(cluster, &node_toml, &secrets)?;
+    let mut files = BTreeMap::from([(NODE_TOML.to_owned(), node_toml)]);
+    for (index, (_, content)) in secrets.into_iter().enumerate() {
+        files.insert(extra_file(index), content.to_owned());
+    }
+    if cluster.spec.databases.is_empty() {
+        let dsn = format!("sqlite:{}/{}.db", paths::DATA, names::ONLY_DATABASE);
+        files.insert(ONLY_DSN.to_owned(), dsn);
+    }
+    Ok(Some(files))
+}
+
+pub(super) fn secret(source: &Source<'_>, files: &BTreeMap<String, String>) -> Value {
+    let mut metadata = metadata(source, source.config_secret);
+    metadata["labels"][labels::LABEL_COMPONENT] = CONFIG_COMPONENT.into();
+    let data: Value = files
+        .iter()
+        .map(|(key, text)| (key.as_str(), STANDARD.encode(text)))
+        .collect();
+    json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "immutable": true, "data": data})
+}
+
+/// The same for all nodes. Each takes its name, address, IP families and zone from its pod.
+fn node_toml(cluster: &TimCluster) -> Result<String, Report> {
     let any = |port| SocketAddr::from((Ipv4Addr::UNSPECIFIED, port));
     let namespace = cluster.metadata.namespace.as_deref().unwrap_or("default");
-    let text = render(
+    render(
         cluster,
         &Surroundings {
             client: any(cluster.spec.listener(ListenerName::Client).port),
@@ -31,7 +78,7 @@ pub(super) fn config_map(source: &Source<'_>) -> Result<Value, Report> {
             peer: any(PEER_PORT),
             seeds: vec![format!(
                 "{}.{namespace}.svc:{PEER_PORT}",
-                names::nodes_service(&source.intent.name)
+                names::nodes_service(cluster.metadata.name.as_deref().unwrap_or_default())
             )],
             data_directory: paths::DATA.into(),
             keyring_file: format!("{}/{}", paths::CLUSTER, trust::KEY_RING_FILE).into(),
@@ -42,15 +89,5 @@ pub(super) fn config_map(source: &Source<'_>) -> Result<Value, Report> {
             certificates: BTreeMap::new(),
             node: None,
         },
-    )?;
-    let mut data = json!({NODE_TOML: text});
-    if cluster.spec.databases.is_empty() {
-        data[ONLY_DSN] = format!("sqlite:{}/{}.db", paths::DATA, names::ONLY_DATABASE).into();
-    }
-    Ok(json!({
-        "apiVersion": "v1",
-        "kind": "ConfigMap",
-        "metadata": metadata(source, &names::config_map(&source.intent.name)),
-        "data": data,
-    }))
+    )
 }

@@ -1,6 +1,4 @@
 //! Certificates that others have issued for a listener: a volume of each Secret, and where the node finds it.
-//!
-//! The node is told by the pod's environment and not by the ConfigMap, which changes under pods that have no such volume yet.
 
 use serde_json::{Value, json};
 use tim_crds::cluster::ListenerName;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use tim_crds::{API_VERSION, labels};
+use tim_crds::labels;
 
 use super::Source;
-use crate::intent::selector;
+use crate::{intent::selector, ownership::controller_reference};
 
 /// Metadata of an object that belongs to the cluster and goes with it.
 pub(super) fn metadata(source: &Source<'_>, name: &str) -> Value {
@@ -14,15 +14,8 @@ pub(super) fn metadata(source: &Source<'_>, name: &str) -> Value {
     if let Some(namespace) = &source.cluster.metadata.namespace {
         metadata["namespace"] = namespace.clone().into();
     }
-    if let Some(uid) = &source.cluster.metadata.uid {
-        metadata["ownerReferences"] = json!([{
-            "apiVersion": API_VERSION,
-            "kind": "TimCluster",
-            "name": source.intent.name,
-            "uid": uid,
-            "controller": true,
-            "blockOwnerDeletion": true,
-        }]);
+    if let Some(owner) = controller_reference(source.cluster) {
+        metadata["ownerReferences"] = json!([owner]);
     }
     metadata
 }

@@ -1,7 +1,15 @@
 //! The user's overlay over the operator's pod template, merged as `kubectl patch --type strategic` would: objects key by
 //! key, null removes, lists of named things by name, other lists replaced.
+//!
+//! Client-side `kubectl apply` drops nulls, so the directives `$patch: delete` and `$patch: replace` are supported too.
 
 use serde_json::Value;
+
+const DIRECTIVE: &str = "$patch";
+
+fn is_removed(value: &Value) -> bool {
+    value.is_null() || value[DIRECTIVE] == "delete"
+}
 
 /// By which field entries of a list are told apart.
 fn merge_key(list: &str) -> Option<&'static str> {
@@ -25,10 +33,14 @@ pub(super) fn merged(mut below: Value, above: &Value) -> Value {
 }
 
 fn merge(below: &mut Value, above: &Value, name: &str) {
+    if above[DIRECTIVE] == "replace" {
+        *below = without_nulls(above);
+        return;
+    }
     match (below, above) {
         (Value::Object(below), Value::Object(above)) => {
             for (key, value) in above {
-                if value.is_null() {
+                if is_removed(value) {
                     below.remove(key);
                     continue;
                 }
@@ -50,6 +62,10 @@ fn merge(below: &mut Value, above: &Value, name: &str) {
 
 fn merge_list(below: &mut Vec<Value>, above: &[Value], key: &str) {
     for entry in above {
+        if is_removed(entry) {
+            below.retain(|present| present.get(key) != entry.get(key));
+            continue;
+        }
         let present = below
             .iter_mut()
             .find(|present| entry.get(key).is_some() && present.get(key) == entry.get(key));
@@ -64,7 +80,7 @@ fn without_nulls(value: &Value) -> Value {
     match value {
         Value::Object(fields) => fields
             .iter()
-            .filter(|(_, field)| !field.is_null())
+            .filter(|(key, field)| *key != DIRECTIVE && !is_removed(field))
             .map(|(key, field)| (key.clone(), without_nulls(field)))
             .collect(),
         other => other.clone(),
@@ -98,6 +114,20 @@ mod tests {
                 "tolerations": [{"key": "new"}],
                 "nodeSelector": {"disk": "fast"},
             }})
+        );
+    }
+
+    #[test]
+    fn patch_directives_delete_and_replace() {
+        let below = json!({"probe": {"a": 1}, "context": {"a": 1}, "env": [{"name": "A"}, {"name": "B"}]});
+        let above = json!({
+            "probe": {"$patch": "delete"},
+            "context": {"$patch": "replace", "b": 2},
+            "env": [{"name": "A", "$patch": "delete"}],
+        });
+        assert_eq!(
+            merged(below, &above),
+            json!({"context": {"b": 2}, "env": [{"name": "B"}]})
         );
     }
 

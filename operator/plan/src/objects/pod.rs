@@ -9,14 +9,14 @@ use tim_crds::{
 };
 
 use super::{
-    Source, config, listener_certificates,
+    CONTAINER, Source, ZONE_VOLUME, config, listener_certificates,
     meta::{all_labels, selector_labels},
     overlay, paths, requests,
 };
 use crate::{action::SecretKind, names, trust};
 
-/// Name of the node's container.
-const CONTAINER: &str = "node";
+/// File with the pod's zone.
+const ZONE_FILE: &str = "zone";
 /// Group of the volume and of mounted files.
 const FS_GROUP: u32 = 65532;
 /// Mode of files with secrets: owner and group may read.
@@ -62,10 +62,12 @@ fn security_context(source: &Source<'_>) -> Value {
     const PRIVILEGED_BELOW: u16 = 1_024;
     let mut context = json!({
         "runAsNonRoot": true,
-        "fsGroup": FS_GROUP,
         "fsGroupChangePolicy": "OnRootMismatch",
         "seccompProfile": {"type": "RuntimeDefault"},
     });
+    if !source.cluster.spec.pod.platform_assigns_ids {
+        context["fsGroup"] = FS_GROUP.into();
+    }
     let mut listeners = ListenerName::ALL
         .map(|name| source.cluster.spec.listener(name))
         .into_iter();
@@ -105,6 +107,8 @@ fn container(source: &Source<'_>) -> Value {
         "imagePullPolicy": "IfNotPresent",
         "args": command_line(source, &["run"]),
         "env": environment(source),
+        // Lets the operator report the error with which the node exits.
+        "terminationMessagePolicy": "FallbackToLogsOnError",
         "ports": [
             {"name": "client", "containerPort": spec.listener(ListenerName::Client).port, "protocol": "TCP"},
             {"name": "admin", "containerPort": spec.listener(ListenerName::Admin).port, "protocol": "TCP"},
@@ -143,7 +147,7 @@ fn drain_command(source: &Source<'_>) -> Vec<String> {
 fn command_line(source: &Source<'_>, words: &[&str]) -> Vec<String> {
     let own = format!("{}/{}", paths::CONFIG, config::NODE_TOML);
     let extra = (0..source.cluster.spec.config.secret_refs.len())
-        .map(|index| format!("{}/{index}.toml", paths::EXTRA));
+        .map(|index| format!("{}/{}", paths::EXTRA, config::extra_file(index)));
     let files = std::iter::once(own).chain(extra);
     let words = words.iter().map(|word| (*word).to_owned());
     words
@@ -162,6 +166,8 @@ fn environment(source: &Source<'_>) -> Value {
         field("K8S_NODE_NAME", "spec.nodeName"),
         field("TIM_NODE__NAME", "metadata.name"),
         field("TIM_LISTENERS__ADVERTISE_HOST", "status.podIP"),
+        field(tim_config::pod::IPS_VARIABLE, "status.podIPs"),
+        json!({"name": tim_config::pod::ZONE_FILE_VARIABLE, "value": format!("{}/{ZONE_FILE}", paths::ZONE)}),
         json!({
             "name": "OTEL_RESOURCE_ATTRIBUTES",
             "value": "k8s.namespace.name=$(POD_NAMESPACE),k8s.pod.name=$(POD_NAME),k8s.pod.uid=$(POD_UID),k8s.node.name=$(K8S_NODE_NAME)",
@@ -191,6 +197,7 @@ fn mounts(source: &Source<'_>) -> Value {
         ("tls", paths::TLS, true),
         ("administrator", paths::ADMINISTRATOR, true),
         ("databases", paths::DATABASES, true),
+        (ZONE_VOLUME, paths::ZONE, true),
         ("data", paths::DATA, false),
         ("tmp", "/tmp", false),
     ];
@@ -218,11 +225,20 @@ fn volumes(source: &Source<'_>) -> Value {
             "secret": {"secretName": secret(kind), "defaultMode": SECRET_MODE, "items": [{"key": file, "path": file}]},
         })
     };
+    let configuration = |volume: &str, files: Vec<String>| {
+        let items: Value = files
+            .iter()
+            .map(|file| json!({"key": file, "path": file}))
+            .collect();
+        json!({
+            "name": volume,
+            "secret": {"secretName": source.config_secret, "defaultMode": SECRET_MODE, "items": items},
+        })
+    };
+    let zone = format!("metadata.annotations['{}']", labels::ANNOTATION_ZONE);
     let mut volumes = vec![
-        json!({"name": "config", "configMap": {
-            "name": names::config_map(name),
-            "items": [{"key": config::NODE_TOML, "path": config::NODE_TOML}],
-        }}),
+        configuration("config", vec![config::NODE_TOML.to_owned()]),
+        json!({"name": ZONE_VOLUME, "downwardAPI": {"items": [{"path": ZONE_FILE, "fieldRef": {"fieldPath": zone}}]}}),
         only("cluster", SecretKind::Cluster, trust::KEY_RING_FILE),
         only("storage", SecretKind::Storage, trust::STORAGE_KEY_FILE),
         // Whole, never by subPath, which does not refresh.
@@ -239,10 +255,10 @@ fn volumes(source: &Source<'_>) -> Value {
     ];
     let references = &source.cluster.spec.config.secret_refs;
     if !references.is_empty() {
-        let files = references.iter().enumerate().map(|(index, reference)| {
-            json!({"secret": {"name": reference.name, "items": [{"key": reference.key, "path": format!("{index}.toml")}]}})
-        });
-        volumes.push(json!({"name": "extra", "projected": {"defaultMode": SECRET_MODE, "sources": files.collect::<Value>()}}));
+        volumes.push(configuration(
+            "extra",
+            (0..references.len()).map(config::extra_file).collect(),
+        ));
     }
     volumes.extend(listener_certificates::volumes(source));
     volumes.into()
@@ -252,8 +268,7 @@ fn volumes(source: &Source<'_>) -> Value {
 fn databases(source: &Source<'_>) -> Value {
     let declared = &source.cluster.spec.databases;
     if declared.is_empty() {
-        let map = names::config_map(&source.intent.name);
-        return json!([{"configMap": {"name": map, "items": [{"key": config::ONLY_DSN, "path": names::ONLY_DATABASE}]}}]);
+        return json!([{"secret": {"name": source.config_secret, "items": [{"key": config::ONLY_DSN, "path": names::ONLY_DATABASE}]}}]);
     }
     declared
         .iter()

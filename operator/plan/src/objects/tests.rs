@@ -30,6 +30,105 @@ fn get<T: DeserializeOwned>(desired: &Desired, kind: &str, name: &str) -> T {
     )
 }
 
+/// Returns the name and the files of the configuration Secret.
+fn configuration(desired: &Desired) -> (String, BTreeMap<String, String>) {
+    let id = desired.ids().find(|id| id.kind == "Secret").expect("a Secret");
+    let secret: k8s_openapi::api::core::v1::Secret = get(desired, "Secret", &id.name);
+    assert_eq!(secret.immutable, Some(true));
+    let files = secret.data.into_iter().flatten();
+    let files = files.map(|(key, bytes)| (key, String::from_utf8(bytes.0).expect("text")));
+    (id.name.clone(), files.collect())
+}
+
+fn with_secret(content: &str) -> Desired {
+    let cluster = cluster(json!({"config": {"secretRefs": [{"name": "s", "key": "k"}]}}));
+    desired(
+        &cluster,
+        "tim:1",
+        &[("s/k".to_owned(), Some(content.to_owned()))].into(),
+    )
+}
+
+#[test]
+fn pods_mount_an_immutable_copy_of_their_configuration() {
+    let texts = ["storage.connections_max = 4", "storage.connections_max = 5"];
+    let names = texts.map(|text| {
+        let desired = with_secret(text);
+        let (name, files) = configuration(&desired);
+        assert_eq!(files["0.toml"], text);
+        assert!(names::is_config_secret("chat", &name));
+        let volumes = desired.workload(1)["spec"]["template"]["spec"]["volumes"].to_string();
+        assert_eq!(volumes.matches(&name).count(), 3, "{volumes}");
+        assert!(
+            !volumes.contains(r#""s""#) && !volumes.contains("configMap"),
+            "{volumes}"
+        );
+        name
+    });
+    assert_ne!(names[0], names[1]);
+}
+
+#[test]
+fn a_mistake_in_a_secret_is_reported_without_its_value() {
+    for (content, code, part) in [
+        (
+            "[accounts]\nsalz = \"canary\"",
+            "TIM-C101",
+            "Secret s/k, line 2: unknown field `salz`",
+        ),
+        ("[accounts]\nsalt = canary", "TIM-C103", "Secret s/k, line 2"),
+        (
+            "storage.connections_max = \"canary\"",
+            "TIM-C102",
+            "Secret s/k, line 1",
+        ),
+        (
+            "telemetry.trace_ratio = 7.25",
+            "TIM-C102",
+            "telemetry.trace_ratio",
+        ),
+    ] {
+        let desired = with_secret(content);
+        let message = desired.problem().expect(content).to_string();
+        assert!(message.starts_with(code) && message.contains(part), "{message}");
+        assert!(
+            !message.contains("canary") && !message.contains("7.25"),
+            "{message}"
+        );
+        assert!(desired.ids().all(|id| id.kind != "Secret"));
+    }
+    // Another file or the environment may supply what these lack.
+    for partial in [
+        "listeners.client.tls = false",
+        "webhooks.url = \"https://example.org/\"",
+    ] {
+        assert_eq!(with_secret(partial).problem(), None);
+    }
+}
+
+#[test]
+fn the_revision_equals_that_of_release_0_1_0() {
+    let cluster = cluster(json!({"config": {"secretRefs": [{"name": "s", "key": "k"}]}}));
+    let contents = [("s/k".to_owned(), Some("# empty".to_owned()))].into();
+    let template = &desired(&cluster, "tim:1", &contents).workload(1)["spec"]["template"];
+    // Another value would restart all nodes when the operator is upgraded.
+    assert_eq!(
+        template["metadata"]["labels"][labels::LABEL_REVISION],
+        "04f40885a452"
+    );
+}
+
+#[test]
+fn a_platform_that_assigns_ids_gets_no_fs_group() {
+    for (assigns, group) in [(false, json!(65532)), (true, Value::Null)] {
+        let workload = of(json!({"pod": {"platformAssignsIds": assigns}})).workload(1);
+        assert_eq!(
+            workload["spec"]["template"]["spec"]["securityContext"]["fsGroup"],
+            group
+        );
+    }
+}
+
 fn two_databases() -> Value {
     json!({"replicas": 3, "databases": [{"name": "d0", "dsnSecretRef": {"name": "s0"}}, {"name": "d1", "dsnSecretRef": {"name": "s1", "key": "url"}}]})
 }
@@ -41,8 +140,8 @@ fn every_object_belongs_to_the_cluster_and_carries_its_hash() {
     assert_eq!(
         names,
         [
-            "ConfigMap/chat-config",
             "PodDisruptionBudget/chat-node",
+            &format!("Secret/{}", configuration(&desired).0),
             "Service/chat",
             "Service/chat-admin",
             "Service/chat-nodes",
@@ -153,9 +252,8 @@ fn pods_are_restricted_and_find_their_files() {
 #[test]
 fn no_databases_means_a_file_on_the_volume() {
     let desired = of(json!({}));
-    let map: k8s_openapi::api::core::v1::ConfigMap = get(&desired, "ConfigMap", "chat-config");
     assert_eq!(
-        map.data.unwrap_or_default()["only-dsn"],
+        configuration(&desired).1["only-dsn"],
         "sqlite:/var/lib/tim/sqlite.db"
     );
     let text = desired.workload(1).to_string();
@@ -274,10 +372,9 @@ fn an_issued_certificate_is_mounted_whole_and_the_pod_tells_the_node_where() {
         .flatten()
         .filter_map(|variable| Some((variable.name.clone(), variable.value.clone()?)))
         .collect();
-    let map: k8s_openapi::api::core::v1::ConfigMap = get(&desired, "ConfigMap", "chat-config");
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("node.toml");
-    std::fs::write(&file, &map.data.unwrap_or_default()["node.toml"]).expect("a file");
+    std::fs::write(&file, &configuration(&desired).1["node.toml"]).expect("a file");
     environment.insert("TIM_NODE__NAME".into(), "chat-0".into());
     let config = tim_config::load(&[file], &environment);
     let client = config.expect("the node takes it").listeners.client;

@@ -8,7 +8,7 @@ use super::Picture;
 use crate::{
     cluster::{
         certificates, facts,
-        problems::{Area, Problem},
+        problems::{Area, NODES_CREATED, Problem},
     },
     condition::{Judgement, merge},
     observed::{Node, ReportedRange},
@@ -24,6 +24,7 @@ pub(super) fn of(picture: &Picture<'_>, before: &[Condition]) -> Vec<Condition> 
         progressing("Progressing", picture),
         degraded(picture),
         reconciled(picture),
+        nodes_created(picture),
         databases_ready(picture),
         certificates_valid(picture),
         layout_differs(picture),
@@ -88,7 +89,8 @@ fn progressing(type_: &'static str, picture: &Picture<'_>) -> Judgement {
         .nodes
         .iter()
         .any(|node| !facts::is_healthy(node) && is_starting(picture, node));
-    let missing = !facts::missing_ordinals(picture.observed, picture.intent).is_empty();
+    let stalled = picture.problems.iter().any(|problem| problem.stalls);
+    let missing = !stalled && !facts::missing_ordinals(picture.observed, picture.intent).is_empty();
     let moving = !picture.actions.is_empty() || picture.work.focus.is_some() || starting || missing;
     let superfluous = picture
         .observed
@@ -97,6 +99,12 @@ fn progressing(type_: &'static str, picture: &Picture<'_>) -> Judgement {
         .any(|node| !facts::is_wanted(picture.intent, node));
     if moving || superfluous || picture.intent.deleting {
         Judgement::yes(type_, "Working", "reconciliation is in progress")
+    } else if stalled {
+        Judgement::no(
+            type_,
+            "Stalled",
+            "part of the spec cannot be applied; see the Stalled condition",
+        )
     } else {
         Judgement::no(type_, "Idle", "no changes in progress")
     }
@@ -132,6 +140,13 @@ fn reconciled(picture: &Picture<'_>) -> Judgement {
     if let Some(problem) = picture.problems.iter().find(|problem| problem.blocks) {
         return Judgement::because("Reconciled", "False", &problem.report);
     }
+    let mut failed = picture.observed.kubernetes.failed.iter();
+    if let Some(report) = failed.find_map(|failed| failed.report.as_ref()) {
+        return Judgement::because("Reconciled", "False", report);
+    }
+    if let Some(problem) = picture.problems.iter().find(|problem| problem.stalls) {
+        return Judgement::because("Reconciled", "False", &problem.report);
+    }
     if picture.intent.paused {
         return Judgement::unknown(
             "Reconciled",
@@ -147,6 +162,14 @@ fn reconciled(picture: &Picture<'_>) -> Judgement {
             "Working",
             "updating objects and nodes to match the spec",
         )
+    }
+}
+
+fn nodes_created(picture: &Picture<'_>) -> Judgement {
+    if facts::uncreated(picture.observed, picture.intent).is_empty() {
+        Judgement::yes(NODES_CREATED, "NonePending", "no node is waiting to be created")
+    } else {
+        Judgement::no(NODES_CREATED, "Creating", "a node is waiting to be created")
     }
 }
 
@@ -253,7 +276,7 @@ fn paused(picture: &Picture<'_>) -> Judgement {
 }
 
 fn stalled(picture: &Picture<'_>) -> Judgement {
-    match picture.problems.iter().find(|problem| problem.stays()) {
+    match picture.problems.iter().find(|problem| problem.stalls) {
         Some(problem) => Judgement::because("Stalled", "True", &problem.report),
         None => Judgement::no("Stalled", "NotStalled", "no action is required"),
     }

@@ -100,7 +100,8 @@ fn under_way(picture: &Picture<'_>) -> Option<(ClusterPhase, String)> {
         ));
     }
     let starting = observed.nodes.iter().any(|node| !facts::is_healthy(node));
-    let missing = !facts::missing_ordinals(observed, intent).is_empty();
+    let stalled = picture.problems.iter().any(|problem| problem.stalls);
+    let missing = !stalled && !facts::missing_ordinals(observed, intent).is_empty();
     let began = observed
         .cluster
         .status

@@ -11,17 +11,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
-use tim_catalogue::kubernetes::IMAGE_UNAVAILABLE;
+use tim_catalogue::{
+    Report,
+    kubernetes::{IMAGE_UNAVAILABLE, REFUSED},
+};
 use tim_crds::{TimCluster, TimClusterSpec, cluster::ListenerName, labels};
 use tim_plan::{
     Action, Observed, Plan, SecretKind,
     action::{DeleteReason, ObjectId},
     intent::{Intent, hash},
     observed::{
-        Certificate, Dsn, ListenerCertificate, Node, NodePhase, NodeReport, Present, ReportedDrain,
-        ReportedRange, ReportedState, Secrets, Trouble, Workload,
+        Certificate, Dsn, FailedAction, ListenerCertificate, Node, NodePhase, NodeReport, Present,
+        ReportedDrain, ReportedRange, ReportedState, Secrets, Trouble, Workload,
     },
-    plan,
+    plan, steps,
 };
 
 /// Image that never starts.
@@ -129,7 +132,7 @@ impl Model {
             desired: BTreeMap::from([
                 (ObjectId::new("Service", "chat-nodes"), "a".into()),
                 (
-                    ObjectId::new("ConfigMap", "chat-config"),
+                    ObjectId::new("Secret", "chat-config-1"),
                     hash(&self.cluster.spec.drain),
                 ),
             ]),
@@ -139,6 +142,7 @@ impl Model {
             volumes: BTreeMap::new(),
             nodes: self.nodes.iter().map(|node| self.observe(node)).collect(),
             repartitions: Vec::new(),
+            kubernetes: Default::default(),
         };
         observed.desired_workload = Intent::of(&observed).revision;
         observed
@@ -298,7 +302,10 @@ impl Model {
                 self.nodes.iter_mut().for_each(|node| node.terminating = true);
             }
             Action::OrphanWorkload { .. } => self.workload = None,
-            Action::GrowVolume { .. } => {}
+            Action::GrowVolume { .. }
+            | Action::AdoptSecret(_)
+            | Action::ProtectFromPruning(_)
+            | Action::SetZone { .. } => {}
             Action::DeleteSecret(kind) => drop(self.secrets.present.remove(kind)),
             Action::RemoveFinalizer => {
                 self.cluster.metadata.finalizers = None;
@@ -525,4 +532,42 @@ fn serves(node: &ModelNode) -> bool {
 
 pub(crate) fn name(ordinal: u32) -> String {
     format!("chat-{ordinal}")
+}
+
+/// Returns the observation of three serving nodes.
+pub(crate) fn running() -> Observed {
+    let mut model = Model::chat();
+    model.settle();
+    model.observed()
+}
+
+/// Returns the status and message of a planned condition, separated by a space.
+pub(crate) fn planned_condition(observed: &Observed, type_: &str) -> String {
+    let conditions = plan(observed).status.conditions;
+    let found = conditions
+        .iter()
+        .find(|condition| condition.type_ == type_)
+        .expect(type_);
+    format!("{} {}", found.status, found.message)
+}
+
+/// Makes the planned actions that match fail repeatedly, and returns the actions that can still be carried out.
+pub(crate) fn refuse(observed: &mut Observed, refused: impl Fn(&Action) -> bool) -> Vec<Action> {
+    let failed = plan(observed)
+        .actions
+        .into_iter()
+        .filter(refused)
+        .map(|action| FailedAction {
+            action,
+            report: Some(Report::new(&REFUSED, "denied by policy")),
+            attempts: 3,
+        });
+    observed.kubernetes.failed = failed.collect();
+    assert!(
+        !observed.kubernetes.failed.is_empty(),
+        "no such action is planned"
+    );
+    let actions = plan(observed).actions;
+    let feasible = (0..actions.len()).filter(|index| !steps::is_stuck(observed, &actions, *index));
+    feasible.map(|index| actions[index].clone()).collect()
 }

@@ -1,0 +1,71 @@
+//! Volume expansion: the claims grow first, and the StatefulSet's claim template follows once all of them have.
+//!
+//! Until then new nodes get the old size, so that a refused expansion can be withdrawn.
+
+use tim_catalogue::{Report, kubernetes};
+
+use crate::{
+    action::Action,
+    names,
+    observed::{Observed, Volume, Workload},
+    quantity,
+};
+
+/// Returns the size that a bound volume has or is being expanded to.
+fn size(volume: &Volume) -> Option<&str> {
+    let capacity = volume.capacity.as_deref()?;
+    Some(match volume.expansion_error {
+        Some(_) => capacity,
+        None => volume.requested_size.as_str(),
+    })
+}
+
+fn too_small(observed: &Observed) -> impl Iterator<Item = (&String, &Volume)> {
+    let wanted = &observed.cluster.spec.storage.size;
+    let volumes = observed.volumes.iter();
+    volumes.filter(move |(_, volume)| size(volume).is_some_and(|size| quantity::less(size, wanted)))
+}
+
+/// Plans the expansion of every bound volume that is too small.
+pub(super) fn grow(observed: &Observed, actions: &mut Vec<Action>) {
+    let wanted = &observed.cluster.spec.storage.size;
+    if observed.workload.as_ref().is_none_or(|workload| !workload.owned) {
+        return;
+    }
+    let unrequested =
+        too_small(observed).filter(|(_, volume)| !quantity::equal(&volume.requested_size, wanted));
+    actions.extend(unrequested.map(|(node, _)| Action::GrowVolume {
+        node: node.clone(),
+        size: wanted.clone(),
+    }));
+}
+
+/// Returns whether the workload must be recreated, because its claim template cannot be changed in place.
+pub(super) fn template_is_outdated(observed: &Observed, workload: &Workload) -> bool {
+    let wanted = &observed.cluster.spec.storage.size;
+    let differs = workload
+        .volume_size
+        .as_ref()
+        .is_some_and(|size| !quantity::equal(size, wanted));
+    differs && too_small(observed).next().is_none()
+}
+
+/// Returns `status.storageSize`.
+pub(super) fn smallest(observed: &Observed) -> Option<String> {
+    let sizes = observed.volumes.values().filter_map(size);
+    let has_template = observed
+        .workload
+        .iter()
+        .any(|workload| workload.volume_size.is_some());
+    let smallest = sizes.min_by_key(|size| quantity::nanos(size));
+    smallest.or(has_template.then_some("0")).map(str::to_owned)
+}
+
+/// Returns the first expansion that the API server accepted and the storage provider failed.
+pub(super) fn failed_expansion(observed: &Observed) -> Option<Report> {
+    too_small(observed).find_map(|(node, volume)| {
+        let error = volume.expansion_error.as_ref()?;
+        let observed = format!("expand {}: {error}", names::volume_claim(node));
+        Some(Report::new(&kubernetes::VOLUME_NOT_EXPANDED, observed))
+    })
+}

@@ -1,0 +1,86 @@
+//! Volume sizes: comparison, expansion, and the state that must survive recreating the workload.
+
+use crate::model::{planned_condition, refuse, running};
+use tim_plan::{Action, Observed, observed::Volume, plan};
+
+/// Returns a running cluster whose claim template has 1Gi.
+fn sized(spec: &str, claims: &str) -> Observed {
+    let mut observed = running();
+    observed.cluster.spec.storage.size = spec.into();
+    observed.workload.as_mut().expect("a workload").volume_size = Some("1Gi".into());
+    let volume = Volume {
+        requested_size: claims.into(),
+        capacity: Some("1Gi".into()),
+        expansion_error: None,
+    };
+    observed.volumes.insert("chat-0".into(), volume);
+    observed
+}
+
+#[test]
+fn an_equal_or_larger_volume_needs_no_write() {
+    for (spec, claims) in [("1024Mi", "1Gi"), ("1073741824", "1Gi"), ("1Gi", "5Gi")] {
+        assert_eq!(plan(&sized(spec, claims)).actions, [], "{spec} {claims}");
+    }
+}
+
+#[test]
+fn a_refused_expansion_holds_back_nothing_and_can_be_withdrawn() {
+    let mut observed = sized("2Gi", "1Gi");
+    observed.cluster.spec.replicas = 4;
+    let feasible = refuse(&mut observed, |action| {
+        matches!(action, Action::GrowVolume { .. })
+    });
+    assert!(
+        matches!(
+            &feasible[..],
+            [
+                Action::IssueCertificates { .. },
+                Action::ApplyWorkload { replicas: 4, .. }
+            ]
+        ),
+        "{feasible:?}"
+    );
+    assert_eq!(plan(&observed).status.storage_size.as_deref(), Some("1Gi"));
+}
+
+#[test]
+fn an_expansion_that_the_provider_fails_is_reported_until_it_is_withdrawn() {
+    let mut observed = sized("2Gi", "2Gi");
+    observed
+        .volumes
+        .get_mut("chat-0")
+        .expect("a volume")
+        .expansion_error = Some("pool is full".into());
+    assert_eq!(
+        planned_condition(&observed, "Stalled"),
+        "True TIM-K110 expand data-chat-0: pool is full"
+    );
+    assert_eq!(plan(&observed).status.storage_size.as_deref(), Some("1Gi"));
+    observed.cluster.spec.storage.size = "1Gi".into();
+    let plan = plan(&observed);
+    assert_eq!((plan.actions, plan.problems), (vec![], vec![]));
+}
+
+#[test]
+fn the_default_image_survives_recreating_the_workload() {
+    let mut observed = sized("2Gi", "2Gi");
+    observed.default_image = "tim:2".into();
+    observed.cluster.status.as_mut().expect("a status").default_image = None;
+    let first = plan(&observed);
+    assert_eq!(first.actions, [], "the image is recorded first");
+    observed.cluster.status = Some(first.status);
+    assert!(matches!(
+        &plan(&observed).actions[..],
+        [Action::OrphanWorkload { .. }]
+    ));
+
+    observed.workload = None;
+    let last = plan(&observed);
+    assert!(
+        matches!(&last.actions[..], [Action::ApplyWorkload { replicas: 3, .. }]),
+        "{:?}",
+        last.actions
+    );
+    assert_eq!(last.status.target_image.as_deref(), Some("tim:1"));
+}
