@@ -86,7 +86,12 @@ impl Supervisor {
                 Ok(self.asking()?.remove_voter(via, address, voter).await?)
             }
             // Kinds of objects and volumes with a size exist on Kubernetes only; no plan for a laptop holds them.
-            Action::ApplyObject(_) | Action::RemoveObject(_) | Action::GrowVolume { .. } => Ok(()),
+            Action::ApplyObject(_)
+            | Action::RemoveObject(_)
+            | Action::GrowVolume { .. }
+            | Action::AdoptSecret(_)
+            | Action::ProtectFromPruning(_)
+            | Action::SetZone { .. } => Ok(()),
         }
     }
 

@@ -49,6 +49,7 @@ impl Supervisor {
             volumes: BTreeMap::new(),
             nodes,
             repartitions: self.repartition_summaries()?,
+            kubernetes: Default::default(),
             cluster,
         })
     }
