@@ -1,5 +1,6 @@
-//! Carrying a plan out: each action one idempotent request, in order, up to the first failure.
+//! Carrying a plan out: each action is one idempotent request.
 
+mod metadata;
 mod nodes;
 mod objects;
 mod workload;
@@ -28,14 +29,20 @@ pub(crate) async fn action(context: &Context, seen: &Seen, action: &Action) -> R
     match action {
         Action::AddFinalizer => write_finalizer(context, cluster, true).await,
         Action::RemoveFinalizer => write_finalizer(context, cluster, false).await,
-        Action::CreateSecret(kind) => seen.secrets.create(context, cluster, *kind).await,
-        Action::RenewAuthority => seen.secrets.renew_authority(context, cluster).await,
+        Action::CreateSecret(kind) => seen.snapshot.secrets.create(context, cluster, *kind).await,
+        Action::RenewAuthority => seen.snapshot.secrets.renew_authority(context, cluster).await,
         Action::IssueCertificates { nodes, operator } => {
-            seen.secrets.issue(context, cluster, nodes, *operator).await
+            seen.snapshot
+                .secrets
+                .issue(context, cluster, nodes, *operator)
+                .await
         }
-        Action::DeleteSecret(kind) => objects::delete_secret(context, cluster, *kind).await,
+        Action::DeleteSecret(kind) => objects::delete_secret(context, seen, *kind).await,
         Action::ApplyObject(id) => objects::apply(context, seen, id).await,
         Action::RemoveObject(id) => objects::remove(context, cluster, id).await,
+        Action::AdoptSecret(name) => metadata::adopt_secret(context, cluster, name).await,
+        Action::ProtectFromPruning(id) => metadata::protect(context, seen, id).await,
+        Action::SetZone { node } => metadata::set_zone(context, seen, node).await,
         Action::ApplyWorkload {
             replicas,
             resource_version,

@@ -1,11 +1,14 @@
 //! What every reconcile shares.
 
+use crate::controllers::backoff::{ClusterRetries, Failures, objects_in_backoff};
 use crate::events::Events;
 use crate::node_links::NodeLinks;
+use crate::observe::Cache;
 use crate::settings::Settings;
 use kube::Client;
 use parking_lot::Mutex;
 use std::collections::HashMap;
+use std::sync::Arc;
 use tim_telemetry::{Counter, Histogram, names};
 
 /// Client, links to nodes, Events and measurements.
@@ -21,7 +24,11 @@ pub(crate) struct Context {
     /// Version that an object had after it was applied, by uid: what the server made of it then is no drift.
     pub(crate) applied_versions: Mutex<HashMap<String, String>>,
     /// Reconciles that failed in a row, by the object's uid.
-    pub(crate) failures: Mutex<HashMap<String, u32>>,
+    pub(crate) failures: Arc<Failures>,
+    /// Actions that failed, by cluster.
+    pub(crate) retries: Arc<ClusterRetries>,
+    /// Kubernetes objects as they were last read.
+    pub(crate) cache: Cache,
     /// Writes to the API server.
     pub(crate) api_writes: Counter,
     /// Duration of reconciles.
@@ -30,12 +37,19 @@ pub(crate) struct Context {
 
 impl Context {
     pub(crate) fn new(client: Client, settings: &Settings) -> Self {
+        let (failures, retries) = (Arc::<Failures>::default(), Arc::<ClusterRetries>::default());
+        let counted = (Arc::clone(&failures), Arc::clone(&retries));
+        tim_telemetry::observe_u64(&names::OPERATOR_BACKOFF_OBJECT_COUNT, move || {
+            vec![(objects_in_backoff(&counted.0, &counted.1), Vec::new())]
+        });
         Self {
             links: NodeLinks::default(),
             events: Events::new(client.clone(), &settings.identity),
             default_image: settings.default_image.clone(),
             applied_versions: Mutex::default(),
-            failures: Mutex::default(),
+            failures,
+            retries,
+            cache: Cache::default(),
             api_writes: tim_telemetry::counter(&names::OPERATOR_API_WRITES),
             reconcile_duration: tim_telemetry::histogram(&names::OPERATOR_RECONCILE_DURATION),
             client,

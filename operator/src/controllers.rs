@@ -1,5 +1,6 @@
 //! The two controllers, one pair per watched namespace, until the process is told to stop.
 
+pub(crate) mod backoff;
 mod cluster;
 mod repartition;
 mod status;
@@ -10,9 +11,11 @@ use anyhow::Context as _;
 use futures::StreamExt as _;
 use futures::future::join_all;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount};
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{Api, PartialObjectMeta};
-use kube::runtime::controller::{Action, Config};
+use kube::runtime::controller::{Action, Config, Error};
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::{Controller, watcher};
 use kube::{Client, ResourceExt as _};
@@ -24,9 +27,6 @@ use tokio_util::sync::CancellationToken;
 
 /// Changes of one object within this time are one reconcile.
 const DEBOUNCE: Duration = Duration::from_millis(200);
-/// Shortest and longest wait after failures in a row.
-const BACKOFF_FIRST: Duration = Duration::from_secs(1);
-const BACKOFF_LONGEST: Duration = Duration::from_secs(120);
 
 /// A token that is cancelled when the process is asked to stop.
 pub(crate) fn stop_token() -> anyhow::Result<CancellationToken> {
@@ -88,37 +88,72 @@ fn clusters(
     concurrency: u16,
     stop: CancellationToken,
 ) -> impl Future<Output = ()> + use<> {
-    let ours =
-        watcher::Config::default().labels(&format!("{}={}", labels::LABEL_MANAGED_BY, labels::MANAGER));
-    let controller = Controller::new(scope.api::<TimCluster>(), watcher::Config::default());
+    let mut controller = Controller::new(scope.api::<TimCluster>(), watcher::Config::default());
+    controller = watch_labelled::<StatefulSet>(controller, scope, &context);
+    controller = watch_labelled::<Pod>(controller, scope, &context);
+    controller = watch_labelled::<PersistentVolumeClaim>(controller, scope, &context);
+    controller = watch_labelled::<Service>(controller, scope, &context);
+    controller = watch_labelled::<ServiceAccount>(controller, scope, &context);
+    controller = watch_labelled::<PodDisruptionBudget>(controller, scope, &context);
+    controller = watch_labelled::<NetworkPolicy>(controller, scope, &context);
     let known = controller.store();
+    let (on_secret, on_repartition, on_error) =
+        (Arc::clone(&context), Arc::clone(&context), Arc::clone(&context));
     controller
         .with_config(Config::default().debounce(DEBOUNCE).concurrency(concurrency))
-        .owns(scope.api::<StatefulSet>(), ours.clone())
         .watches(
             scope.api::<PartialObjectMeta<Secret>>(),
             watcher::Config::default(),
             move |secret| {
                 let users = known.state().into_iter().filter(|cluster| uses(cluster, &secret));
                 users
-                    .map(|cluster| ObjectRef::from_obj(&*cluster))
+                    .map(|cluster| changed(&on_secret, ObjectRef::from_obj(&*cluster)))
                     .collect::<Vec<_>>()
             },
         )
-        .watches(scope.api::<PartialObjectMeta<Pod>>(), ours, |pod| {
-            let instance = pod.labels().get(labels::LABEL_INSTANCE)?.clone();
-            Some(ObjectRef::new(&instance).within(&pod.namespace()?))
-        })
         .watches(
             scope.api::<TimRepartition>(),
             watcher::Config::default(),
-            |repartition| {
-                Some(ObjectRef::new(&repartition.spec.cluster_ref.name).within(&repartition.namespace()?))
+            move |repartition| {
+                let cluster =
+                    ObjectRef::new(&repartition.spec.cluster_ref.name).within(&repartition.namespace()?);
+                Some(changed(&on_repartition, cluster))
             },
         )
         .graceful_shutdown_on(stop.cancelled_owned())
         .run(cluster::reconcile, on_failure, context)
-        .for_each(|_| futures::future::ready(()))
+        .for_each(move |result| {
+            if let Err(Error::QueueError(error)) = result {
+                tracing::info!(%error, "a watch failed; restarting it");
+                on_error.cache.clear();
+            }
+            futures::future::ready(())
+        })
+}
+
+/// Watches the metadata of the objects that have a cluster's labels. Any change to an object updates its metadata.
+fn watch_labelled<K>(
+    controller: Controller<TimCluster>,
+    scope: &Scope,
+    context: &Arc<Context>,
+) -> Controller<TimCluster>
+where
+    K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,
+    K: Clone + std::fmt::Debug + serde::de::DeserializeOwned + Send + 'static,
+{
+    let context = Arc::clone(context);
+    let labelled = watcher::Config::default().labels(&format!("{}={}", labels::LABEL_NAME, labels::NAME));
+    controller.watches(scope.api::<PartialObjectMeta<K>>(), labelled, move |object| {
+        let cluster =
+            ObjectRef::new(object.labels().get(labels::LABEL_INSTANCE)?).within(&object.namespace()?);
+        Some(changed(&context, cluster))
+    })
+}
+
+/// Invalidates the cached objects of a cluster before its reconciliation is queued.
+fn changed(context: &Context, cluster: ObjectRef<TimCluster>) -> ObjectRef<TimCluster> {
+    context.cache.invalidate(&cluster);
+    cluster
 }
 
 fn repartitions(
@@ -150,6 +185,7 @@ fn uses(cluster: &TimCluster, secret: &PartialObjectMeta<Secret>) -> bool {
             .iter()
             .any(|reference| reference.name == name)
         || spec.certificate_secrets().any(|(_, reference)| reference == name)
+        || tim_plan::names::is_config_secret(&cluster.name_any(), &name)
         || tim_plan::SecretKind::ALL
             .iter()
             .any(|kind| tim_plan::names::secret(&cluster.name_any(), *kind) == name)
@@ -162,14 +198,6 @@ fn on_failure<K: kube::Resource>(
     context: Arc<Context>,
 ) -> Action {
     let uid = object.meta().uid.clone().unwrap_or_default();
-    let mut failures = context.failures.lock();
-    let count = failures.entry(uid).or_default();
-    *count = count.saturating_add(1);
-    if failure.is_conflict() && *count <= 3 {
-        return Action::requeue(Duration::from_millis(100));
-    }
-    let wait = BACKOFF_FIRST
-        .saturating_mul(2_u32.saturating_pow(*count - 1))
-        .min(BACKOFF_LONGEST);
-    Action::requeue(wait)
+    let count = backoff::count_failure(&context.failures, uid);
+    Action::requeue(backoff::delay(count, failure.is_conflict()))
 }

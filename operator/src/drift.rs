@@ -4,14 +4,28 @@
 //! the desired one has. Quantities are compared by value, since the server rewrites them (`0.5` becomes `500m`).
 
 use serde_json::Value;
+use tim_plan::quantity;
+
+/// Fields whose values are quantities. Other strings are compared as text.
+const QUANTITY_FIELDS: [&str; 5] = ["requests", "limits", "overhead", "sizeLimit", "divisor"];
 
 /// Whether `live` has everything that `desired` says.
 pub(crate) fn covers(live: &Value, desired: &Value) -> bool {
+    covers_field(live, desired, false)
+}
+
+fn covers_field(live: &Value, desired: &Value, quantities: bool) -> bool {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => {
             desired.iter().all(|(key, wanted)| match live.get(key) {
-                Some(found) => covers(found, wanted),
+                // Items of a list lack these two.
+                None if matches!(key.as_str(), "apiVersion" | "kind") => true,
                 None => is_empty(wanted),
+                Some(found) => covers_field(
+                    found,
+                    wanted,
+                    quantities || QUANTITY_FIELDS.contains(&key.as_str()),
+                ),
             })
         }
         (Value::Array(live), Value::Array(desired)) => {
@@ -21,7 +35,12 @@ pub(crate) fn covers(live: &Value, desired: &Value) -> bool {
                     .zip(desired)
                     .all(|(found, wanted)| covers(found, wanted))
         }
-        (Value::String(found), Value::String(wanted)) => found == wanted || same_quantity(found, wanted),
+        (Value::String(found), Value::String(wanted)) if quantities => {
+            found == wanted || quantity::equal(found, wanted)
+        }
+        (Value::String(found), Value::Number(wanted)) if quantities => {
+            quantity::equal(found, &wanted.to_string())
+        }
         (found, wanted) => found == wanted || (is_empty(found) && is_empty(wanted)),
     }
 }
@@ -34,38 +53,6 @@ fn is_empty(value: &Value) -> bool {
         Value::Array(list) => list.is_empty(),
         _ => false,
     }
-}
-
-fn same_quantity(left: &str, right: &str) -> bool {
-    matches!((quantity_nanos(left), quantity_nanos(right)), (Some(left), Some(right)) if left == right)
-}
-
-/// A Kubernetes quantity in billionths of its unit; none for what is not one.
-fn quantity_nanos(text: &str) -> Option<i128> {
-    const NANOS: i128 = 1_000_000_000;
-    let digits = text
-        .find(|letter: char| !letter.is_ascii_digit() && letter != '.')
-        .unwrap_or(text.len());
-    let (number, suffix) = text.split_at(digits);
-    let unit = match suffix {
-        "n" => 1,
-        "u" => 1_000,
-        "m" => 1_000_000,
-        "" => NANOS,
-        "k" => NANOS * 1_000,
-        "M" => NANOS * 1_000_000,
-        "G" => NANOS * 1_000_000_000,
-        "T" => NANOS * 1_000_000_000_000,
-        "Ki" => NANOS << 10,
-        "Mi" => NANOS << 20,
-        "Gi" => NANOS << 30,
-        "Ti" => NANOS << 40,
-        _ => return None,
-    };
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let scale = 10_i128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-    let mantissa: i128 = format!("{whole}{fraction}").parse().ok()?;
-    mantissa.checked_mul(unit).map(|value| value / scale)
 }
 
 #[cfg(test)]
@@ -93,8 +80,10 @@ mod tests {
 
     #[test]
     fn quantities_are_compared_by_value() {
-        let desired = json!({"cpu": "0.5", "memory": "1024Mi"});
-        assert!(covers(&json!({"cpu": "500m", "memory": "1Gi"}), &desired));
-        assert!(!covers(&json!({"cpu": "501m", "memory": "1Gi"}), &desired));
+        let desired = json!({"limits": {"cpu": "0.5", "memory": "1024Mi", "gpu": 2}});
+        let live = |cpu: &str| json!({"limits": {"cpu": cpu, "memory": "1Gi", "gpu": "2"}});
+        assert!(covers(&live("500m"), &desired));
+        assert!(!covers(&live("501m"), &desired));
+        assert!(!covers(&json!({"value": "1k"}), &json!({"value": "1000"})));
     }
 }

@@ -1,9 +1,9 @@
 //! What can go wrong while a cluster is observed or a plan is carried out.
 
 use tim_catalogue::{Report, kubernetes};
+use tim_plan::Action;
 
-/// A step that failed. Steps are idempotent and the rest of a plan is left undone: the next reconcile begins with a fresh
-/// observation.
+/// A step that failed. Steps are idempotent, and each retry begins with a fresh observation.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
     /// The API server refused or did not answer. Whether the write happened is seen by the next observation; retried.
@@ -49,7 +49,7 @@ impl Failure {
         match self {
             Self::Api { source, .. } => match source.as_ref() {
                 kube::Error::Api(status) if status.is_conflict() => "conflict",
-                kube::Error::Api(status) if status.is_forbidden() => kubernetes::FORBIDDEN.name,
+                kube::Error::Api(status) if is_denied_by_rbac(status) => kubernetes::FORBIDDEN.name,
                 kube::Error::Api(_) => "api_refused",
                 _ => kubernetes::API_UNREACHABLE.name,
             },
@@ -63,5 +63,66 @@ impl Failure {
     /// Whether somebody else wrote first, which the next observation settles at once.
     pub(crate) fn is_conflict(&self) -> bool {
         self.error_type() == "conflict"
+    }
+
+    /// Returns the cause for the status, in words that stay the same while it lasts. A conflict has none.
+    pub(crate) fn report(&self, action: Option<&Action>) -> Option<Report> {
+        Some(match self {
+            Self::Api { operation, source } => match source.as_ref() {
+                kube::Error::Api(answer) if answer.is_conflict() => return None,
+                kube::Error::Api(answer) => {
+                    let cause = match action {
+                        _ if is_denied_by_rbac(answer) => &kubernetes::FORBIDDEN,
+                        Some(Action::GrowVolume { .. }) => &kubernetes::VOLUME_NOT_EXPANDED,
+                        _ => &kubernetes::REFUSED,
+                    };
+                    // The message begins by naming the object again, and a condition has only 200 characters.
+                    let mut reasons = [" is forbidden: ", " is invalid: "].into_iter();
+                    let reason = reasons.find_map(|separator| answer.message.split_once(separator));
+                    let reason = reason.map_or(answer.message.as_str(), |(_, reason)| reason);
+                    Report::new(cause, format!("{operation}: {reason}"))
+                }
+                _ => Report::new(&kubernetes::API_UNREACHABLE, operation.clone()),
+            },
+            Self::NameTaken(report) => report.clone(),
+            Self::Node { operation, .. } => {
+                Report::new(&tim_catalogue::node::NODE_UNREACHABLE, operation.clone())
+            }
+            Self::Trust(reason) => Report::new(&tim_catalogue::node::CERTIFICATE_UNREADABLE, reason.clone()),
+            Self::Json(error) => Report::new(&tim_catalogue::command_line::UNEXPECTED, error.to_string()),
+        })
+    }
+}
+
+/// Quotas and admission policies also respond with 403. Only the authoriser names the user.
+fn is_denied_by_rbac(status: &kube::core::Status) -> bool {
+    status.is_forbidden() && status.message.contains("User \"") && status.message.contains("\" cannot ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn only_a_denial_by_rbac_is_reported_as_a_missing_permission() {
+        let grow = Action::GrowVolume {
+            node: "chat-0".into(),
+            size: "2Gi".into(),
+        };
+        for (reason, action, code) in [
+            ("User \"op\" cannot patch resource \"x\"", Some(&grow), "TIM-K103"),
+            (
+                "only dynamically provisioned pvc can be resized",
+                Some(&grow),
+                "TIM-K110",
+            ),
+            ("exceeded quota: q", None, "TIM-K109"),
+        ] {
+            let status = json!({"code": 403, "reason": "Forbidden", "message": format!("x \"y\" is forbidden: {reason}")});
+            let failure = Failure::api("write")(kube::Error::Api(serde_json::from_value(status).unwrap()));
+            let report = failure.report(action).unwrap();
+            assert_eq!(report.condition_message(), format!("{code} write: {reason}"));
+        }
     }
 }

@@ -6,7 +6,8 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
-use std::net::SocketAddr;
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::net::TcpListener;
@@ -30,7 +31,7 @@ pub(crate) async fn serve(
     health: Arc<Health>,
     scrape: impl Fn() -> String + Send + Sync + Clone + 'static,
 ) -> anyhow::Result<()> {
-    let listener = TcpListener::bind(address)
+    let listener = bind(address)
         .await
         .with_context(|| format!("listen on {address} for probes"))?;
     let routes = Router::new()
@@ -40,6 +41,16 @@ pub(crate) async fn serve(
         .route("/metrics", get(move || async move { metrics(&scrape()) }))
         .with_state(health);
     axum::serve(listener, routes).await.context("serve the probes")
+}
+
+/// Binds `address`. `[::]` falls back to `0.0.0.0` on a kernel without IPv6.
+async fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
+    match TcpListener::bind(address).await {
+        Err(error) if address.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != ErrorKind::AddrInUse => {
+            TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await
+        }
+        result => result,
+    }
 }
 
 const LANDING: &str =

@@ -7,6 +7,9 @@ use crate::settings::Settings;
 use anyhow::Context as _;
 use kube::Client;
 use kube_lease_manager::LeaseManagerBuilder;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tim_telemetry::names;
 use tokio::sync::watch;
 
 /// How long a lease is valid after its last renewal, in seconds.
@@ -17,12 +20,19 @@ const RENEW_BEFORE_END_SECONDS: u64 = 5;
 /// The lease of this process, once it holds it.
 pub(crate) struct Leadership {
     held: watch::Receiver<bool>,
+    /// For the metric. A clone of `held` would keep the renewal task running after `give_back`.
+    is_leader: Arc<AtomicBool>,
     task: tokio::task::JoinHandle<kube_lease_manager::Result<kube_lease_manager::LeaseManager>>,
 }
 
 impl Leadership {
     /// Starts to ask for the lease.
     pub(crate) async fn ask(client: Client, settings: &Settings) -> anyhow::Result<Self> {
+        let is_leader = Arc::new(AtomicBool::new(false));
+        let observed = Arc::clone(&is_leader);
+        tim_telemetry::observe_u64(&names::OPERATOR_LEADER, move || {
+            vec![(u64::from(observed.load(Ordering::Relaxed)), Vec::new())]
+        });
         let manager = LeaseManagerBuilder::new(client, &settings.lease)
             .with_namespace(&settings.namespace)
             .with_identity(&settings.identity)
@@ -32,7 +42,11 @@ impl Leadership {
             .await
             .with_context(|| format!("acquire the lease {}/{}", settings.namespace, settings.lease))?;
         let (held, task) = manager.watch().await;
-        Ok(Self { held, task })
+        Ok(Self {
+            held,
+            is_leader,
+            task,
+        })
     }
 
     /// Waits until this process holds the lease.
@@ -44,6 +58,7 @@ impl Leadership {
             .wait_for(|held| *held)
             .await
             .context("the lease renewal task stopped")?;
+        self.is_leader.store(true, Ordering::Relaxed);
         tracing::info!("acquired the lease: this replica is the leader");
         Ok(())
     }
@@ -51,14 +66,17 @@ impl Leadership {
     /// Ends when the lease is lost; then the process must end too.
     pub(crate) fn lost(&self) -> impl Future<Output = ()> + Send + 'static {
         let mut held = self.held.clone();
+        let is_leader = Arc::clone(&self.is_leader);
         async move {
             // An error means that the task is gone, which is a loss as well.
             let _ = held.wait_for(|held| !*held).await;
+            is_leader.store(false, Ordering::Relaxed);
         }
     }
 
     /// Gives the lease back, so that the next replica need not wait for its end.
     pub(crate) async fn give_back(self) {
+        self.is_leader.store(false, Ordering::Relaxed);
         drop(self.held);
         if let Ok(Ok(manager)) = self.task.await
             && let Err(error) = manager.release().await

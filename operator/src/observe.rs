@@ -1,31 +1,32 @@
-//! One look at everything that belongs to a TimCluster: fresh from the API server, and from the nodes themselves.
-//!
-//! Reads are requests, not caches: a plan is never made from something older than the operator's own last write. Secrets
-//! are fetched by name and never listed.
+//! Observes a TimCluster: its Kubernetes objects, from the cache or the API server, and the nodes themselves.
 
+mod cache;
 mod pods;
 mod present;
 mod references;
+mod snapshot;
 
+pub(crate) use cache::Cache;
 pub(crate) use pods::address;
 pub(crate) use present::{live_object, version};
 pub(crate) use references::repartitions;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::kinds;
 use crate::node_links::NodeAddress;
-use crate::secrets::ClusterSecrets;
 use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
-use kube::api::{Api, ListParams};
-use std::collections::BTreeMap;
+use kube::api::ListParams;
+use snapshot::Snapshot;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use tim_crds::{TimCluster, labels};
+use tim_plan::action::ObjectId;
 use tim_plan::objects::Desired;
-use tim_plan::observed::{Node, Observed, Volume};
-use tim_plan::{control_api, names, objects};
+use tim_plan::observed::{Kubernetes, Node, Observed, Volume};
+use tim_plan::ownership::{Ownership, missing_prune_protection};
+use tim_plan::{control_api, intent, names, objects};
 
 /// A cluster as it was seen, with what carrying a plan out needs besides.
 pub(crate) struct Seen {
@@ -33,54 +34,104 @@ pub(crate) struct Seen {
     pub(crate) observed: Observed,
     /// The objects as they shall be.
     pub(crate) desired: Desired,
-    /// The Secrets that were read.
-    pub(crate) secrets: ClusterSecrets,
+    /// The objects that were read.
+    pub(crate) snapshot: Arc<Snapshot>,
+    /// Whether the snapshot came from the cache.
+    pub(crate) cached: bool,
     /// Where nodes are reached, by name.
     pub(crate) addresses: BTreeMap<String, NodeAddress>,
 }
 
 /// Looks at a cluster.
 pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<Seen, Failure> {
-    let name = cluster.name_any();
-    let secrets = ClusterSecrets::read(context, cluster).await?;
-    let databases = references::databases(context, cluster).await?;
-    let config_secrets = references::config_secrets(context, cluster).await?;
-    let listener_certificates = references::listener_certificates(context, cluster).await?;
-    let workload = stateful_set(context, cluster).await?;
-    let default_image = workload
-        .as_ref()
-        .and_then(|set| set.annotations().get(labels::ANNOTATION_DEFAULT_IMAGE).cloned())
-        .unwrap_or_else(|| context.default_image.clone());
-    let desired = objects::desired(cluster, &default_image, &config_secrets);
-    let pods = pods_of(context, cluster).await?;
-    let (nodes, addresses) = nodes(context, &name, &secrets, &pods).await;
-    let node_names = certificate_names(cluster, &nodes, &pods);
+    let (snapshot, cached) = match context.cache.get(cluster) {
+        Some(snapshot) => (snapshot, true),
+        None => {
+            let slot = context.cache.reserve(cluster);
+            let snapshot = Arc::new(Box::pin(Snapshot::read(context, cluster)).await?);
+            (Arc::clone(slot.get_or_init(|| snapshot)), false)
+        }
+    };
+    let set = snapshot.stateful_set.as_ref();
+    let on_workload = set.and_then(|set| set.annotations().get(labels::ANNOTATION_DEFAULT_IMAGE));
+    let default_image = intent::pinned_image(cluster, on_workload.map(String::as_str))
+        .unwrap_or(&context.default_image)
+        .to_owned();
+    let mut desired = objects::desired(cluster, &default_image, &snapshot.config_secrets);
+    if let Some(size) = set.and_then(present::volume_size) {
+        desired.keep_volume_size(size);
+    }
+    let (nodes, addresses) = nodes(context, &cluster.name_any(), &snapshot).await;
+    let volumes = snapshot.claims.iter();
     let observed = Observed {
         now: Timestamp::now(),
         default_image,
-        secrets: secrets.observed(&node_names),
+        secrets: snapshot.secrets.observed(&certificate_names(cluster, &nodes)),
         shared_disk: false,
         config_problem: desired.problem().cloned(),
-        databases,
-        listener_certificates,
-        config_secrets,
+        databases: snapshot.databases.clone(),
+        listener_certificates: snapshot.listener_certificates.clone(),
+        config_secrets: intent::config_hashes(&snapshot.config_secrets),
         desired: desired.hashes(),
         desired_workload: desired.workload_hash(),
-        present: present::objects(context, cluster, &desired).await?,
-        workload: workload
-            .as_ref()
-            .map(|set| present::workload(context, cluster, set, &desired)),
-        volumes: volumes(context, cluster).await?,
+        present: present::objects(context, cluster, &snapshot.objects, &desired)?,
+        workload: set.map(|set| present::workload(context, cluster, set, &desired)),
+        volumes: volumes
+            .filter_map(|(node, claim)| Some((node.clone(), volume(claim)?)))
+            .collect(),
         nodes,
-        repartitions: repartitions(context, cluster).await?,
+        repartitions: snapshot.repartitions.clone(),
+        kubernetes: kubernetes(cluster, &snapshot, &desired),
         cluster: cluster.clone(),
     };
     Ok(Seen {
         observed,
         desired,
-        secrets,
+        snapshot,
+        cached,
         addresses,
     })
+}
+
+fn kubernetes(cluster: &TimCluster, snapshot: &Snapshot, desired: &Desired) -> Kubernetes {
+    let set = snapshot.stateful_set.as_ref();
+    let template = set.and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
+    let specs = snapshot.pods.values().filter_map(|pod| pod.spec.as_ref());
+    let mounted: BTreeSet<ObjectId> = specs.chain(template).flat_map(pods::mounted).collect();
+    // Applying a desired object adopts it, which leaves the configurations of earlier revisions.
+    let earlier = snapshot.objects.iter().filter(|(id, object)| {
+        id.kind == "Secret"
+            && desired.get(id).is_none()
+            && mounted.contains(*id)
+            && Ownership::of(&object.metadata, cluster) == Ownership::Orphaned
+    });
+    let unprotected_claims = snapshot
+        .claims
+        .values()
+        .filter(|claim| !missing_prune_protection(&claim.metadata).is_empty())
+        .map(|claim| ObjectId::new("PersistentVolumeClaim", claim.name_any()));
+    let pods = || snapshot.pods.iter();
+    let warning = |uid: Option<String>| snapshot.warnings.get(&uid?);
+    Kubernetes {
+        failed: Vec::new(),
+        orphaned_secrets: earlier
+            .map(|(id, _)| id.name.clone())
+            .chain(snapshot.secrets.orphans(cluster))
+            .collect(),
+        unprotected: unprotected_claims
+            .chain(snapshot.secrets.unprotected_storage_key(cluster))
+            .collect(),
+        without_zone: pods()
+            .filter(|(_, pod)| pods::waits_for_zone(pod))
+            .map(|(name, _)| name.clone())
+            .collect(),
+        refusal: set.and_then(|set| warning(set.uid())).cloned(),
+        pending: pods()
+            .filter(|(_, pod)| pods::is_pending(pod))
+            .map(|(name, pod)| (name.clone(), pods::pending_reason(pod, warning(pod.uid()))))
+            .collect(),
+        mounted,
+    }
 }
 
 /// The selector of everything made for a cluster.
@@ -93,41 +144,34 @@ pub(crate) fn selector(cluster: &str) -> ListParams {
     ))
 }
 
-async fn stateful_set(context: &Context, cluster: &TimCluster) -> Result<Option<StatefulSet>, Failure> {
-    let name = names::workload(&cluster.name_any());
-    Api::<StatefulSet>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default())
-        .get_opt(&name)
-        .await
-        .map_err(Failure::api(format!("read StatefulSet {name}")))
-}
-
-async fn pods_of(context: &Context, cluster: &TimCluster) -> Result<Vec<Pod>, Failure> {
-    let namespace = cluster.namespace().unwrap_or_default();
-    let pods = Api::<Pod>::namespaced(context.client.clone(), &namespace)
-        .list(&selector(&cluster.name_any()))
-        .await
-        .map_err(Failure::api("list pods"))?;
-    Ok(pods.items)
-}
-
 async fn nodes(
     context: &Context,
     cluster: &str,
-    secrets: &ClusterSecrets,
-    pods: &[Pod],
+    snapshot: &Snapshot,
 ) -> (Vec<Node>, BTreeMap<String, NodeAddress>) {
-    let addresses: Vec<NodeAddress> = pods.iter().filter_map(address).collect();
-    let mut replies = match secrets.operator_trust() {
+    let addresses: Vec<NodeAddress> = snapshot.pods.values().filter_map(address).collect();
+    let mut replies = match snapshot.secrets.operator_trust() {
         Some(trust) => context.links.statuses(&trust, &addresses).await,
         None => std::collections::HashMap::new(),
     };
-    let mut nodes: Vec<Node> = pods
-        .iter()
+    let configured = snapshot.objects.iter().filter(|(id, _)| id.kind == "Secret");
+    let configured_since = configured
+        .filter_map(|(_, secret)| Some(secret.creation_timestamp()?.0))
+        .min();
+    let mut nodes: Vec<Node> = snapshot
+        .pods
+        .values()
         .filter_map(|pod| {
             let uid = pod.metadata.uid.as_deref().unwrap_or_default();
             let reply = replies.remove(uid);
             let silent_since = context.links.silence(uid, reply.is_some());
-            pods::node(cluster, pod, reply.map(control_api::node_report), silent_since)
+            let mut node = pods::node(cluster, pod, reply.map(control_api::node_report), silent_since)?;
+            let mut set = snapshot.stateful_set.iter();
+            if set.any(|set| pods::restart_is_requested(pod, set, configured_since)) {
+                // The planner replaces every node whose revision differs from the desired one.
+                node.revision.push_str("-restart");
+            }
+            Some(node)
         })
         .collect();
     nodes.sort_by_key(|node| node.ordinal);
@@ -141,39 +185,29 @@ async fn nodes(
 }
 
 /// Nodes whose certificates matter: those that exist and those that shall.
-fn certificate_names(cluster: &TimCluster, nodes: &[Node], pods: &[Pod]) -> Vec<String> {
+fn certificate_names(cluster: &TimCluster, nodes: &[Node]) -> Vec<String> {
     let wanted = u32::try_from(cluster.spec.replicas).unwrap_or(0);
     let name = cluster.name_any();
     let mut all: Vec<String> = (0..wanted).map(|ordinal| names::node(&name, ordinal)).collect();
     all.extend(nodes.iter().map(|node| node.name.clone()));
-    debug_assert!(nodes.len() <= pods.len());
     all.sort();
     all.dedup();
     all
 }
 
-async fn volumes(context: &Context, cluster: &TimCluster) -> Result<BTreeMap<String, Volume>, Failure> {
-    let namespace = cluster.namespace().unwrap_or_default();
-    let claims = Api::<PersistentVolumeClaim>::namespaced(context.client.clone(), &namespace)
-        .list(&selector(&cluster.name_any()))
-        .await
-        .map_err(Failure::api("list volume claims"))?;
-    let volume = |claim: &PersistentVolumeClaim| {
-        let resources = claim.spec.as_ref()?.resources.as_ref()?;
-        Some(Volume {
-            requested_size: resources.requests.as_ref()?.get("storage")?.0.clone(),
-        })
-    };
-    Ok(claims
-        .iter()
-        .filter_map(|claim| {
-            let node = names::node_of_claim(claim.metadata.name.as_deref()?)?;
-            Some((node.to_owned(), volume(claim)?))
-        })
-        .collect())
-}
-
-/// The kinds whose live objects are compared with the desired ones.
-pub(crate) fn applied_kinds() -> impl Iterator<Item = &'static str> {
-    kinds::APPLIED.into_iter()
+fn volume(claim: &PersistentVolumeClaim) -> Option<Volume> {
+    let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
+    let status = claim.status.as_ref();
+    let conditions = status.and_then(|status| status.conditions.as_ref());
+    let error = conditions.into_iter().flatten().find(|condition| {
+        matches!(
+            condition.type_.as_str(),
+            "ControllerResizeError" | "NodeResizeError"
+        ) && condition.status == "True"
+    });
+    Some(Volume {
+        requested_size: requests.get("storage")?.0.clone(),
+        capacity: status.and_then(|status| Some(status.capacity.as_ref()?.get("storage")?.0.clone())),
+        expansion_error: error.map(|error| error.message.clone().unwrap_or_else(|| error.type_.clone())),
+    })
 }

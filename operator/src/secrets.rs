@@ -1,6 +1,6 @@
 //! The Secrets that the operator makes: reading what they hold, creating, renewing and issuing.
 //!
-//! The storage key is created and never written again; it has no owner, so that it outlives the TimCluster.
+//! The storage key is created and never replaced; it has no owner, so that it outlives the TimCluster.
 
 use crate::context::Context;
 use crate::failure::Failure;
@@ -8,14 +8,16 @@ use crate::node_links::OperatorTrust;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt as _;
 use kube::api::{Api, ObjectMeta, Patch, PatchParams, PostParams};
-use kube::{Resource as _, ResourceExt as _};
 use std::collections::{BTreeMap, BTreeSet};
 use tim_catalogue::{Report, kubernetes};
 use tim_crds::{TimCluster, labels};
 use tim_plan::SecretKind;
+use tim_plan::action::ObjectId;
 use tim_plan::names;
 use tim_plan::observed::{Certificate, Secrets};
+use tim_plan::ownership::{Ownership, controller_reference, missing_prune_protection};
 use tim_plan::trust::{
     ADMINISTRATOR_TOKEN_FILE, AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, Holder, KEY_RING_FILE,
     OPERATOR_CERTIFICATE_FILE, OPERATOR_KEY_FILE, STORAGE_KEY_FILE, TrustError, certificate_file, inspect,
@@ -23,7 +25,8 @@ use tim_plan::trust::{
 };
 use zeroize::Zeroizing;
 
-/// The Secrets of one cluster, as they were read for this reconcile.
+/// The Secrets of one cluster, as they were last read.
+#[derive(Default)]
 pub(crate) struct ClusterSecrets {
     namespace: String,
     cluster: String,
@@ -33,7 +36,7 @@ pub(crate) struct ClusterSecrets {
 }
 
 impl ClusterSecrets {
-    /// Reads them, one request each: Secrets are never listed or cached.
+    /// Reads them, one request each.
     pub(crate) async fn read(context: &Context, cluster: &TimCluster) -> Result<Self, Failure> {
         let namespace = cluster.namespace().unwrap_or_default();
         let api = Api::<Secret>::namespaced(context.client.clone(), &namespace);
@@ -41,15 +44,31 @@ impl ClusterSecrets {
         let mut foreign = BTreeSet::new();
         for kind in SecretKind::ALL {
             let name = names::secret(&cluster.name_any(), kind);
-            let Some(secret) = api
+            let Some(mut secret) = api
                 .get_opt(&name)
                 .await
                 .map_err(Failure::api(format!("read Secret {name}")))?
             else {
                 continue;
             };
-            // An administrator's token may come from a vault, by the hands of another controller.
-            if kind == SecretKind::Administrator || belongs_to(&secret, cluster) {
+            // The operator never rewrites these, so another controller may provide them, for example from a vault.
+            let read_only = matches!(
+                kind,
+                SecretKind::Cluster | SecretKind::Storage | SecretKind::Administrator
+            );
+            if read_only {
+                // Only the nodes need the content. Keep it out of the cache.
+                secret.data = None;
+                secret
+                    .annotations_mut()
+                    .remove("kubectl.kubernetes.io/last-applied-configuration");
+            }
+            let usable = match Ownership::of(&secret.metadata, cluster) {
+                Ownership::Owned | Ownership::Orphaned | Ownership::Unmanaged => true,
+                Ownership::Foreign => read_only,
+                Ownership::Superseded => kind == SecretKind::Administrator,
+            };
+            if usable {
                 found.insert(kind, secret);
             } else {
                 foreign.insert(kind);
@@ -91,6 +110,27 @@ impl ClusterSecrets {
             certificates,
             operator_certificate: vouched(&Holder::Operator, operator),
         }
+    }
+
+    /// Returns the metadata of a Secret that exists and is usable.
+    pub(crate) fn metadata(&self, kind: SecretKind) -> Option<&ObjectMeta> {
+        self.found.get(&kind).map(|secret| &secret.metadata)
+    }
+
+    /// Returns the names of the Secrets that have lost their owner reference. The storage key never has one.
+    pub(crate) fn orphans(&self, cluster: &TimCluster) -> Vec<String> {
+        let orphans = self.found.iter().filter(|(kind, secret)| {
+            **kind != SecretKind::Storage && Ownership::of(&secret.metadata, cluster) == Ownership::Orphaned
+        });
+        orphans.map(|(_, secret)| secret.name_any()).collect()
+    }
+
+    /// Returns the storage key's Secret if it has the cluster's labels and no protection from pruning.
+    pub(crate) fn unprotected_storage_key(&self, cluster: &TimCluster) -> Option<ObjectId> {
+        let metadata = self.metadata(SecretKind::Storage)?;
+        let exposed =
+            Ownership::of(metadata, cluster).is_ours() && !missing_prune_protection(metadata).is_empty();
+        exposed.then(|| ObjectId::new("Secret", names::secret(&self.cluster, SecretKind::Storage)))
     }
 
     /// What the operator needs to talk to this cluster's nodes; none before its certificate is there.
@@ -260,8 +300,14 @@ impl ClusterSecrets {
     fn secret(&self, cluster: &TimCluster, kind: SecretKind, data: BTreeMap<String, ByteString>) -> Secret {
         let owner = match kind {
             SecretKind::Storage => None,
-            _ => cluster.controller_owner_ref(&()).map(|owner| vec![owner]),
+            _ => controller_reference(cluster).map(|owner| vec![owner]),
         };
+        let annotations = (kind == SecretKind::Storage).then(|| {
+            let protection = missing_prune_protection(&ObjectMeta::default()).into_iter();
+            protection
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .collect()
+        });
         Secret {
             metadata: ObjectMeta {
                 name: Some(names::secret(&self.cluster, kind)),
@@ -271,6 +317,7 @@ impl ClusterSecrets {
                     (labels::LABEL_INSTANCE.to_owned(), self.cluster.clone()),
                     (labels::LABEL_MANAGED_BY.to_owned(), labels::MANAGER.to_owned()),
                 ])),
+                annotations,
                 owner_references: owner,
                 ..ObjectMeta::default()
             },
@@ -278,18 +325,6 @@ impl ClusterSecrets {
             type_: Some(String::from("Opaque")),
             ..Secret::default()
         }
-    }
-}
-
-/// Whether a Secret is this cluster's: controlled by it, or by nobody (a retained or restored storage key).
-fn belongs_to(secret: &Secret, cluster: &TimCluster) -> bool {
-    let controller = secret
-        .owner_references()
-        .iter()
-        .find(|owner| owner.controller == Some(true));
-    match controller {
-        Some(owner) => Some(&owner.uid) == cluster.meta().uid.as_ref(),
-        None => true,
     }
 }
 

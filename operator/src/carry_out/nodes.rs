@@ -114,6 +114,7 @@ fn reach<'seen>(
         reason: reason.to_owned(),
     };
     let trust = seen
+        .snapshot
         .secrets
         .operator_trust()
         .ok_or_else(|| failure("the operator has no certificate yet"))?;

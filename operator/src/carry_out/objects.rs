@@ -1,16 +1,20 @@
 //! Objects of applied kinds, and Secrets on deletion.
 
 use crate::context::Context;
+use crate::drift::covers;
 use crate::failure::Failure;
 use crate::kinds;
 use crate::observe::{Seen, live_object, version};
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
-use kube::{Resource as _, ResourceExt as _};
+use kube::{Resource, ResourceExt as _};
+use serde::Serialize;
+use serde_json::Value;
 use tim_catalogue::{Report, kubernetes};
 use tim_crds::{TimCluster, labels};
 use tim_plan::SecretKind;
 use tim_plan::action::ObjectId;
 use tim_plan::names;
+use tim_plan::ownership::Ownership;
 
 /// Writes one desired object. One that somebody else made is left alone.
 pub(super) async fn apply(context: &Context, seen: &Seen, id: &ObjectId) -> Result<(), Failure> {
@@ -45,12 +49,16 @@ pub(super) async fn apply(context: &Context, seen: &Seen, id: &ObjectId) -> Resu
         )
         .await
         .map_err(Failure::api(format!("write {id}")))?;
-    remember(context, applied.meta());
+    remember(context, &applied, wanted);
     Ok(())
 }
 
 /// Notes what the server made of an applied object: as long as nobody edits it, that is no drift.
-pub(super) fn remember(context: &Context, meta: &kube::core::ObjectMeta) {
+pub(super) fn remember(context: &Context, applied: &(impl Resource + Serialize), wanted: &Value) {
+    if serde_json::to_value(applied).is_ok_and(|live| covers(&live, wanted)) {
+        return;
+    }
+    let meta = applied.meta();
     let version = version(meta.generation, meta.resource_version.as_deref());
     context
         .applied_versions
@@ -74,12 +82,13 @@ pub(super) async fn remove(context: &Context, cluster: &TimCluster, id: &ObjectI
     )
 }
 
-/// Deletes one of the Secrets that the operator made.
-pub(super) async fn delete_secret(
-    context: &Context,
-    cluster: &TimCluster,
-    kind: SecretKind,
-) -> Result<(), Failure> {
+/// Deletes one of the cluster's Secrets, unless another controller provides it.
+pub(super) async fn delete_secret(context: &Context, seen: &Seen, kind: SecretKind) -> Result<(), Failure> {
+    let cluster = &seen.observed.cluster;
+    let metadata = seen.snapshot.secrets.metadata(kind);
+    if metadata.is_some_and(|metadata| Ownership::of(metadata, cluster) == Ownership::Foreign) {
+        return Ok(());
+    }
     let name = names::secret(&cluster.name_any(), kind);
     remove(context, cluster, &ObjectId::new("Secret", name)).await
 }
@@ -107,7 +116,7 @@ pub(super) fn gone<T>(result: kube::Result<T>, operation: &str) -> Result<(), Fa
 /// The API of pods and the like in the cluster's namespace.
 pub(super) fn namespaced<K>(context: &Context, cluster: &TimCluster) -> Api<K>
 where
-    K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,
+    K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,
 {
     Api::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default())
 }

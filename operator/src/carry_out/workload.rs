@@ -6,8 +6,8 @@ use crate::failure::Failure;
 use crate::observe::Seen;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions, PropagationPolicy};
-use kube::{Resource as _, ResourceExt as _};
 use serde_json::{Value, json};
 use tim_catalogue::{Report, kubernetes};
 use tim_crds::{TimCluster, labels};
@@ -44,8 +44,23 @@ pub(super) async fn apply(
         return Err(Failure::NameTaken(Report::new(&kubernetes::NAME_TAKEN, observed)));
     }
     let api = namespaced::<StatefulSet>(context, cluster);
-    let mut wanted = seen.desired.workload(replicas);
     context.api_writes.add(1, &[]);
+    if seen
+        .observed
+        .workload
+        .iter()
+        .any(|workload| replicas < workload.replicas)
+    {
+        // Scale-in continues while the desired template is invalid or refused, so it must not write the template.
+        let patch =
+            json!({"metadata": {"resourceVersion": resource_version}, "spec": {"replicas": replicas}});
+        api.patch(&name, &PatchParams::default(), &Patch::Merge(patch))
+            .await
+            .map_err(Failure::api(format!("scale StatefulSet {name}")))?;
+        return Ok(());
+    }
+    let desired = seen.desired.workload(replicas);
+    let mut wanted = desired.clone();
     if let Some(version) = resource_version {
         wanted["metadata"]["resourceVersion"] = Value::from(version);
     }
@@ -53,7 +68,7 @@ pub(super) async fn apply(
     let parameters = PatchParams::apply(labels::MANAGER).force();
     let written = api.patch(&name, &parameters, &Patch::Apply(&wanted)).await;
     let written = written.map_err(Failure::api(format!("write StatefulSet {name}")))?;
-    remember(context, written.meta());
+    remember(context, &written, &desired);
     Ok(())
 }
 
@@ -96,6 +111,6 @@ pub(super) async fn grow_volume(
     namespaced::<PersistentVolumeClaim>(context, cluster)
         .patch(&claim, &PatchParams::default(), &Patch::Merge(patch))
         .await
-        .map_err(Failure::api(format!("expand volume claim {claim}")))?;
+        .map_err(Failure::api(format!("expand {claim}")))?;
     Ok(())
 }

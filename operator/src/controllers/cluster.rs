@@ -1,16 +1,28 @@
 //! One reconcile of a TimCluster: look, plan, carry out, write the status, say what has changed.
 
+use super::backoff::Retries;
 use super::status;
 use crate::carry_out;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::observe;
+use crate::observe::{self, Seen};
+use kube::ResourceExt as _;
 use kube::runtime::controller::Action;
-use kube::{Resource as _, ResourceExt as _};
+use kube::runtime::reflector::ObjectRef;
 use std::sync::Arc;
 use std::time::Instant;
 use tim_crds::TimCluster;
+use tim_plan::{Plan, steps};
 use tim_telemetry::{Kind, Span, attribute, names};
+
+/// The result of carrying out a plan.
+#[derive(Default)]
+struct Progress {
+    /// Actions that were attempted.
+    attempted: usize,
+    /// `error.type` of the first one that failed.
+    error_type: Option<&'static str>,
+}
 
 /// Brings the cluster one step nearer to its spec.
 pub(crate) async fn reconcile(cluster: Arc<TimCluster>, context: Arc<Context>) -> Result<Action, Failure> {
@@ -22,20 +34,24 @@ pub(crate) async fn reconcile(cluster: Arc<TimCluster>, context: Arc<Context>) -
     ));
     span.set(attribute(&names::CLUSTER_NAME, cluster.name_any()));
     let result = step(&cluster, &context).await;
-    let outcome = match &result {
-        Ok((0, _)) => "unchanged",
-        Ok(_) => "changed",
-        Err(failure) => {
-            span.fail(failure.error_type());
+    let error_type = match &result {
+        Ok((progress, _)) => progress.error_type,
+        Err(failure) => Some(failure.error_type()),
+    };
+    let outcome = match (error_type, &result) {
+        (Some(error_type), _) => {
+            span.fail(error_type);
             "failed"
         }
+        (None, Ok((Progress { attempted: 0, .. }, _))) => "unchanged",
+        (None, _) => "changed",
     };
     let outcome = attribute(&names::RECONCILE_OUTCOME, outcome);
     span.set(outcome.clone());
-    if let Ok((actions, _)) = &result {
+    if let Ok((progress, _)) = &result {
         span.set(attribute(
             &names::RECONCILE_ACTION_COUNT,
-            i64::try_from(*actions).unwrap_or(i64::MAX),
+            i64::try_from(progress.attempted).unwrap_or(i64::MAX),
         ));
     }
     span.end();
@@ -45,41 +61,97 @@ pub(crate) async fn reconcile(cluster: Arc<TimCluster>, context: Arc<Context>) -
     result.map(|(_, next)| next)
 }
 
-async fn step(cluster: &TimCluster, context: &Context) -> Result<(usize, Action), Failure> {
-    let seen = match observe::cluster(context, cluster).await {
-        Ok(seen) => seen,
-        Err(failure) => return Err(say(cluster, context, failure)),
-    };
-    let plan = tim_plan::plan(&seen.observed);
-    let mut failed = None;
-    for action in &plan.actions {
-        if let Err(failure) = carry_out::action(context, &seen, action).await {
-            failed = Some(failure);
-            break;
+async fn step(cluster: &TimCluster, context: &Context) -> Result<(Progress, Action), Failure> {
+    let uid = cluster.uid().unwrap_or_default();
+    let key = ObjectRef::from_obj(cluster);
+    let mut retries = context.retries.get(&uid, cluster.metadata.generation);
+    let (mut seen, mut plan) = observe_and_plan(cluster, context, &retries).await?;
+    // The cache only decides that there is nothing to do. Actions are always planned from a fresh read.
+    let now = Instant::now();
+    if seen.cached && (0..plan.actions.len()).any(|index| is_runnable(&seen, &plan, index, &retries, now)) {
+        context.cache.invalidate(&key);
+        (seen, plan) = observe_and_plan(cluster, context, &retries).await?;
+    }
+    let had_failures = !seen.observed.kubernetes.failed.is_empty();
+    let progress = carry_out_plan(context, &mut seen, &plan, &mut retries, now).await;
+    if progress.attempted > 0 {
+        context.cache.invalidate(&key);
+    }
+    retries.retain_planned(&plan.actions);
+    seen.observed.kubernetes.failed = retries.failed();
+    context.retries.set(&uid, retries);
+    if had_failures || progress.error_type.is_some() {
+        plan.status = tim_plan::plan(&seen.observed).status;
+    }
+    status::write_cluster(context, cluster, &plan.status).await?;
+    context.failures.lock().remove(&uid);
+    Ok((progress, Action::requeue(plan.requeue)))
+}
+
+async fn observe_and_plan(
+    cluster: &TimCluster,
+    context: &Context,
+    retries: &Retries,
+) -> Result<(Seen, Plan), Failure> {
+    match observe::cluster(context, cluster).await {
+        Ok(mut seen) => {
+            seen.observed.kubernetes.failed = retries.failed();
+            let plan = tim_plan::plan(&seen.observed);
+            Ok((seen, plan))
         }
-    }
-    let mut wanted = plan.status.clone();
-    if let Some(failure) = &failed {
-        status::mark_failed(&mut wanted, failure, cluster.metadata.generation);
-    }
-    status::write_cluster(context, cluster, &wanted).await?;
-    match failed {
-        Some(failure) => Err(say(cluster, context, failure)),
-        None => {
-            context
+        Err(failure) => {
+            let is_first = !context
                 .failures
                 .lock()
-                .remove(cluster.meta().uid.as_deref().unwrap_or_default());
-            Ok((plan.actions.len(), Action::requeue(plan.requeue)))
+                .contains_key(&cluster.uid().unwrap_or_default());
+            if is_first {
+                log(cluster, &failure);
+            } else if let Some(report) = failure.report(None) {
+                status::write_cluster(context, cluster, &status::unobservable(cluster, &report)).await?;
+            }
+            Err(failure)
         }
     }
 }
 
-/// Logs a failure once: what is tried again is no news for a person.
-fn say(cluster: &TimCluster, context: &Context, failure: Failure) -> Failure {
-    let uid = cluster.meta().uid.as_deref().unwrap_or_default();
-    let failures = context.failures.lock().get(uid).copied().unwrap_or(0);
-    if failures == 0 && !failure.is_conflict() {
+fn is_runnable(seen: &Seen, plan: &Plan, index: usize, retries: &Retries, now: Instant) -> bool {
+    let observed = &seen.observed;
+    retries.is_due(&plan.actions[index], now)
+        && (observed.kubernetes.failed.is_empty() || !steps::is_held(observed, &plan.actions, index))
+}
+
+/// Attempts every action that is not in backoff and does not need one that has failed.
+async fn carry_out_plan(
+    context: &Context,
+    seen: &mut Seen,
+    plan: &Plan,
+    retries: &mut Retries,
+    now: Instant,
+) -> Progress {
+    let mut progress = Progress::default();
+    for (index, action) in plan.actions.iter().enumerate() {
+        if !is_runnable(seen, plan, index, retries, now) {
+            continue;
+        }
+        progress.attempted += 1;
+        match Box::pin(carry_out::action(context, seen, action)).await {
+            Ok(()) => {
+                retries.clear(action);
+            }
+            Err(failure) => {
+                progress.error_type.get_or_insert(failure.error_type());
+                if retries.fail(action, failure.report(Some(action)), Instant::now()) == 1 {
+                    log(&seen.observed.cluster, &failure);
+                }
+            }
+        }
+        seen.observed.kubernetes.failed = retries.failed();
+    }
+    progress
+}
+
+fn log(cluster: &TimCluster, failure: &Failure) {
+    if !failure.is_conflict() {
         tracing::warn!(
             namespace = cluster.namespace().unwrap_or_default(),
             cluster = cluster.name_any(),
@@ -87,5 +159,4 @@ fn say(cluster: &TimCluster, context: &Context, failure: Failure) -> Failure {
             "{failure}; retrying"
         );
     }
-    failure
 }

@@ -6,47 +6,25 @@ use kube::api::{Api, Patch, PatchParams};
 use kube::{Resource, ResourceExt as _};
 use serde::Serialize;
 use serde_json::{Value, json};
-use tim_catalogue::{Report, kubernetes};
+use tim_catalogue::Report;
 use tim_crds::{API_VERSION, TimCluster, TimClusterStatus, TimRepartition, TimRepartitionStatus, labels};
 use tim_plan::condition::{self, Judgement};
 
 /// Condition that says whether the last plan could be carried out.
 const RECONCILED: &str = "Reconciled";
 
-/// Puts a failure into the status: what could not be done, in words that stay the same while it fails.
-pub(crate) fn mark_failed(status: &mut TimClusterStatus, failure: &Failure, generation: Option<i64>) {
-    if failure.is_conflict() {
-        return;
-    }
-    let report = match failure {
-        Failure::NameTaken(report) => report.clone(),
-        Failure::Api { operation, source } => match source.as_ref() {
-            kube::Error::Api(answer) if answer.is_forbidden() => {
-                Report::new(&kubernetes::FORBIDDEN, format!("{operation}: {}", answer.message))
-            }
-            kube::Error::Api(answer) => {
-                Report::new(&kubernetes::REFUSED, format!("{operation}: {}", answer.message))
-            }
-            _ => Report::new(&kubernetes::API_UNREACHABLE, operation.clone()),
-        },
-        Failure::Node { operation, .. } => {
-            Report::new(&tim_catalogue::node::NODE_UNREACHABLE, operation.clone())
+/// Returns the present status with `Reconciled` set to the reason why the cluster cannot be observed.
+pub(crate) fn unobservable(cluster: &TimCluster, report: &Report) -> TimClusterStatus {
+    let mut status = cluster.status.clone().unwrap_or_default();
+    let judgement = vec![Judgement::because(RECONCILED, "False", report)];
+    let generation = cluster.metadata.generation;
+    for failed in condition::merge(&status.conditions, judgement, generation, jiff::Timestamp::now()) {
+        match status.conditions.iter_mut().find(|old| old.type_ == RECONCILED) {
+            Some(old) => *old = failed,
+            None => status.conditions.push(failed),
         }
-        Failure::Trust(reason) => Report::new(&tim_catalogue::node::CERTIFICATE_UNREADABLE, reason.clone()),
-        Failure::Json(_) => return,
-    };
-    let before: Vec<_> = status
-        .conditions
-        .iter()
-        .filter(|condition| condition.type_ == RECONCILED)
-        .cloned()
-        .collect();
-    let judgement = vec![Judgement::because(RECONCILED, "False", &report)];
-    let failed = condition::merge(&before, judgement, generation, jiff::Timestamp::now());
+    }
     status
-        .conditions
-        .retain(|condition| condition.type_ != RECONCILED);
-    status.conditions.extend(failed);
 }
 
 /// Writes the status of a cluster.

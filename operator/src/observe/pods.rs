@@ -2,24 +2,34 @@
 
 use crate::node_links::NodeAddress;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, PodSpec};
 use kube::ResourceExt as _;
 use std::net::SocketAddr;
 use tim_catalogue::kubernetes;
 use tim_crds::cluster::PEER_PORT;
 use tim_crds::labels;
+use tim_plan::action::ObjectId;
 use tim_plan::names;
-use tim_plan::observed::{Node, NodePhase, NodeReport, Trouble};
+use tim_plan::objects::{CONTAINER, ZONE_VOLUME};
+use tim_plan::observed::{Node, NodePhase, NodeReport, Trouble, Warning};
 
 /// Reasons of a waiting container that mean: this image does not start.
-const IMAGE_TROUBLE: [&str; 6] = [
+const IMAGE_TROUBLE: [&str; 5] = [
     "ErrImagePull",
     "ImagePullBackOff",
     "InvalidImageName",
     "ErrImageNeverPull",
+    "ImageInspectError",
+];
+/// Reasons of a waiting container that the runtime cannot create. The message has the cause.
+const CREATION_TROUBLE: [&str; 3] = [
+    "CreateContainerConfigError",
     "CreateContainerError",
     "RunContainerError",
 ];
+/// Annotation that `kubectl rollout restart` puts on the pod template.
+const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 /// Reason of a container that ends again and again.
 const CRASHING: &str = "CrashLoopBackOff";
 
@@ -45,7 +55,7 @@ pub(crate) fn node(
         created: pod
             .creation_timestamp()
             .map_or(Timestamp::UNIX_EPOCH, |time| time.0),
-        trouble: trouble(pod, &name),
+        trouble: trouble(pod),
         report,
         silent_since,
         name,
@@ -88,39 +98,163 @@ fn is_ready(pod: &Pod) -> bool {
         .any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
-fn trouble(pod: &Pod, name: &str) -> Option<Trouble> {
-    for container in containers(pod) {
-        let Some(reason) = waiting_reason(container) else {
-            continue;
-        };
-        if IMAGE_TROUBLE.contains(&reason) {
-            let observed = format!("{name}: image {} cannot be used ({reason})", container.image);
-            return Some(Trouble {
-                cause: &kubernetes::IMAGE_UNAVAILABLE,
-                observed,
-            });
-        }
-        if reason == CRASHING {
-            let code = container
-                .last_state
-                .as_ref()
-                .and_then(|state| state.terminated.as_ref())
-                .map(|end| end.exit_code);
-            let code = code.map_or_else(String::new, |code| format!(", exit code {code}"));
-            let observed = format!(
-                "{name} is crash-looping with image {}{code}; see its log",
-                container.image
-            );
-            return Some(Trouble {
-                cause: &kubernetes::IMAGE_UNAVAILABLE,
-                observed,
-            });
-        }
+/// Returns whether the pod's containers have yet to start.
+pub(super) fn is_pending(pod: &Pod) -> bool {
+    phase(pod) == NodePhase::Pending
+}
+
+/// Explains a pending pod by its latest warning, or else by the container that it waits for.
+pub(super) fn pending_reason(pod: &Pod, warning: Option<&Warning>) -> String {
+    if let Some(warning) = warning {
+        return warning.message.clone();
     }
-    unschedulable(pod).map(|message| Trouble {
-        cause: &kubernetes::UNSCHEDULABLE,
-        observed: format!("{name} cannot be scheduled: {message}"),
+    let running = |container: &&ContainerStatus| container.state.iter().any(|state| state.running.is_some());
+    match init_containers(pod).iter().rfind(running) {
+        Some(container) => format!("init container {} is still running", container.name),
+        None => containers(pod)
+            .iter()
+            .find_map(waiting_reason)
+            .unwrap_or("Pending")
+            .to_owned(),
+    }
+}
+
+/// Returns the Secrets and ConfigMaps in the volumes of a pod.
+pub(super) fn mounted(spec: &PodSpec) -> Vec<ObjectId> {
+    let mut mounted = Vec::new();
+    for volume in spec.volumes.iter().flatten() {
+        let projected = || {
+            volume
+                .projected
+                .iter()
+                .flat_map(|all| all.sources.iter().flatten())
+        };
+        let secrets = volume
+            .secret
+            .iter()
+            .filter_map(|secret| secret.secret_name.as_ref());
+        let secrets = secrets.chain(projected().filter_map(|source| Some(&source.secret.as_ref()?.name)));
+        mounted.extend(secrets.map(|name| ObjectId::new("Secret", name)));
+        let maps = volume.config_map.iter().map(|map| &map.name);
+        let maps = maps.chain(projected().filter_map(|source| Some(&source.config_map.as_ref()?.name)));
+        mounted.extend(maps.map(|name| ObjectId::new("ConfigMap", name)));
+    }
+    mounted
+}
+
+fn has_zone_volume(pod: &Pod) -> bool {
+    let mut volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
+    volumes.any(|volume| volume.name == ZONE_VOLUME)
+}
+
+/// Returns whether the pod is scheduled and lacks the zone annotation that its node reads at startup.
+pub(super) fn waits_for_zone(pod: &Pod) -> bool {
+    pod.spec.iter().any(|spec| spec.node_name.is_some())
+        && has_zone_volume(pod)
+        && pod.metadata.deletion_timestamp.is_none()
+        && !pod.annotations().contains_key(labels::ANNOTATION_ZONE)
+}
+
+/// Returns whether `kubectl rollout restart` was run after the pod was created.
+///
+/// Earlier releases ignored that command, and an upgrade must not act on an old request. For their pods, a request
+/// counts only if it is newer than `configured_since`, the creation of the cluster's oldest configuration Secret.
+pub(super) fn restart_is_requested(
+    pod: &Pod,
+    set: &StatefulSet,
+    configured_since: Option<Timestamp>,
+) -> bool {
+    let template = set.spec.as_ref().and_then(|spec| spec.template.metadata.as_ref());
+    let Some(request) = template.and_then(|template| template.annotations.as_ref()?.get(RESTARTED_AT)) else {
+        return false;
+    };
+    let requested = request.parse::<Timestamp>().ok();
+    let is_recent = requested
+        .zip(configured_since)
+        .is_some_and(|(requested, since)| requested >= since);
+    pod.annotations().get(RESTARTED_AT) != Some(request) && (has_zone_volume(pod) || is_recent)
+}
+
+fn trouble(pod: &Pod) -> Option<Trouble> {
+    let mut all = init_containers(pod).iter().chain(containers(pod));
+    all.find_map(container_trouble).or_else(|| {
+        unschedulable(pod).map(|message| Trouble {
+            cause: &kubernetes::UNSCHEDULABLE,
+            observed: format!("cannot be scheduled: {message}"),
+        })
     })
+}
+
+fn container_trouble(container: &ContainerStatus) -> Option<Trouble> {
+    let name = &container.name;
+    let waiting = container.state.as_ref().and_then(|state| state.waiting.as_ref());
+    let reason = waiting_reason(container).unwrap_or_default();
+    if IMAGE_TROUBLE.contains(&reason) {
+        return Some(Trouble {
+            cause: &kubernetes::IMAGE_UNAVAILABLE,
+            // The reason is left out because it alternates between attempts.
+            observed: format!("image {} of container {name} cannot be pulled", container.image),
+        });
+    }
+    if CREATION_TROUBLE.contains(&reason) {
+        let message = waiting.and_then(|waiting| waiting.message.as_deref());
+        return Some(Trouble {
+            cause: &kubernetes::CONTAINER_FAILING,
+            observed: format!("container {name}: {}", message.unwrap_or(reason)),
+        });
+    }
+    let exit = repeated_exit(container)?;
+    let own_error = exit
+        .message
+        .as_deref()
+        .filter(|_| name == CONTAINER)
+        .and_then(node_error);
+    Some(own_error.unwrap_or_else(|| Trouble {
+        cause: &kubernetes::CONTAINER_FAILING,
+        observed: format!(
+            "container {name} exits repeatedly ({}, exit code {})",
+            exit.reason.as_deref().unwrap_or("Error"),
+            exit.exit_code
+        ),
+    }))
+}
+
+/// Returns the last exit of a crash-looping container, in every state of the loop, so that the status stays the same.
+fn repeated_exit(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+    let previous = container.last_state.as_ref()?.terminated.as_ref()?;
+    if waiting_reason(container) == Some(CRASHING) {
+        return Some(previous);
+    }
+    match container.state.as_ref()?.terminated.as_ref() {
+        Some(exit) => (exit.exit_code != 0 && previous.exit_code != 0).then_some(exit),
+        None => (container.restart_count > 1 && container.started != Some(true)).then_some(previous),
+    }
+}
+
+/// Parses the last line of a node that exits with an error: `tim-node: CODE observation. try: remedy`.
+fn node_error(log: &str) -> Option<Trouble> {
+    let line = log
+        .lines()
+        .rev()
+        .find_map(|line| line.strip_prefix("tim-node: "))?;
+    let (code, rest) = line.split_once(' ')?;
+    let observed = rest.rsplit_once(" try: ").map_or(rest, |(observed, _)| observed);
+    // A list of configuration files would leave no room in a condition for the error itself.
+    let observed = match observed.split_once(".toml: ") {
+        Some((files, error)) if files.starts_with(tim_plan::objects::paths::CONFIG) => error,
+        _ => observed,
+    };
+    Some(Trouble {
+        cause: tim_catalogue::find(code)?,
+        observed: observed.trim_end_matches('.').to_owned(),
+    })
+}
+
+fn init_containers(pod: &Pod) -> &[ContainerStatus] {
+    let status = pod.status.as_ref();
+    status
+        .and_then(|status| status.init_container_statuses.as_deref())
+        .unwrap_or_default()
 }
 
 fn unschedulable(pod: &Pod) -> Option<String> {
@@ -168,6 +302,68 @@ mod tests {
         let trouble = node.trouble.unwrap();
         assert_eq!(trouble.cause.code, "TIM-K105");
         assert!(trouble.observed.contains("nowhere/tim:1"));
+    }
+
+    fn cause(list: &str, mut container: serde_json::Value) -> Option<String> {
+        for (key, value) in [
+            ("image", json!("i")),
+            ("imageID", json!("")),
+            ("ready", json!(false)),
+        ] {
+            container[key] = value;
+        }
+        let trouble = trouble(&pod(json!({list: [container]})))?;
+        Some(format!("{} {}", trouble.cause.code, trouble.observed))
+    }
+
+    #[test]
+    fn init_containers_and_creation_errors_are_reported() {
+        let waiting = |reason: &str| json!({"name": "setup", "restartCount": 0, "state": {"waiting": {"reason": reason, "message": "secret \"s\" not found"}}});
+        assert_eq!(
+            cause("initContainerStatuses", waiting("ErrImagePull")).unwrap(),
+            "TIM-K105 image i of container setup cannot be pulled"
+        );
+        assert_eq!(
+            cause("containerStatuses", waiting("CreateContainerConfigError")).unwrap(),
+            "TIM-K113 container setup: secret \"s\" not found"
+        );
+        assert_eq!(cause("containerStatuses", waiting("ContainerCreating")), None);
+    }
+
+    #[test]
+    fn a_crash_loop_reports_the_nodes_own_error_in_every_state() {
+        let log = "starting\ntim-node: TIM-C101 /etc/tim/config/node.toml, /etc/tim/extra/0.toml: a.b is not a key. try: fix it\n";
+        let exit = json!({"terminated": {"exitCode": 2, "reason": "Error", "message": log}});
+        let killed = json!({"terminated": {"exitCode": 137, "reason": "OOMKilled"}});
+        let of = |state: &serde_json::Value, last: &serde_json::Value, started: bool| {
+            let container = json!({"name": "node", "restartCount": 3, "started": started, "state": state, "lastState": last});
+            cause("containerStatuses", container)
+        };
+        let (backoff, running) = (json!({"waiting": {"reason": CRASHING}}), json!({"running": {}}));
+        for state in [&backoff, &running, &exit] {
+            assert_eq!(of(state, &exit, false).unwrap(), "TIM-C101 a.b is not a key");
+        }
+        assert_eq!(
+            of(&backoff, &killed, false).unwrap(),
+            "TIM-K113 container node exits repeatedly (OOMKilled, exit code 137)"
+        );
+        assert_eq!(of(&running, &exit, true), None, "it has recovered");
+    }
+
+    #[test]
+    fn a_restart_request_that_an_earlier_release_ignored_stays_ignored() {
+        let request = "2026-12-01T10:00:00+01:00";
+        let set = json!({"spec": {"selector": {}, "template": {"metadata": {"annotations": {RESTARTED_AT: request}}}}});
+        let set = serde_json::from_value(set).unwrap();
+        let mut pod = pod(json!({}));
+        for (upgraded, restarts) in [("2026-12-01T08:00:00Z", true), ("2026-12-02T00:00:00Z", false)] {
+            assert_eq!(restart_is_requested(&pod, &set, upgraded.parse().ok()), restarts);
+        }
+        pod.spec =
+            serde_json::from_value(json!({"containers": [], "volumes": [{"name": ZONE_VOLUME}]})).unwrap();
+        assert!(restart_is_requested(&pod, &set, None));
+        pod.annotations_mut().insert(RESTARTED_AT.into(), request.into());
+        assert!(!restart_is_requested(&pod, &set, None));
     }
 
     #[test]

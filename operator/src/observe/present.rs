@@ -1,58 +1,75 @@
 //! Live objects against desired ones.
 
-use super::{applied_kinds, selector};
 use crate::context::Context;
 use crate::drift::covers;
 use crate::failure::Failure;
 use crate::kinds;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use kube::api::DynamicObject;
+use kube::api::{DynamicObject, ListParams};
 use kube::{Resource, ResourceExt as _};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use tim_crds::{TimCluster, labels};
 use tim_plan::action::ObjectId;
-use tim_plan::objects::Desired;
+use tim_plan::names;
+use tim_plan::objects::{CONFIG_COMPONENT, Desired};
 use tim_plan::observed::{Present, Workload};
+use tim_plan::ownership::Ownership;
 
-/// The live objects of applied kinds: those the cluster's labels name, and others under a desired name.
-pub(crate) async fn objects(
+/// Reads the objects whose names the operator uses. Other objects are ignored, whatever their labels or owners.
+pub(super) async fn read(
     context: &Context,
     cluster: &TimCluster,
+) -> Result<BTreeMap<ObjectId, DynamicObject>, Failure> {
+    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+    let mut found = BTreeMap::new();
+    for id in [
+        ObjectId::new("ServiceAccount", names::node_objects(&name)),
+        ObjectId::new("PodDisruptionBudget", names::node_objects(&name)),
+        ObjectId::new("NetworkPolicy", names::node_objects(&name)),
+        ObjectId::new("Service", names::nodes_service(&name)),
+        ObjectId::new("Service", names::client_service(&name)),
+        ObjectId::new("Service", names::admin_service(&name)),
+        ObjectId::new("ConfigMap", names::legacy_config_map(&name)),
+    ] {
+        if let Some(object) = live_object(context, &namespace, &id).await? {
+            found.insert(id, object);
+        }
+    }
+    if let Some(secrets) = kinds::api(&context.client, &namespace, "Secret") {
+        let selector = format!(
+            "{}={name},{}={CONFIG_COMPONENT}",
+            labels::LABEL_INSTANCE,
+            labels::LABEL_COMPONENT
+        );
+        let listed = secrets
+            .list(&ListParams::default().labels(&selector))
+            .await
+            .map_err(Failure::api("list configuration Secrets"))?;
+        let own = listed
+            .into_iter()
+            .filter(|secret| names::is_config_secret(&name, &secret.name_any()));
+        found.extend(own.map(|secret| (ObjectId::new("Secret", secret.name_any()), secret)));
+    }
+    Ok(found)
+}
+
+/// Compares the live objects with the desired ones.
+pub(super) fn objects(
+    context: &Context,
+    cluster: &TimCluster,
+    live: &BTreeMap<ObjectId, DynamicObject>,
     desired: &Desired,
 ) -> Result<BTreeMap<ObjectId, Present>, Failure> {
-    let namespace = cluster.namespace().unwrap_or_default();
-    let mut found = BTreeMap::new();
-    for kind in applied_kinds() {
-        let Some(api) = kinds::api(&context.client, &namespace, kind) else {
-            continue;
-        };
-        let listed = api
-            .list(&selector(&cluster.name_any()))
-            .await
-            .map_err(Failure::api(format!("list {kind}s")))?;
-        for object in listed.items {
-            found.insert(ObjectId::new(kind, object.name_any()), object);
-        }
-    }
-    for id in desired.ids() {
-        if found.contains_key(id) {
-            continue;
-        }
-        if let Some(object) = live_object(context, &namespace, id).await? {
-            found.insert(id.clone(), object);
-        }
-    }
-    found
-        .into_iter()
+    live.iter()
         .map(|(id, object)| {
-            let owned = controlled_by(&object, cluster);
+            let owned = is_ours(object, cluster);
             let hash = object.annotations().get(labels::ANNOTATION_DESIRED).cloned();
-            let drifted = match desired.get(&id) {
-                Some(wanted) => is_drifted(context, &object, &serde_json::to_value(&object)?, wanted),
+            let drifted = match desired.get(id) {
+                Some(wanted) => is_drifted(context, object, &serde_json::to_value(object)?, wanted),
                 None => false,
             };
-            Ok((id, Present { hash, owned, drifted }))
+            Ok((id.clone(), Present { hash, owned, drifted }))
         })
         .collect()
 }
@@ -79,40 +96,40 @@ pub(crate) fn workload(
     set: &StatefulSet,
     desired: &Desired,
 ) -> Workload {
-    let replicas = set.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(0);
-    let replicas = u32::try_from(replicas).unwrap_or(0);
+    let replicas = replicas(set);
     let live = serde_json::to_value(set).unwrap_or_default();
     let wanted = desired.workload(replicas);
-    let claims = set
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.volume_claim_templates.as_ref());
-    let volume_size = claims.and_then(|claims| {
-        let resources = claims.first()?.spec.as_ref()?.resources.as_ref()?;
-        Some(resources.requests.as_ref()?.get("storage")?.0.clone())
-    });
     Workload {
         uid: set.uid().unwrap_or_default(),
         resource_version: set.resource_version().unwrap_or_default(),
         replicas,
         hash: set.annotations().get(labels::ANNOTATION_DESIRED).cloned(),
-        owned: controlled_by(set, cluster),
+        owned: is_ours(set, cluster),
         drifted: is_drifted(context, set, &live, &wanted),
         default_image: set.annotations().get(labels::ANNOTATION_DEFAULT_IMAGE).cloned(),
-        volume_size,
+        volume_size: volume_size(set).map(str::to_owned),
         deleting: set.metadata.deletion_timestamp.is_some(),
     }
 }
 
-/// Whether the cluster is the object's controller.
-fn controlled_by(object: &impl Resource, cluster: &TimCluster) -> bool {
-    let uid = cluster.metadata.uid.as_deref();
-    object
-        .meta()
-        .owner_references
-        .iter()
-        .flatten()
-        .any(|owner| owner.controller == Some(true) && Some(owner.uid.as_str()) == uid)
+pub(super) fn replicas(set: &StatefulSet) -> u32 {
+    let replicas = set.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(0);
+    u32::try_from(replicas).unwrap_or(0)
+}
+
+/// Returns the size in the claim template.
+pub(super) fn volume_size(set: &StatefulSet) -> Option<&str> {
+    let claim = set.spec.as_ref()?.volume_claim_templates.as_ref()?.first()?;
+    let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
+    Some(requests.get("storage")?.0.as_str())
+}
+
+/// Returns whether the cluster controls the object, or the operator wrote it and can adopt it by applying it again.
+fn is_ours(object: &impl Resource, cluster: &TimCluster) -> bool {
+    match Ownership::of(object.meta(), cluster) {
+        Ownership::Orphaned => object.annotations().contains_key(labels::ANNOTATION_DESIRED),
+        ownership => ownership.is_ours(),
+    }
 }
 
 /// Whether a live object lacks something desired that it had after it was applied.

@@ -55,7 +55,7 @@ pub(crate) async fn listener_certificates(
     Ok(found)
 }
 
-/// A hash of what each of `config.secretRefs` holds, by `NAME/KEY`.
+/// The content of each of `config.secretRefs`, by `NAME/KEY`.
 pub(crate) async fn config_secrets(
     context: &Context,
     cluster: &TimCluster,
@@ -65,8 +65,7 @@ pub(crate) async fn config_secrets(
         let content = secret(context, cluster, &reference.name)
             .await?
             .and_then(|secret| text(&secret, &reference.key));
-        let hash = content.map(|content| tim_plan::intent::hash(&content));
-        found.insert(format!("{}/{}", reference.name, reference.key), hash);
+        found.insert(format!("{}/{}", reference.name, reference.key), content);
     }
     Ok(found)
 }

@@ -1,0 +1,142 @@
+//! Reads everything that belongs to one cluster from the API server.
+
+use super::{pods, present, references, selector};
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::secrets::ClusterSecrets;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod};
+use kube::ResourceExt as _;
+use kube::api::{Api, DynamicObject, ListParams};
+use std::collections::BTreeMap;
+use tim_crds::TimCluster;
+use tim_crds::cluster::ListenerName;
+use tim_plan::action::ObjectId;
+use tim_plan::names;
+use tim_plan::observed::{Dsn, ListenerCertificate, RepartitionSummary, Warning};
+use tim_plan::ownership::Ownership;
+
+/// Pending pods whose Events are read. The status shows only the first problem.
+const EXPLAINED_PODS_MAX: usize = 3;
+/// Events read per object.
+const EVENTS_MAX: u32 = 100;
+
+/// The Kubernetes objects of a cluster at one time.
+#[derive(Default)]
+pub(crate) struct Snapshot {
+    pub(crate) secrets: ClusterSecrets,
+    pub(super) databases: BTreeMap<String, Dsn>,
+    pub(super) config_secrets: BTreeMap<String, Option<String>>,
+    pub(super) listener_certificates: BTreeMap<ListenerName, ListenerCertificate>,
+    pub(super) objects: BTreeMap<ObjectId, DynamicObject>,
+    pub(super) stateful_set: Option<StatefulSet>,
+    /// Pods by name.
+    pub(crate) pods: BTreeMap<String, Pod>,
+    /// Volume claims by the name of their node.
+    pub(crate) claims: BTreeMap<String, PersistentVolumeClaim>,
+    pub(super) repartitions: Vec<RepartitionSummary>,
+    /// The latest warning about each pending pod, and about the StatefulSet if a pod is missing, by UID.
+    pub(super) warnings: BTreeMap<String, Warning>,
+    /// False if the snapshot depends on Events or on other controllers' objects, which are not watched.
+    pub(super) fully_watched: bool,
+}
+
+impl Snapshot {
+    pub(super) async fn read(context: &Context, cluster: &TimCluster) -> Result<Self, Failure> {
+        let name = cluster.name_any();
+        let namespace = cluster.namespace().unwrap_or_default();
+        let client = || context.client.clone();
+        let stateful_set = Api::<StatefulSet>::namespaced(client(), &namespace)
+            .get_opt(&names::workload(&name))
+            .await
+            .map_err(Failure::api(format!("read StatefulSet {name}")))?;
+        let pods = Api::<Pod>::namespaced(client(), &namespace)
+            .list(&selector(&name))
+            .await
+            .map_err(Failure::api("list pods"))?;
+        let claims = Api::<PersistentVolumeClaim>::namespaced(client(), &namespace)
+            .list(&selector(&name))
+            .await
+            .map_err(Failure::api("list volume claims"))?;
+        // Copies, such as those of `kubectl debug` or a cloned claim, have the same labels.
+        let is_node = |node: &str| names::ordinal(&name, node).is_some();
+        let pods = pods.into_iter().map(|pod| (pod.name_any(), pod));
+        let claims = claims
+            .into_iter()
+            .filter_map(|claim| Some((names::node_of_claim(&claim.name_any())?.to_owned(), claim)));
+        let (pods, claims) = (
+            pods.filter(|(node, _)| is_node(node)).collect(),
+            claims.filter(|(node, _)| is_node(node)).collect(),
+        );
+        let mut snapshot = Self {
+            secrets: ClusterSecrets::read(context, cluster).await?,
+            databases: references::databases(context, cluster).await?,
+            config_secrets: references::config_secrets(context, cluster).await?,
+            listener_certificates: references::listener_certificates(context, cluster).await?,
+            objects: present::read(context, cluster).await?,
+            repartitions: references::repartitions(context, cluster).await?,
+            stateful_set,
+            pods,
+            claims,
+            warnings: BTreeMap::new(),
+            fully_watched: false,
+        };
+        let waiting = snapshot.waiting();
+        snapshot.fully_watched = waiting.is_empty() && !snapshot.has_name_conflict(cluster);
+        for uid in waiting {
+            if let Some(warning) = latest_warning(context, &namespace, &uid).await {
+                snapshot.warnings.insert(uid, warning);
+            }
+        }
+        Ok(snapshot)
+    }
+
+    /// Returns the UIDs of the objects whose Events may explain a delay.
+    fn waiting(&self) -> Vec<String> {
+        let incomplete = self.stateful_set.iter().filter(|set| {
+            let mut ordinals = 0..present::replicas(set);
+            ordinals.any(|ordinal| !self.pods.contains_key(&names::node(&set.name_any(), ordinal)))
+        });
+        let pending = self.pods.values().filter(|pod| pods::is_pending(pod));
+        incomplete
+            .filter_map(|set| set.uid())
+            .chain(pending.take(EXPLAINED_PODS_MAX).filter_map(|pod| pod.uid()))
+            .collect()
+    }
+
+    fn has_name_conflict(&self, cluster: &TimCluster) -> bool {
+        // The operator needs neither name unless the spec asks for a NetworkPolicy.
+        let is_needed = |id: &ObjectId| match id.kind.as_str() {
+            "ConfigMap" => false,
+            "NetworkPolicy" => cluster.spec.network_policy.enabled,
+            _ => true,
+        };
+        let needed = self.objects.iter().filter(|(id, _)| is_needed(id));
+        needed
+            .map(|(_, object)| &object.metadata)
+            .chain(self.stateful_set.iter().map(|set| &set.metadata))
+            .any(|metadata| !Ownership::of(metadata, cluster).is_ours())
+    }
+}
+
+/// Events only explain a delay, so a failure to read them does not fail the reconciliation.
+async fn latest_warning(context: &Context, namespace: &str, uid: &str) -> Option<Warning> {
+    let fields = format!("involvedObject.uid={uid},type=Warning,reason!=FailedScheduling");
+    let events = Api::<Event>::namespaced(context.client.clone(), namespace)
+        .list(&ListParams::default().fields(&fields).limit(EVENTS_MAX))
+        .await
+        .inspect_err(|error| tracing::info!(%error, namespace, "failed to list Events"))
+        .ok()?;
+    let warnings = events.into_iter().filter_map(|event| {
+        let message = event.message?;
+        // "create Pod chat-0 in StatefulSet chat failed error: REASON" would not fit into a condition.
+        let reason = message
+            .split_once(" failed error: ")
+            .map_or(message.as_str(), |(_, reason)| reason);
+        Some(Warning {
+            at: event.last_timestamp.or(event.metadata.creation_timestamp)?.0,
+            message: reason.to_owned(),
+        })
+    });
+    warnings.max_by_key(|warning| warning.at)
+}
