@@ -8,7 +8,7 @@ kind: ClusterRole
 metadata:
   name: {{ printf "%s-%s" .Release.Namespace $name }}
   labels: {{- include "tim-operator.labels" . | nindent 4 }}
-rules: {{- toYaml $rules.clusters | nindent 0 }}
+rules: {{- toYaml (concat $rules.clusters $rules.zones) | nindent 0 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
