@@ -12,6 +12,8 @@ use super::audit::Right;
 pub struct Rules {
     /// On the objects of clusters, in the watched namespaces.
     pub clusters: Vec<Rule>,
+    /// On Kubernetes nodes, if the operator has a ClusterRole.
+    pub zones: Vec<Rule>,
     /// In the operator's own namespace.
     pub lease: Vec<Rule>,
 }

@@ -67,6 +67,16 @@ impl Cluster {
         Ok(Self::of(sandbox, "chat"))
     }
 
+    /// Applies a TimCluster named `chat` with this spec, by client-side `kubectl apply`.
+    ///
+    /// # Errors
+    /// The API server refuses.
+    pub async fn apply(sandbox: &Sandbox, spec: Value) -> anyhow::Result<Self> {
+        let object = json!({"apiVersion": tim_crds::API_VERSION, "kind": "TimCluster", "metadata": {"name": "chat"}, "spec": spec});
+        sandbox.apply(&object.to_string()).await?;
+        Ok(Self::of(sandbox, "chat"))
+    }
+
     /// Writes to the spec.
     ///
     /// # Errors

@@ -2,9 +2,12 @@
 
 mod certificates;
 mod chatting;
+mod coexistence;
 mod databases;
 mod deletion;
 mod life;
 mod network;
 mod quiet;
+mod refusals;
+mod revisions;
 mod tracing;

@@ -1,15 +1,18 @@
-//! A settled operator writes nothing.
+//! A settled operator writes nothing and reads from its cache.
 
 use std::time::Duration;
 
 use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::audit::requests_of;
+use tim_e2e::kubernetes::command::{expect, kubectl};
 use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE};
 use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
 
 /// How long nothing may be written.
 const QUIET: Duration = Duration::from_secs(60);
+/// Reads allowed in that time: one late refresh of the cache. Polling would take six.
+const READS_MAX: usize = 25;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_settled_operator_writes_nothing_in_a_minute_while_people_chat() -> anyhow::Result<()> {
@@ -26,13 +29,13 @@ async fn a_settled_operator_writes_nothing_in_a_minute_while_people_chat() -> an
         .await?;
         chat.until_all_chat(3, PATIENCE).await?;
         let user = format!("system:serviceaccount:{OPERATOR_NAMESPACE}:{OPERATOR}");
-        let writes = async || -> anyhow::Result<Vec<String>> {
+        let requests = async |writes: bool| -> anyhow::Result<Vec<String>> {
             let log = sandbox.surroundings.audit_log().await?;
             let requests = requests_of(&log, &user)?;
             let here = |namespace: &str| namespace == sandbox.namespace;
             Ok(requests
                 .iter()
-                .filter(|request| request.is_write())
+                .filter(|request| request.is_write() == writes)
                 .filter(|request| {
                     request
                         .object_ref
@@ -42,13 +45,47 @@ async fn a_settled_operator_writes_nothing_in_a_minute_while_people_chat() -> an
                 .map(tim_e2e::kubernetes::audit::Request::shown)
                 .collect())
         };
-        let written = writes().await?;
+        let (written, read) = (requests(true).await?, requests(false).await?);
         anyhow::ensure!(!written.is_empty(), "the audit log shows nothing of the operator");
         // Time is what is measured here: nothing else ends this wait.
         tokio::time::sleep(QUIET).await;
-        let news = writes().await?[written.len()..].join("\n");
+        let news = requests(true).await?[written.len()..].join("\n");
         anyhow::ensure!(news.is_empty(), "written:\n{news}");
+        let reads = &requests(false).await?[read.len()..];
+        eprintln!("figure: {} reads in an idle minute", reads.len());
+        anyhow::ensure!(reads.len() <= READS_MAX, "read:\n{}", reads.join("\n"));
         chat.end(PATIENCE).await?;
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn exactly_one_replica_reports_that_it_is_the_leader() -> anyhow::Result<()> {
+    Sandbox::run("leader", async |sandbox| {
+        let cluster = Cluster::apply(sandbox, serde_json::json!({"replicas": 0})).await?;
+        cluster.until_condition("Reconciled", "True", "").await?;
+        let selector = format!("--selector=app.kubernetes.io/name={OPERATOR}");
+        let list = [
+            "--namespace",
+            OPERATOR_NAMESPACE,
+            "get",
+            "pods",
+            &selector,
+            "--output=jsonpath={.items[*].status.podIP}",
+        ];
+        let mut metrics = String::new();
+        for address in kubectl(&list).await?.split_whitespace() {
+            let url = format!("http://{address}:8080/metrics");
+            metrics += &expect("curl", &["--silent", "--fail", &url], None).await?;
+        }
+        let samples = |name: &'static str| metrics.lines().filter(move |line| line.starts_with(name));
+        let leaders = samples("tim_operator_leader").filter(|line| line.ends_with(" 1"));
+        anyhow::ensure!(leaders.count() == 1, "{metrics}");
+        anyhow::ensure!(
+            samples("tim_operator_backoff_object_count").count() == 1,
+            "{metrics}"
+        );
         Ok(())
     })
     .await
