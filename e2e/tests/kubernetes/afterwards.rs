@@ -22,8 +22,13 @@ const CLEAN_UP: Duration = Duration::from_secs(240);
 /// Requests that every client makes for itself, without a rule: reviews of rights, discovery.
 const OWN_GROUPS: [&str; 2] = ["authorization.k8s.io", "authentication.k8s.io"];
 
-/// A right that an admission plugin asks about, which leaves no request of its own.
-const ASKED_BY_ADMISSION: (&str, &str, &str) = ("timcluster.io", "timclusters/finalizers", "update");
+/// Rights that an admission plugin checks, which leave no request of their own.
+const ASKED_BY_ADMISSION: [(&str, &str, &str); 4] = [
+    ("timcluster.io", "timclusters/finalizers", "update"),
+    ("", "services", "delete"),
+    ("", "serviceaccounts", "delete"),
+    ("policy", "poddisruptionbudgets", "delete"),
+];
 
 #[tokio::test]
 async fn the_chart_grants_every_right_that_was_used_and_no_other() -> anyhow::Result<()> {
@@ -49,9 +54,11 @@ async fn the_chart_grants_every_right_that_was_used_and_no_other() -> anyhow::Re
             .as_ref()
             .is_some_and(|object| !OWN_GROUPS.contains(&object.api_group.as_str()))
     }));
-    let (group, resource, verb) = ASKED_BY_ADMISSION;
-    used.insert((group.to_owned(), resource.to_owned(), verb.to_owned()));
-    let differences = differences(&granted(rules.clusters.iter().chain(&rules.lease)), &used);
+    for (group, resource, verb) in ASKED_BY_ADMISSION {
+        used.insert((group.to_owned(), resource.to_owned(), verb.to_owned()));
+    }
+    let all = rules.clusters.iter().chain(&rules.zones).chain(&rules.lease);
+    let differences = differences(&granted(all), &used);
     anyhow::ensure!(
         differences.is_empty(),
         "{} requests:\n{}",
