@@ -106,7 +106,7 @@ pub static NO_LEADER: Cause = Cause {
     what: "The control group (Raft) has no leader.",
     why: "It has no quorum: a majority of its voters must be reachable.",
     meaning: "Messaging continues. Partition map changes wait until a leader is elected.",
-    remedy: "restore the missing nodes",
+    remedy: "restore the missing nodes; if they or their volumes are lost, run tim recover CLUSTER",
     severity: Severity::Retried,
 };
 
@@ -310,6 +310,28 @@ pub static WEBHOOK_EVENTS_DEFERRED: Cause = Cause {
     meaning: "The events stay queued and are retried one by one. Later events are delivered before them. Messaging continues.",
     remedy: "find the event's ID in the endpoint's log, and make the endpoint return 2xx even for events that it discards",
     severity: Severity::Retried,
+/// A safety check refused to recover the control group.
+pub static RECOVERY_REFUSED: Cause = Cause {
+    code: "TIM-N133",
+    name: "recovery_refused",
+    reason: "RecoveryRefused",
+    what: "Recovery of the control group (Raft) was refused.",
+    why: "The group still has a quorum, or would have one if its unreachable voters returned.",
+    meaning: "Nothing was changed.",
+    remedy: "restore the unreachable nodes; if they are permanently lost, run tim recover CLUSTER --force",
+    severity: Severity::Stays,
+};
+
+/// Recovery of the control group did not finish.
+pub static RECOVERY_FAILED: Cause = Cause {
+    code: "TIM-N134",
+    name: "recovery_failed",
+    reason: "RecoveryFailed",
+    what: "Recovery of the control group (Raft) did not finish.",
+    why: "A database or the node's volume failed, or another recovery ran at the same time.",
+    meaning: "Messaging continues and the partition map is intact. Recovery is safe to repeat.",
+    remedy: "fix the cause named in the message, check tim status, then run tim recover again",
+    severity: Severity::Stays,
 };
 
 /// Every cause of this class, by number.
@@ -340,4 +362,6 @@ pub(crate) static ALL: &[&Cause] = &[
     &USER_RECORD_UNUSABLE,
     &INVALID_PROXY_HEADER,
     &WEBHOOK_EVENTS_DEFERRED,
+    &RECOVERY_REFUSED,
+    &RECOVERY_FAILED,
 ];

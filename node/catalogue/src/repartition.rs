@@ -110,6 +110,18 @@ pub static CLUSTER_MISSING: Cause = Cause {
     severity: Severity::Retried,
 };
 
+/// The node does not implement the requested operation.
+pub static OPERATION_UNSUPPORTED: Cause = Cause {
+    code: "TIM-R110",
+    name: "repartition_operation_unsupported",
+    reason: "OperationUnsupported",
+    what: "The repartition operation is not supported.",
+    why: "The node is older than the operator or client that requested it.",
+    meaning: "Nothing was changed.",
+    remedy: "upgrade the nodes, or request a split",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &TARGET_INVALID,
@@ -121,4 +133,5 @@ pub(crate) static ALL: &[&Cause] = &[
     &STALE_TERM,
     &STEP_REFUSED,
     &CLUSTER_MISSING,
+    &OPERATION_UNSUPPORTED,
 ];
