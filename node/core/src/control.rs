@@ -45,6 +45,40 @@ pub struct Repartition {
     pub cancel: bool,
     /// Order of the start.
     pub started: u64,
+    /// Parameters of the request that started it.
+    #[serde(default)]
+    pub options: StartOptions,
+}
+
+/// Parameters of a repartition that older nodes ignore. They are not part of the [`Plan`], which every node must store
+/// identically.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StartOptions {
+    /// Write pause limit of the cut-over, in milliseconds; `None` for the default.
+    pub max_pause_ms: Option<u64>,
+    /// Unix time at which the request was accepted, in milliseconds; 0 if unknown.
+    pub started_ms: i64,
+}
+
+/// The argument of [`Command::Start`]. Older nodes decode it as a [`Plan`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Start {
+    /// The range to move.
+    #[serde(flatten)]
+    pub plan: Plan,
+    /// Further parameters.
+    #[serde(default)]
+    pub options: StartOptions,
+}
+
+impl From<Plan> for Start {
+    fn from(plan: Plan) -> Self {
+        Self {
+            plan,
+            options: StartOptions::default(),
+        }
+    }
 }
 
 /// A change.
@@ -55,7 +89,7 @@ pub enum Command {
     /// Replace the map by one read back from the fences; refused unless its version is higher.
     RestoreMap(PartitionMap),
     /// Begin a repartition; asking again with the same plan is fine.
-    Start(Plan),
+    Start(Start),
     /// The coordinator's progress.
     Report {
         /// Its term.
@@ -132,7 +166,7 @@ impl ControlState {
                 Response::Done
             }
             Command::RestoreMap(map) => self.restore(map),
-            Command::Start(plan) => respond(self.start(plan)),
+            Command::Start(start) => respond(self.start(start)),
             Command::Report { term, progress } => respond(self.report(term, progress)),
             Command::Cancel(operation) => respond(self.cancel(&operation)),
             Command::Publish(operation) => respond(self.publish(&operation)),
@@ -160,7 +194,7 @@ impl ControlState {
         }
     }
 
-    fn start(&mut self, plan: Plan) -> Result<(), Refused> {
+    fn start(&mut self, Start { plan, options }: Start) -> Result<(), Refused> {
         if let Some(known) = self.repartitions.get(&plan.operation) {
             return if known.progress.plan == plan {
                 Ok(())
@@ -172,16 +206,23 @@ impl ControlState {
             return Err(Refused::Running(running.progress.plan.operation.clone()));
         }
         check_plan(self.map.as_ref().ok_or(Refused::NoMap)?, &plan)?;
+        self.insert(Progress::new(plan), options);
+        Ok(())
+    }
+
+    /// Records a repartition without validating it. Recovery uses this for one that only the fences know of.
+    pub fn insert(&mut self, progress: Progress, options: StartOptions) {
         self.starts = self.starts.saturating_add(1);
+        let operation = progress.plan.operation.clone();
         let repartition = Repartition {
-            progress: Progress::new(plan.clone()),
+            progress,
             term: Term(0),
             cancel: false,
             started: self.starts,
+            options,
         };
-        self.repartitions.insert(plan.operation, repartition);
+        self.repartitions.insert(operation, repartition);
         self.forget_old();
-        Ok(())
     }
 
     fn report(&mut self, term: Term, progress: Progress) -> Result<(), Refused> {

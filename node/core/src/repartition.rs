@@ -111,6 +111,23 @@ pub struct Progress {
     pub cutovers: u32,
     /// Verifications that found a difference.
     pub mismatches: u32,
+    /// Measurements for the status. No decision depends on them.
+    #[serde(default)]
+    pub statistics: Statistics,
+}
+
+/// Measurements of a repartition; 0 means not measured yet.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Statistics {
+    /// Estimated rows in the range when the copy began.
+    pub rows_estimated: u64,
+    /// Rows compared by the last verification.
+    pub rows_verified: u64,
+    /// Write pause of the last cut-over, in milliseconds.
+    pub write_pause_ms: u64,
+    /// Unix time at which it finished, in milliseconds.
+    pub finished_ms: i64,
 }
 
 impl Progress {
@@ -123,6 +140,7 @@ impl Progress {
             rows_copied: 0,
             cutovers: 0,
             mismatches: 0,
+            statistics: Statistics::default(),
         }
     }
 }

@@ -57,26 +57,29 @@ fn the_first_map_stays() {
 #[test]
 fn starting_twice_is_starting_once_and_one_at_a_time() {
     let mut state = with_map();
-    assert_eq!(state.apply(Command::Start(plan("a"))), Response::Done);
-    assert_eq!(state.apply(Command::Start(plan("a"))), Response::Done);
+    assert_eq!(state.apply(Command::Start(plan("a").into())), Response::Done);
+    assert_eq!(state.apply(Command::Start(plan("a").into())), Response::Done);
     assert_eq!(state.repartitions.len(), 1);
     let other = Plan {
         target: name("d3"),
         ..plan("a")
     };
     assert_eq!(
-        state.apply(Command::Start(other)),
+        state.apply(Command::Start(other.into())),
         Response::Refused(Refused::OtherPlan)
     );
     let running = Refused::Running(OperationId("a".to_owned()));
-    assert_eq!(state.apply(Command::Start(plan("b"))), Response::Refused(running));
+    assert_eq!(
+        state.apply(Command::Start(plan("b").into())),
+        Response::Refused(running)
+    );
 }
 
 #[test]
 fn plans_have_to_fit_the_map() {
     let mut state = ControlState::default();
     assert_eq!(
-        state.apply(Command::Start(plan("a"))),
+        state.apply(Command::Start(plan("a").into())),
         Response::Refused(Refused::NoMap)
     );
     let mut state = with_map();
@@ -115,7 +118,7 @@ fn plans_have_to_fit_the_map() {
     ] {
         assert!(
             matches!(
-                state.apply(Command::Start(bad.clone())),
+                state.apply(Command::Start(bad.clone().into())),
                 Response::Refused(Refused::BadPlan(_))
             ),
             "{bad:?}"
@@ -126,7 +129,7 @@ fn plans_have_to_fit_the_map() {
 #[test]
 fn publishing_changes_the_map_once() {
     let mut state = with_map();
-    state.apply(Command::Start(plan("a")));
+    state.apply(Command::Start(plan("a").into()));
     assert_eq!(
         state.apply(Command::Publish(OperationId("a".to_owned()))),
         Response::Done
@@ -146,7 +149,7 @@ fn publishing_changes_the_map_once() {
 #[test]
 fn old_terms_and_wakened_endings_are_refused() {
     let mut state = with_map();
-    state.apply(Command::Start(plan("a")));
+    state.apply(Command::Start(plan("a").into()));
     assert_eq!(state.apply(report(5, Phase::Copying)), Response::Done);
     assert_eq!(
         state.apply(report(4, Phase::Preparing)),
@@ -162,7 +165,7 @@ fn old_terms_and_wakened_endings_are_refused() {
 #[test]
 fn cancelling_has_an_end() {
     let mut state = with_map();
-    state.apply(Command::Start(plan("a")));
+    state.apply(Command::Start(plan("a").into()));
     let cancel = || Command::Cancel(OperationId("a".to_owned()));
     state.apply(report(1, Phase::CuttingOver));
     assert_eq!(state.apply(cancel()), Response::Refused(Refused::TooLate));
@@ -181,7 +184,7 @@ fn survives_serialisation_and_forgets_the_oldest() {
     let mut state = with_map();
     for number in 0..(MAX_FINISHED + 5) {
         let plan = plan(&format!("op-{number}"));
-        assert_eq!(state.apply(Command::Start(plan.clone())), Response::Done);
+        assert_eq!(state.apply(Command::Start(plan.clone().into())), Response::Done);
         let progress = Progress {
             phase: Phase::Completed,
             ..Progress::new(plan)
@@ -208,4 +211,36 @@ fn survives_serialisation_and_forgets_the_oldest() {
         value: "b".to_owned(),
     };
     assert_eq!(state.apply(bad), Response::Refused(Refused::BadSetting));
+}
+
+#[test]
+fn start_options_are_compatible_with_nodes_that_lack_them() {
+    let options = StartOptions {
+        max_pause_ms: Some(250),
+        started_ms: 7,
+    };
+    let start = Start {
+        plan: plan("a"),
+        options,
+    };
+    let new = serde_json::to_string(&start).unwrap();
+    assert_eq!(serde_json::from_str::<Plan>(&new).unwrap(), plan("a"));
+    assert_eq!(serde_json::from_str::<Start>(&new).unwrap(), start);
+    let old = serde_json::to_string(&plan("a")).unwrap();
+    assert_eq!(serde_json::from_str::<Start>(&old).unwrap(), plan("a").into());
+
+    let mut state = with_map();
+    state.apply(Command::Start(start));
+    assert_eq!(state.apply(report(1, Phase::Copying)), Response::Done);
+    assert_eq!(state.running().unwrap().options, options);
+
+    let mut old = serde_json::to_value(state.running().unwrap()).unwrap();
+    old.as_object_mut().unwrap().remove("options").unwrap();
+    old["progress"]
+        .as_object_mut()
+        .unwrap()
+        .remove("statistics")
+        .unwrap();
+    let held: Repartition = serde_json::from_value(old).unwrap();
+    assert_eq!(held.progress, state.running().unwrap().progress);
 }
