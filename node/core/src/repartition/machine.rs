@@ -37,6 +37,8 @@ struct Running {
     cutover: Cutover,
     /// When the source was closed; the write pause counts from here.
     closed_at: Moment,
+    /// When to continue after an aborted cut-over, once that has been persisted.
+    retry_at: Option<Moment>,
     /// The target has been opened, in the publishing phase.
     opened: bool,
     /// Undoing: the source has been unmarked.
@@ -114,6 +116,7 @@ impl Coordinator {
             waiting: Waiting::Persist,
             cutover: Cutover::Close,
             closed_at: now,
+            retry_at: None,
             opened: false,
             unmarked: false,
             failures: 0,
@@ -134,7 +137,10 @@ impl Running {
                 if self.progress.phase.is_final() {
                     return false;
                 }
-                self.go_on(now, effects);
+                match self.retry_at.take() {
+                    Some(moment) => self.waiting = Waiting::Until(moment),
+                    None => self.go_on(now, effects),
+                }
             }
             (Event::PersistFailed, Waiting::Persist) => self.wait_to_persist(effects),
             (Event::Published, Waiting::Publish) => self.enter(Phase::Cleaning, effects),
@@ -239,8 +245,9 @@ impl Running {
             (Cutover::Move, Done::Moved(false)) => self.cutover = Cutover::Reopen,
             (Cutover::Reopen, _) => {
                 self.cutover = Cutover::Close;
-                self.progress.phase = Phase::CatchingUp;
-                self.waiting = Waiting::Until(now.plus_ms(config.cutover_retry_ms));
+                // Persisted, so that the repartition reports the delay and can be cancelled during it.
+                self.retry_at = Some(now.plus_ms(config.cutover_retry_ms));
+                self.enter(Phase::CatchingUp, effects);
                 return;
             }
             _ => {}
