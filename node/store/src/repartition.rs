@@ -14,8 +14,10 @@
 mod changes;
 mod clean;
 mod copy;
+mod count;
 mod cutover;
 mod marks;
+mod recovery;
 pub(crate) mod rows;
 mod verify;
 
@@ -27,6 +29,8 @@ use crate::error::{Retry, StoreError};
 use crate::fence::{Access, Fence, FenceState};
 use crate::store::{Database, Store};
 use crate::transaction::Transaction;
+
+pub use verify::Verification;
 
 /// How often a fence that was split meanwhile is looked for anew.
 const MAX_LOOKS: u32 = 3;
@@ -58,34 +62,50 @@ impl Store {
     /// [`StoreError::StaleTerm`] for a coordinator that was replaced, [`StoreError::StepRefused`] when the fences do not
     /// fit, or any of the two databases. After [`StoreError::CommitInDoubt`] the step is run again.
     pub async fn run_step(&self, plan: &Plan, term: Term, step: &Step) -> Result<Done, StoreError> {
-        let name = match step {
-            Step::PrepareTarget => "tim.repartition prepare",
-            Step::MarkSource => "tim.repartition mark",
-            Step::CopyChunk => "tim.repartition copy",
-            Step::DrainChanges => "tim.repartition catch-up",
-            Step::Verify => "tim.repartition verify",
-            Step::Close { .. } | Step::Move { .. } | Step::Reopen { .. } | Step::OpenTarget => {
-                "tim.repartition cutover"
-            }
-            Step::CleanSource | Step::UnmarkSource | Step::CleanTarget => "tim.repartition clean",
-        };
-        let span = tracing::info_span!(
-            "tim.repartition",
-            otel.name = name,
-            tim.repartition.id = plan.operation.0,
-            tim.slot.from = plan.from.0,
-            tim.slot.to = plan.until.0,
-            tim.database.source = plan.source.as_str(),
-            tim.database.target = plan.target.as_str(),
-        );
-        let moving = Move {
+        let moving = self.start_move(plan, term)?;
+        moving.run(step).instrument(span(plan, step)).await
+    }
+
+    /// Runs [`Step::Verify`] and also returns the number of rows compared.
+    ///
+    /// # Errors
+    /// As [`Store::run_step`].
+    pub async fn verify_move(&self, plan: &Plan, term: Term) -> Result<Verification, StoreError> {
+        let moving = self.start_move(plan, term)?;
+        moving.verify().instrument(span(plan, &Step::Verify)).await
+    }
+
+    fn start_move<'a>(&self, plan: &'a Plan, term: Term) -> Result<Move<'a>, StoreError> {
+        Ok(Move {
             plan,
             term,
             source: self.database(&plan.source)?,
             target: self.database(&plan.target)?,
-        };
-        moving.run(step).instrument(span).await
+        })
     }
+}
+
+fn span(plan: &Plan, step: &Step) -> tracing::Span {
+    let name = match step {
+        Step::PrepareTarget => "tim.repartition prepare",
+        Step::MarkSource => "tim.repartition mark",
+        Step::CopyChunk => "tim.repartition copy",
+        Step::DrainChanges => "tim.repartition catch-up",
+        Step::Verify => "tim.repartition verify",
+        Step::Close { .. } | Step::Move { .. } | Step::Reopen { .. } | Step::OpenTarget => {
+            "tim.repartition cutover"
+        }
+        Step::CleanSource | Step::UnmarkSource | Step::CleanTarget => "tim.repartition clean",
+    };
+    tracing::info_span!(
+        "tim.repartition",
+        otel.name = name,
+        tim.repartition.id = plan.operation.0,
+        tim.slot.from = plan.from.0,
+        tim.slot.to = plan.until.0,
+        tim.database.source = plan.source.as_str(),
+        tim.database.target = plan.target.as_str(),
+    )
 }
 
 impl Move<'_> {
@@ -94,8 +114,11 @@ impl Move<'_> {
             Step::PrepareTarget => self.prepare_target().await,
             Step::MarkSource => self.mark_source().await,
             Step::CopyChunk => self.copy_chunk().await,
-            Step::DrainChanges => self.drain_changes().await,
-            Step::Verify => self.verify().await,
+            Step::DrainChanges => self.drain_changes(self.range()).await,
+            Step::Verify => self
+                .verify()
+                .await
+                .map(|found| Done::Verified { equal: found.equal }),
             Step::Close { attempt } => self.close(u64::from(*attempt)).await,
             Step::Move { attempt } => self.move_source(u64::from(*attempt)).await,
             Step::Reopen { attempt } => self.reopen(u64::from(*attempt)).await,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use tim_core::repartition::Done;
 
 use super::Move;
+use super::rows::SlotRange;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -13,20 +14,20 @@ use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows, read_row};
 use crate::transaction::{Transaction, summary};
 
 /// Most notes that one step copies.
-const MAX_DRAIN_ROWS: usize = 1_024;
+pub(super) const MAX_DRAIN_ROWS: usize = 1_024;
 
 /// Notes that one step copies at most once the sealed bytes it has read reach this.
 const MAX_DRAIN_READ: usize = 128;
 
 impl Move<'_> {
-    /// Copies rows that are noted and removes their notes; says how many are left.
-    pub(super) async fn drain_changes(&self) -> Result<Done, StoreError> {
+    /// Copies noted rows of `range` and removes their notes; says how many are left in the whole move.
+    pub(super) async fn drain_changes(&self, range: SlotRange) -> Result<Done, StoreError> {
         let fence = self.announce_term(&self.source).await?;
         if fence.is_some_and(|fence| self.has_moved(&fence)) {
             return Ok(Done::Drained { left: 0 });
         }
         self.announce_term(&self.target).await?;
-        let notes = self.notes().await?;
+        let notes = self.notes(range).await?;
         for of_table in by_table(&notes) {
             let (table, notes) = of_table;
             for notes in notes.chunks(MAX_DRAIN_READ) {
@@ -39,7 +40,7 @@ impl Move<'_> {
     }
 
     /// The next notes, in key order.
-    async fn notes(&self) -> Result<Vec<Row>, StoreError> {
+    async fn notes(&self, range: SlotRange) -> Result<Vec<Row>, StoreError> {
         self.source
             .transact(Access::Read, &move |transaction| {
                 Box::pin(async move {
@@ -49,7 +50,7 @@ impl Move<'_> {
                         CHANGE.column_list()
                     );
                     let what = summary("SELECT", CHANGE.name);
-                    let rows = transaction.rows(what, &text, self.range().values()).await?;
+                    let rows = transaction.rows(what, &text, range.values()).await?;
                     let notes = rows
                         .iter()
                         .map(|row| read_row(&CHANGE, row))

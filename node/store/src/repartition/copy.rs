@@ -19,7 +19,7 @@ const CHECKPOINTS: &str = "tim_copy";
 #[derive(Debug, Clone, Default)]
 pub(super) struct Checkpoint {
     behind: Behind,
-    rows: u64,
+    pub(super) rows: u64,
     done: bool,
 }
 
@@ -111,7 +111,7 @@ impl Move<'_> {
         Ok(())
     }
 
-    async fn checkpoints(&self) -> Result<Vec<(i16, Checkpoint)>, StoreError> {
+    pub(super) async fn checkpoints(&self) -> Result<Vec<(i16, Checkpoint)>, StoreError> {
         self.target
             .transact(Access::Read, &move |transaction| {
                 Box::pin(async move {

@@ -2,15 +2,16 @@
 //!
 //! Rows whose change is noted but not copied yet are left out on both sides; the source is read in one snapshot
 //! together with its notes. Nobody drains meanwhile, as the coordinator does one thing at a time, so what the target
-//! holds of the other rows is what the source held in that snapshot.
+//! holds of the other rows is what the source held in that snapshot. A sub-range with more than [`NOTED_MAX`] notes is
+//! drained first, which bounds the memory for the keys.
 
 use std::collections::HashSet;
 
 use aws_lc_rs::digest;
 use tim_core::id::Slot;
-use tim_core::repartition::Done;
 
 use super::Move;
+use super::changes::MAX_DRAIN_ROWS;
 use super::rows::{Behind, SlotRange};
 use crate::connection::Isolation;
 use crate::error::StoreError;
@@ -25,6 +26,21 @@ const SUB_RANGES: u32 = 64;
 /// A difference may be one that somebody else's step made; it counts when it is seen so often in a row.
 const LOOKS_AT_A_DIFFERENCE: u32 = 2;
 
+/// Most changed keys held in memory, about 100 bytes each.
+const NOTED_MAX: usize = 4_096;
+
+/// Most attempts to drain a sub-range below [`NOTED_MAX`]. After that the step fails and the coordinator retries it.
+const DRAIN_ATTEMPTS_MAX: u32 = 64;
+
+/// The result of comparing source and target.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Verification {
+    /// No difference was found.
+    pub equal: bool,
+    /// Rows found equal. Excludes rows with pending changes, and is 0 after the cut-over.
+    pub rows: u64,
+}
+
 /// Rows with their table that are left out.
 type Noted = HashSet<(i16, Vec<u8>, i64)>;
 
@@ -37,33 +53,36 @@ struct Summed {
 
 impl Move<'_> {
     /// Compares the whole range.
-    pub(super) async fn verify(&self) -> Result<Done, StoreError> {
+    pub(super) async fn verify(&self) -> Result<Verification, StoreError> {
         let fence = self.announce_term(&self.source).await?;
         let fence =
             fence.ok_or_else(|| self.refuse(&self.source, "the source has no fence over the range"))?;
         if self.has_moved(&fence) {
             // The cut-over was decided on a comparison before; the target may have moved on since.
-            return Ok(Done::Verified { equal: true });
+            return Ok(Verification { equal: true, rows: 0 });
         }
         if !fence.copying || !self.is_ours(&fence) {
             return Err(self.refuse(&self.source, "the source is not marked for this move"));
         }
         self.announce_term(&self.target).await?;
+        let mut rows = 0;
         for sub_range in sub_ranges(self.range()) {
-            if !self.verify_sub_range(sub_range).await? {
+            let Some(compared) = self.verify_sub_range(sub_range).await? else {
                 tracing::warn!(
                     from = sub_range.from.0, until = sub_range.until.0,
                     operation = %self.plan.operation.0, "source and target differ"
                 );
-                return Ok(Done::Verified { equal: false });
-            }
+                return Ok(Verification { equal: false, rows });
+            };
+            rows += compared;
         }
-        Ok(Done::Verified { equal: true })
+        Ok(Verification { equal: true, rows })
     }
 
-    async fn verify_sub_range(&self, sub_range: SlotRange) -> Result<bool, StoreError> {
+    /// Returns the number of rows compared, or `None` if they differ.
+    async fn verify_sub_range(&self, sub_range: SlotRange) -> Result<Option<u64>, StoreError> {
         for _ in 0..LOOKS_AT_A_DIFFERENCE {
-            let (noted, source) = self.sum_source(sub_range).await?;
+            let (noted, source) = self.sum_drained_source(sub_range).await?;
             let noted = &noted;
             let target = self
                 .target
@@ -76,22 +95,42 @@ impl Move<'_> {
                 })
                 .await?;
             if source == target {
-                return Ok(true);
+                return Ok(Some(source.rows));
             }
         }
-        Ok(false)
+        Ok(None)
     }
 
-    /// Notes and rows of the source in one snapshot.
-    async fn sum_source(&self, sub_range: SlotRange) -> Result<(Noted, Summed), StoreError> {
+    /// Sums the source, after draining the sub-range if it has too many notes.
+    async fn sum_drained_source(&self, sub_range: SlotRange) -> Result<(Noted, Summed), StoreError> {
+        for _ in 0..DRAIN_ATTEMPTS_MAX {
+            if let Some(summed) = self.sum_source(sub_range).await? {
+                return Ok(summed);
+            }
+            for _ in 0..NOTED_MAX / MAX_DRAIN_ROWS {
+                Box::pin(self.drain_changes(sub_range)).await?;
+            }
+        }
+        Err(StoreError::Contention {
+            database: self.source.name().clone(),
+            attempts: DRAIN_ATTEMPTS_MAX,
+        })
+    }
+
+    /// Notes and rows of the source in one snapshot; `None` if there are more than [`NOTED_MAX`] notes.
+    async fn sum_source(&self, sub_range: SlotRange) -> Result<Option<(Noted, Summed)>, StoreError> {
         let transaction = self
             .source
             .begin_isolated(Access::Read, Isolation::Snapshot)
             .await?;
         let noted = transaction.noted(sub_range).await?;
+        if noted.len() > NOTED_MAX {
+            transaction.rollback().await;
+            return Ok(None);
+        }
         let summed = transaction.sum(sub_range, &noted).await?;
         transaction.rollback().await;
-        Ok((noted, summed))
+        Ok(Some((noted, summed)))
     }
 }
 
@@ -111,9 +150,12 @@ fn sub_ranges(range: SlotRange) -> Vec<SlotRange> {
 
 impl Transaction {
     async fn noted(&self, range: SlotRange) -> Result<Noted, StoreError> {
-        let text = "SELECT table_code, row_key, slot FROM tim_change WHERE slot >= ? AND slot < ?";
+        let text = format!(
+            "SELECT table_code, row_key, slot FROM tim_change WHERE slot >= ? AND slot < ? LIMIT {}",
+            NOTED_MAX + 1
+        );
         let rows = self
-            .rows(summary("SELECT", CHANGE.name), text, range.values())
+            .rows(summary("SELECT", CHANGE.name), &text, range.values())
             .await?;
         rows.iter()
             .map(|row| {

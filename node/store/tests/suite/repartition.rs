@@ -2,12 +2,16 @@
 
 #[path = "repartition/coordinated.rs"]
 mod coordinated;
+#[path = "repartition/counts.rs"]
+mod counts;
 #[path = "repartition/disturbed.rs"]
 mod disturbed;
 #[path = "repartition/fixture.rs"]
 mod fixture;
 #[path = "repartition/over_earlier_moves.rs"]
 mod over_earlier_moves;
+#[path = "repartition/recovery.rs"]
+mod recovery;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

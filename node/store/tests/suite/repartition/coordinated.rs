@@ -18,11 +18,11 @@ use crate::support::on_every_engine;
 on_every_engine!(a_coordinator_that_is_replaced_again_and_again_gets_there);
 
 /// What the control group keeps of a repartition, and the coordinators that come and go.
-struct Coordination {
-    store: Store,
-    progress: Progress,
-    term: u64,
-    begun: std::time::Instant,
+pub(super) struct Coordination {
+    pub(super) store: Store,
+    pub(super) progress: Progress,
+    pub(super) term: u64,
+    pub(super) begun: std::time::Instant,
 }
 
 impl Coordination {
@@ -31,7 +31,7 @@ impl Coordination {
     }
 
     /// Leads for so many steps, and then is gone; true when the repartition is over.
-    async fn lead(&mut self, steps: usize) -> bool {
+    pub(super) async fn lead(&mut self, steps: usize) -> bool {
         self.term += 1;
         let term = Term(self.term);
         let mut coordinator = Coordinator::new(Config::default());
