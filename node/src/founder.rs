@@ -3,7 +3,8 @@
 use crate::databases::founding_map;
 use tim_cluster::control::{Founder, FounderError};
 use tim_config::NodeConfig;
-use tim_core::id::{DatabaseName, NodeName};
+use tim_core::control::ControlState;
+use tim_core::id::{DatabaseName, NodeName, Term};
 use tim_core::map::PartitionMap;
 use tim_store::{Bootstrap, Database, Store, StoreError};
 
@@ -59,5 +60,18 @@ impl Founder for DatabaseFounder {
         founding_map(&self.store, &self.config.partitioning, &names)
             .await
             .map_err(failed)
+    }
+
+    async fn term(&self) -> Result<Term, FounderError> {
+        let map = self.map().await?;
+        self.store.highest_term(&map).await.map_err(failed)
+    }
+
+    async fn restore(&self, state: ControlState, term: Term) -> Result<ControlState, FounderError> {
+        let map = self.map().await?;
+        self.store.raise_terms(&map, term).await.map_err(failed)?;
+        // An old coordinator may have completed a cut-over until now.
+        let map = self.map().await?;
+        self.store.reconcile(state, map).await.map_err(failed)
     }
 }

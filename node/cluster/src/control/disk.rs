@@ -61,6 +61,28 @@ pub(super) enum Change {
     Group(u64),
     /// Everything, and a new raft id.
     Wipe(u64),
+    /// Several changes in one transaction.
+    All(Vec<Change>),
+}
+
+impl Change {
+    /// Replaces the file's contents with `stored`, which has no log entries.
+    pub(super) fn replace(stored: &Stored) -> io::Result<Self> {
+        let mut changes = vec![Self::Wipe(stored.raft_id), Self::Group(stored.group)];
+        if let Some(vote) = &stored.vote {
+            changes.push(Self::Vote(encode(vote)?));
+        }
+        if let Some(purged) = &stored.purged {
+            changes.push(Self::Purge(purged.index, encode(purged)?));
+        }
+        if let Some((meta, data)) = &stored.snapshot {
+            changes.push(Self::Snapshot {
+                meta: encode(meta)?,
+                data: data.clone(),
+            });
+        }
+        Ok(Self::All(changes))
+    }
 }
 
 /// Who is told when it is durable.
@@ -206,6 +228,13 @@ fn apply(transaction: &WriteTransaction, change: &Change) -> Result<(), redb::Er
             facts.retain(|_, _| false)?;
             log.retain(|_, _| false)?;
             facts.insert(RAFT_ID, raft_id.to_be_bytes().as_slice())?;
+        }
+        Change::All(changes) => {
+            // A table can be open only once.
+            drop((facts, log));
+            for change in changes {
+                apply(transaction, change)?;
+            }
         }
     }
     Ok(())

@@ -1,5 +1,7 @@
 //! What can go wrong with the group.
 
+use super::founder::FounderError;
+use super::quorum::Quorum;
 use tim_catalogue::{Cause, node};
 use tim_core::control::Refused;
 
@@ -53,4 +55,27 @@ pub enum RemoveError {
         /// What was last observed.
         reason: String,
     },
+}
+
+/// The group was not recovered. Recovery is always safe to repeat.
+#[derive(Debug, thiserror::Error)]
+pub enum RecoverError {
+    /// The quorum is available, or is not provably lost and `force` was not given. Nothing was changed.
+    #[error("{0}")]
+    Refused(Quorum),
+    /// The cluster is still starting for the first time. Nothing was changed.
+    #[error("the control group has not been founded yet")]
+    NotFounded,
+    /// This node is being removed and cannot be the first voter. Nothing was changed.
+    #[error("this node is leaving the control group")]
+    Leaving,
+    /// Another node started a recovery at the same time and won.
+    #[error("another node is recovering the control group")]
+    Superseded,
+    /// A database failed. The old group may already have been retired.
+    #[error(transparent)]
+    Database(#[from] FounderError),
+    /// This node's volume failed after the old group was retired.
+    #[error(transparent)]
+    Control(#[from] ControlError),
 }

@@ -1,6 +1,8 @@
 //! The one place outside the group that says which group is the cluster's.
 
 use async_trait::async_trait;
+use tim_core::control::ControlState;
+use tim_core::id::Term;
 use tim_core::map::PartitionMap;
 
 /// The first database does not answer, or says something that cannot be. Nothing was decided; it is asked again.
@@ -29,4 +31,16 @@ pub trait Founder: Send + Sync + 'static {
     /// # Errors
     /// A database did not answer.
     async fn map(&self) -> Result<PartitionMap, FounderError>;
+
+    /// The highest coordinator term in the fences.
+    ///
+    /// # Errors
+    /// A database that holds a range did not answer.
+    async fn term(&self) -> Result<Term, FounderError>;
+
+    /// Raises the fences to `term`, then returns `state` with its map and running repartition updated from them.
+    ///
+    /// # Errors
+    /// A database that holds a range did not answer. Some fences may have been raised.
+    async fn restore(&self, state: ControlState, term: Term) -> Result<ControlState, FounderError>;
 }

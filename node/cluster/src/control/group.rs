@@ -1,26 +1,28 @@
 //! A node's part in the group.
 
+use super::contact::Contact;
 use super::disk::{Change, Disk, Stored, new_raft_id};
-use super::error::{ControlError, ProposeError, RemoveError};
+use super::error::{ControlError, ProposeError, RecoverError, RemoveError};
 use super::founder::Founder;
 use super::leader::{self, Answer, Heirs};
 use super::log::{Log, Memory};
 use super::machine::{ControlView, Machine};
 use super::network::Network;
+use super::quorum::Quorum;
 use super::service::RaftService;
 use super::status::ControlStatus;
-use super::steward;
 use super::types::Raft;
+use super::{monitor, recovery, steward};
 use crate::links::{Links, MESSAGE_BYTES_MAX};
 use crate::membership::Members;
 use crate::metrics::ControlMetrics;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tim_core::control::{Command, Response};
 use tim_core::id::NodeName;
@@ -35,6 +37,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How long handing over leadership may take.
 pub(super) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a member may take to receive and store a snapshot.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Times and sizes of the group.
 #[derive(Debug, Clone)]
@@ -45,6 +49,8 @@ pub struct ControlSettings {
     pub election_min: Duration,
     /// and at the latest.
     pub election_max: Duration,
+    /// A leader that no quorum has acknowledged for this long is no longer reported as the leader.
+    pub quorum_timeout: Duration,
     /// Entries after which the log is replaced by a snapshot.
     pub snapshot_every: u64,
     /// How often a node looks whether something is to be done about the membership.
@@ -61,6 +67,7 @@ impl Default for ControlSettings {
             heartbeat: Duration::from_millis(300),
             election_min: Duration::from_millis(1_200),
             election_max: Duration::from_millis(2_400),
+            quorum_timeout: Duration::from_secs(5),
             snapshot_every: 500,
             step: Duration::from_millis(500),
             lost_after: Duration::from_secs(300),
@@ -83,6 +90,12 @@ pub(super) struct Shared {
     pub(super) disk: Disk,
     /// Changes of the membership, of which the engine takes one at a time.
     pub(super) changes: tokio::sync::Mutex<()>,
+    /// Held while this node's Raft id or group changes.
+    pub(super) identity_changes: tokio::sync::Mutex<()>,
+    founder: OnceLock<Arc<dyn Founder>>,
+    contact: Arc<Contact>,
+    /// The monitor's last finding since there was a leader.
+    diagnosis: Mutex<Option<Quorum>>,
     leaving: AtomicBool,
     running: RwLock<Running>,
     view: watch::Sender<Arc<ControlView>>,
@@ -114,8 +127,9 @@ impl ControlGroup {
         let (disk, stored) = opened.map_err(|error| ControlError::Engine(error.to_string()))??;
         let view = watch::Sender::new(Arc::new(ControlView::default()));
         let group = stored.group;
-        let raft = start(&settings, &links, &disk, &view, stored).await?;
-        let status = ControlStatus::of(&raft.metrics().borrow_watched(), group);
+        let contact = Arc::new(Contact::default());
+        let raft = start(&settings, &links, &contact, &disk, &view, stored).await?;
+        let status = ControlStatus::of(&raft.metrics().borrow_watched(), group, false);
         let shared = Arc::new(Shared {
             node,
             links,
@@ -123,6 +137,10 @@ impl ControlGroup {
             settings,
             disk,
             changes: tokio::sync::Mutex::new(()),
+            identity_changes: tokio::sync::Mutex::new(()),
+            founder: OnceLock::new(),
+            contact,
+            diagnosis: Mutex::new(None),
             leaving: AtomicBool::new(false),
             running: RwLock::new(Running { raft, group }),
             view,
@@ -147,8 +165,26 @@ impl ControlGroup {
     /// after map and voters.
     pub fn run(&self, founder: Arc<dyn Founder>) {
         let cancelled = self.shared.cancelled.clone();
-        let work = steward::run(self.shared.clone(), founder);
+        let founder = self.shared.founder.get_or_init(|| founder);
+        let work = futures::future::join(
+            steward::run(self.shared.clone(), founder.clone()),
+            monitor::run(self.shared.clone(), founder.clone()),
+        );
         tokio::spawn(async move { cancelled.run_until_cancelled(work).await });
+    }
+
+    /// Replaces a group that has lost its quorum. This node becomes the first voter, and the others join it.
+    /// With `force`, unreachable voters count as lost.
+    ///
+    /// # Errors
+    /// The group has a quorum or may regain it, or a database failed.
+    pub async fn recover(&self, force: bool) -> Result<(), RecoverError> {
+        let shared = self.shared.clone();
+        let founder = shared.founder.get().ok_or(RecoverError::NotFounded)?.clone();
+        // A task of its own, so that a caller's timeout cannot interrupt it halfway.
+        let task = tokio::spawn(async move { recovery::recover(&shared, founder.as_ref(), force).await });
+        task.await
+            .map_err(|error| ControlError::Engine(error.to_string()))?
     }
 
     /// Map, repartitions and settings as last seen, and every change.
@@ -243,6 +279,23 @@ impl Shared {
         self.running.read().group
     }
 
+    /// This node's Raft id and group.
+    pub(super) fn identity(&self) -> (u64, u64) {
+        let running = self.running.read();
+        (*running.raft.node_id(), running.group)
+    }
+
+    /// Records a message from a leader that has a quorum.
+    pub(super) fn record_leader(&self) {
+        self.contact.record_leader();
+        self.refresh_status();
+    }
+
+    pub(super) fn set_diagnosis(&self, quorum: Quorum) {
+        *self.diagnosis.lock() = Some(quorum);
+        self.refresh_status();
+    }
+
     pub(super) async fn set_group(&self, group: u64) -> std::io::Result<()> {
         if self.group() == group {
             return Ok(());
@@ -274,27 +327,48 @@ impl Shared {
 
     /// Forgets everything but what the node works with, and becomes a member without state, under a new raft id.
     pub(super) async fn begin_anew(&self) -> Result<(), ControlError> {
-        let engine = |error: &dyn std::fmt::Display| ControlError::Engine(error.to_string());
-        self.raft().shutdown().await.map_err(|error| engine(&error))?;
-        let raft_id = new_raft_id();
-        self.disk
-            .make(Change::Wipe(raft_id))
-            .await
-            .map_err(|error| engine(&error))?;
         let stored = Stored {
-            raft_id,
+            raft_id: new_raft_id(),
             ..Stored::default()
         };
-        let raft = start(&self.settings, &self.links, &self.disk, &self.view, stored).await?;
-        *self.running.write() = Running { raft, group: 0 };
+        self.restart(stored).await
+    }
+
+    /// Replaces this node's Raft state, on disk and in memory. The caller holds `identity_changes`.
+    pub(super) async fn restart(&self, stored: Stored) -> Result<(), ControlError> {
+        let engine = |error: &dyn std::fmt::Display| ControlError::Engine(error.to_string());
+        let change = Change::replace(&stored).map_err(|error| engine(&error))?;
+        self.raft().shutdown().await.map_err(|error| engine(&error))?;
+        self.disk.make(change).await.map_err(|error| engine(&error))?;
+        let group = stored.group;
+        let raft = start(
+            &self.settings,
+            &self.links,
+            &self.contact,
+            &self.disk,
+            &self.view,
+            stored,
+        )
+        .await?;
+        *self.running.write() = Running { raft, group };
+        *self.diagnosis.lock() = None;
         self.refresh_status();
         Ok(())
     }
 
     fn refresh_status(&self) {
-        let running = self.running.read().clone();
-        let status = ControlStatus::of(&running.raft.metrics().borrow_watched(), running.group);
+        // Computed under the channel's lock, so that a concurrent call cannot publish an older status later.
         self.status.send_if_modified(|present| {
+            let running = self.running.read().clone();
+            let metrics = running.raft.metrics().borrow_watched().clone();
+            // A node that has left the group gets no heartbeats, which is no sign of an outage.
+            let has_quorum = self.contact.check(&metrics, self.settings.quorum_timeout) || self.is_leaving();
+            let mut status = ControlStatus::of(&metrics, running.group, has_quorum);
+            let mut diagnosis = self.diagnosis.lock();
+            if status.leader.is_some() {
+                *diagnosis = None;
+            }
+            status.quorum = diagnosis.clone();
             let changed = **present != status;
             if changed {
                 *present = Arc::new(status);
@@ -316,6 +390,8 @@ impl Shared {
                         biased;
                         () = self.cancelled.cancelled() => return,
                         changed = metrics.changed() => changed,
+                        // Contact with a quorum expires without any event.
+                        () = tokio::time::sleep(self.settings.step) => Ok(()),
                     };
                     if changed.is_err() {
                         // The engine has ended: for good, or to be replaced by one without state.
@@ -331,7 +407,8 @@ impl Shared {
         let status = self.status();
         measured.record(status.is_leader, status.term.0);
         // One that was told to end has not failed.
-        if status.failed.is_some() && !self.cancelled.is_cancelled() {
+        let is_restarting = || self.identity_changes.try_lock().is_err();
+        if status.failed.is_some() && !self.cancelled.is_cancelled() && !is_restarting() {
             let code = tim_catalogue::node::CONTROL_LOG.code;
             tracing::error!(
                 code,
@@ -408,6 +485,7 @@ impl Shared {
 async fn start(
     settings: &ControlSettings,
     links: &Links,
+    contact: &Arc<Contact>,
     disk: &Disk,
     view: &watch::Sender<Arc<ControlView>>,
     stored: Stored,
@@ -421,6 +499,7 @@ async fn start(
         election_timeout_max: milliseconds(settings.election_max),
         snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(settings.snapshot_every),
         max_in_snapshot_log_to_keep: settings.snapshot_every / 2,
+        install_snapshot_timeout: milliseconds(SNAPSHOT_TIMEOUT),
         enable_pre_vote: Some(true),
         ..openraft::Config::default()
     };
@@ -434,7 +513,10 @@ async fn start(
         committed: stored.committed,
     };
     let log = Log::new(disk.clone(), memory);
-    let network = Network { links: links.clone() };
+    let network = Network {
+        links: links.clone(),
+        contact: contact.clone(),
+    };
     Raft::new(stored.raft_id, Arc::new(config), network, log, machine)
         .await
         .map_err(|error| engine(&error))

@@ -9,8 +9,11 @@
 //!
 //! Chat needs no leader: every node keeps the last state it has seen ([`ControlGroup::view`]), and one that is no member yet
 //! reads it from any peer.
+//!
+//! A group that has lost its quorum is replaced on request ([`ControlGroup::recover`]).
 
 mod codec;
+mod contact;
 mod disk;
 mod error;
 mod founder;
@@ -18,17 +21,21 @@ mod group;
 mod leader;
 mod log;
 mod machine;
+mod monitor;
 mod network;
+mod quorum;
+mod recovery;
 mod service;
 mod status;
 mod steward;
 mod types;
 mod voters;
 
-pub use error::{ControlError, ProposeError, RemoveError};
+pub use error::{ControlError, ProposeError, RecoverError, RemoveError};
 pub use founder::{Founder, FounderError};
 pub use group::{ControlGroup, ControlSettings};
 pub use machine::ControlView;
+pub use quorum::Quorum;
 pub use status::ControlStatus;
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The members' calls to each other, over the node's links.
 
 use super::codec::{VERSION, decode, encode};
+use super::contact::Contact;
 use super::types::{GroupNode, Snapshot, TypeConfig, Vote};
 use crate::links::Links;
 use openraft::OptionalSend;
@@ -14,6 +15,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::future::Future;
 use std::io;
+use std::sync::Arc;
 use tim_core::id::NodeName;
 use tim_proto::peer::v1::RaftMessage;
 use tim_proto::peer::v1::raft_client::RaftClient;
@@ -32,11 +34,13 @@ pub(super) struct SnapshotMessage {
 #[derive(Clone)]
 pub(super) struct Network {
     pub(super) links: Links,
+    pub(super) contact: Arc<Contact>,
 }
 
 /// Calls to one member.
 pub(super) struct Member {
     links: Links,
+    contact: Arc<Contact>,
     target: u64,
     node: String,
 }
@@ -47,6 +51,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     async fn new_client(&mut self, target: u64, node: &GroupNode) -> Member {
         Member {
             links: self.links.clone(),
+            contact: self.contact.clone(),
             target,
             node: node.name.clone(),
         }
@@ -108,6 +113,7 @@ impl Member {
             version: VERSION,
             body: body.into(),
             target: self.target,
+            without_quorum: self.contact.is_without_quorum(),
         };
         let exchange = async {
             let node = NodeName::new(&self.node).map_err(|error| Failure::NoLink(error.to_string()))?;

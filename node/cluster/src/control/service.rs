@@ -4,8 +4,10 @@ use super::codec::{VERSION, decode, encode};
 use super::group::Shared;
 use super::leader::{self, Answer};
 use super::network::SnapshotMessage;
+use super::recovery::own_report;
 use super::types::{Raft as Engine, Snapshot};
 use crate::links::PeerConnection;
+use openraft::raft::AppendEntriesResponse;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Display;
@@ -62,6 +64,7 @@ fn give(body: &impl Serialize) -> Reply<RaftMessage> {
         version: VERSION,
         body: body.into(),
         target: 0,
+        without_quorum: false,
     }))
 }
 
@@ -82,8 +85,13 @@ impl Raft for RaftService {
     }
 
     async fn append_entries(&self, request: Request<RaftMessage>) -> Reply<RaftMessage> {
+        let has_quorum = !request.get_ref().without_quorum;
         let (engine, body) = self.take(request)?;
-        give(&engine.append_entries(body).await.map_err(failed)?)
+        let response = engine.append_entries(body).await.map_err(failed)?;
+        if has_quorum && !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            self.shared.record_leader();
+        }
+        give(&response)
     }
 
     async fn install_snapshot(&self, request: Request<RaftMessage>) -> Reply<RaftMessage> {
@@ -181,6 +189,7 @@ impl Raft for RaftService {
             applied_index: view.applied_index,
             // A number that was drawn but stands for no state is none.
             group_id: if status.voters.is_empty() { 0 } else { status.group },
+            member: encode(&own_report(&self.shared)).map_err(failed)?.into(),
         }))
     }
 }

@@ -1,5 +1,6 @@
 //! How the group stands, as this node sees it.
 
+use super::quorum::Quorum;
 use super::types::TypeConfig;
 use openraft::RaftMetrics;
 use tim_core::id::{NodeName, Term};
@@ -11,8 +12,10 @@ pub struct ControlStatus {
     pub raft_id: u64,
     /// The group it belongs to; 0 while it belongs to none.
     pub group: u64,
-    /// The leader, if there is one.
+    /// The leader, if a quorum has recently acknowledged one.
     pub leader: Option<(u64, NodeName)>,
+    /// Without a leader: whether one can be elected, once that has been checked.
+    pub quorum: Option<Quorum>,
     /// This node leads; its term is a coordinator's term.
     pub is_leader: bool,
     /// This node votes.
@@ -32,7 +35,7 @@ pub struct ControlStatus {
 }
 
 impl ControlStatus {
-    pub(super) fn of(metrics: &RaftMetrics<TypeConfig>, group: u64) -> Self {
+    pub(super) fn of(metrics: &RaftMetrics<TypeConfig>, group: u64, has_quorum: bool) -> Self {
         // The committed one: a change that is under way may still be undone.
         let membership = metrics.committed_membership_config.membership();
         let name = |id: &u64| {
@@ -45,12 +48,14 @@ impl ControlStatus {
             names.sort();
             names
         };
-        let leader = metrics.current_leader.and_then(|id| Some((id, name(&id)?)));
+        let leader = metrics.current_leader.filter(|_| has_quorum);
+        let leader = leader.and_then(|id| Some((id, name(&id)?)));
         Self {
             raft_id: metrics.id,
             group,
             is_leader: leader.as_ref().is_some_and(|(id, _)| *id == metrics.id),
             leader,
+            quorum: None,
             is_voter: membership.voter_ids().any(|id| id == metrics.id),
             term: Term(metrics.current_term),
             voters: names(membership.voter_ids().collect()),

@@ -5,6 +5,7 @@ use super::founder::{Founder, FounderError};
 use super::group::Shared;
 use super::leader::{self, Answer};
 use super::machine::ControlView;
+use super::recovery;
 use super::types::GroupNode;
 use super::voters::{Candidate, Presence, Step, next_step};
 use crate::membership::MemberState;
@@ -26,7 +27,6 @@ pub(super) async fn run(shared: Arc<Shared>, founder: Arc<dyn Founder>) {
     let mut steward = Steward {
         shared,
         founder,
-        checked_group: false,
         leader_seen: Instant::now(),
         confirm_at: Instant::now(),
         nobody_since: None,
@@ -50,7 +50,6 @@ pub(super) async fn run(shared: Arc<Shared>, founder: Arc<dyn Founder>) {
 struct Steward {
     shared: Arc<Shared>,
     founder: Arc<dyn Founder>,
-    checked_group: bool,
     leader_seen: Instant,
     /// When to ask the leader for the place that this node should have.
     confirm_at: Instant,
@@ -85,20 +84,15 @@ impl Steward {
         if status.group == 0 || status.voters.is_empty() {
             return self.find_a_place().await;
         }
+        self.nobody_since = None;
         if self.leader_seen.elapsed() >= self.shared.settings.leaderless_max {
             // It may have been taken out while it was away, or the group may be another one by now.
             self.leader_seen = Instant::now();
-            self.checked_group = false;
             self.look_at_peers().await;
             let _ = self.join().await;
         }
-        if !self.checked_group {
-            self.check_group().await.or_else(|error| self.tolerate(error))?;
-        }
         if self.confirm_at <= Instant::now() {
             let confirmed = self.join().await;
-            // Refused by the leader of another group, perhaps: the row knows which one counts.
-            self.checked_group &= confirmed;
             let pause = if confirmed {
                 CONFIRM_INTERVAL
             } else {
@@ -117,70 +111,46 @@ impl Steward {
         }
     }
 
-    /// Whether the row still names the group that this node's state is of; if not, that state is worth nothing.
-    async fn check_group(&mut self) -> Attempt {
-        let named = self.founder.group().await?;
-        self.checked_group = true;
-        if named.is_some_and(|named| named != self.shared.group()) {
-            tracing::warn!(
-                "this node's control group differs from the cluster's; joining the cluster's group"
-            );
-            self.shared.begin_anew().await?;
-        }
-        Ok(())
-    }
-
     /// A node without state: is the group its own to found, or somebody else's to join?
     async fn find_a_place(&mut self) -> Attempt {
         let anybody = self.look_at_peers().await;
         if self.join().await {
             return Ok(());
         }
-        let named = self.founder.group().await?;
-        match named {
-            // Claimed before, by this node, and not completed.
-            Some(group) if group == self.shared.group() => self.found().await,
-            None => self.claim(None).await,
-            Some(group) => {
-                if anybody || !self.is_first() {
-                    self.nobody_since = None;
-                    return Ok(());
-                }
-                let since = *self.nobody_since.get_or_insert_with(Instant::now);
-                if since.elapsed() >= self.shared.settings.lost_after {
-                    tracing::warn!("no node has control group state; recreating the group from the fences");
-                    self.nobody_since = None;
-                    return self.claim(Some(group)).await;
-                }
-                Ok(())
-            }
-        }
-    }
-
-    async fn claim(&mut self, expected: Option<u64>) -> Attempt {
-        // The same number at every attempt, and first on disk: whoever wins the row and hears nothing of it, or dies, must
-        // know afterwards that it was the one.
-        let group = match self.shared.group() {
-            0 => rand::random_range(1..=u64::MAX),
-            before => before,
+        let (raft_id, _) = self.shared.identity();
+        let named = match self.founder.group().await? {
+            Some(named) => named,
+            // A group is named after its founder's Raft id, which is already on disk. A node that wins the row and crashes
+            // therefore knows that it won, and a node that has merely joined never takes itself for the founder.
+            None => self.founder.claim(None, raft_id).await?,
         };
-        self.shared.set_group(group).await?;
-        if self.founder.claim(expected, group).await? == group {
-            self.found().await?;
+        if named == raft_id {
+            return self.found(named).await;
+        }
+        if anybody || !self.is_first() {
+            self.nobody_since = None;
+            return Ok(());
+        }
+        let since = *self.nobody_since.get_or_insert_with(Instant::now);
+        if since.elapsed() >= self.shared.settings.lost_after {
+            recovery::recover(&self.shared, self.founder.as_ref(), true).await?;
+            tracing::warn!("no node had control group state; recreated the group from the fences");
+            self.nobody_since = None;
         }
         Ok(())
     }
 
-    async fn found(&mut self) -> Attempt {
+    async fn found(&self, group: u64) -> Attempt {
+        let _identity = self.shared.identity_changes.lock().await;
         let raft = self.shared.raft();
-        if raft.is_initialized().await? {
+        if *raft.node_id() != group || raft.is_initialized().await? {
             return Ok(());
         }
+        self.shared.set_group(group).await?;
         let node = GroupNode {
             name: self.shared.node.to_string(),
         };
-        raft.initialize(BTreeMap::from([(*raft.node_id(), node)])).await?;
-        self.checked_group = true;
+        raft.initialize(BTreeMap::from([(group, node)])).await?;
         tracing::info!("control group founded");
         Ok(())
     }
@@ -202,11 +172,14 @@ impl Steward {
                 asked.push(name);
                 match leader::add_learner_at(&link, raft_id, &self.shared.node, group).await {
                     Answer::Done(group) if group != 0 => {
+                        let _identity = self.shared.identity_changes.lock().await;
+                        if self.shared.identity().0 != raft_id {
+                            return false;
+                        }
                         if let Err(error) = self.shared.set_group(group).await {
                             tracing::warn!(%error, "failed to record the joined control group");
                             return false;
                         }
-                        self.checked_group = true;
                         return true;
                     }
                     Answer::NotLeader(Some(leader)) => next = self.shared.links.link(&leader).await.ok(),
@@ -247,9 +220,6 @@ impl Steward {
     }
 
     async fn lead(&mut self) -> Attempt {
-        if !self.checked_group {
-            self.check_group().await.or_else(|error| self.tolerate(error))?;
-        }
         if self.shared.view().state.map.is_none() {
             self.give_map().await.or_else(|error| self.tolerate(error))?;
         }

@@ -1,5 +1,7 @@
 //! Nodes of one process with real files, sockets and certificates; each in a runtime of its own, so that ending it is a crash.
 
+mod recovery;
+
 use super::disk::{Change, Disk, Stored};
 use super::log::{Log, Memory};
 use super::machine::Machine;
@@ -17,8 +19,8 @@ use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_core::control::{Command, Refused};
-use tim_core::id::{DatabaseName, Generation, NodeName};
+use tim_core::control::{Command, ControlState, Refused};
+use tim_core::id::{DatabaseName, Generation, NodeName, Term};
 use tim_core::map::{HomePlacement, PartitionMap};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
@@ -92,6 +94,9 @@ async fn reopened(folder: &std::path::Path) -> Stored {
 struct Database {
     row: Mutex<Option<u64>>,
     down: Mutex<bool>,
+    fence_term: Mutex<Term>,
+    /// Fail between claiming the row and raising the fences.
+    fail_restore: Mutex<bool>,
 }
 
 #[async_trait::async_trait]
@@ -113,6 +118,21 @@ impl Founder for Database {
     async fn map(&self) -> Result<PartitionMap, FounderError> {
         self.answer()?;
         Ok(map())
+    }
+
+    async fn term(&self) -> Result<Term, FounderError> {
+        self.answer()?;
+        Ok(*self.fence_term.lock())
+    }
+
+    async fn restore(&self, mut state: ControlState, term: Term) -> Result<ControlState, FounderError> {
+        self.answer()?;
+        if *self.fail_restore.lock() {
+            return Err(FounderError("the fences cannot be raised".to_owned()));
+        }
+        *self.fence_term.lock() = term;
+        state.map.get_or_insert_with(map);
+        Ok(state)
     }
 }
 
@@ -502,6 +522,7 @@ fn when_all_state_is_lost_one_group_is_founded_anew_from_the_fences() {
     cluster.settings.lost_after = Duration::from_millis(300);
     let former = cluster.until(0, |_| true).group;
     let keeper = 2;
+    *cluster.database.fence_term.lock() = Term(40);
     for index in 0..3 {
         cluster.kill(index);
         if index != keeper {
@@ -517,6 +538,8 @@ fn when_all_state_is_lost_one_group_is_founded_anew_from_the_fences() {
             former
         );
     }
+    let status = cluster.until(0, |status| status.leader.is_some());
+    assert!(status.term > Term(40), "the fences refuse a lower term");
     // One that kept its state of the former group finds that it is worth nothing now.
     cluster.start(keeper);
     let group = cluster.until(0, |_| true).group;

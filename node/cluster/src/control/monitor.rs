@@ -1,0 +1,57 @@
+//! Checks that this node's group is still the cluster's, and diagnoses a missing leader.
+//!
+//! Separate from the steward, whose calls wait indefinitely while there is no quorum.
+
+use super::founder::Founder;
+use super::group::Shared;
+use super::quorum::assess;
+use super::recovery::survey;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Steps between checks while there is no leader.
+const STEPS_WITHOUT_LEADER: u32 = 4;
+/// Steps between checks while there is one. A group that was replaced while it was cut off has a leader too.
+const STEPS_WITH_LEADER: u32 = 20;
+/// Longest wait for the bootstrap row.
+const ROW_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Runs for as long as the node takes part.
+pub(super) async fn run(shared: Arc<Shared>, founder: Arc<dyn Founder>) {
+    let step = shared.settings.step;
+    let mut checked: Option<Instant> = None;
+    loop {
+        let has_leader = shared.status().leader.is_some();
+        if !has_leader || checked.is_none_or(|at| at.elapsed() >= step * STEPS_WITH_LEADER) {
+            checked = Some(Instant::now());
+            let named = check_group(&shared, founder.as_ref()).await;
+            let group = named.unwrap_or_else(|| shared.group());
+            if shared.status().leader.is_none() && group != 0 {
+                let reports = survey(&shared).await.reports;
+                shared.set_diagnosis(assess(group, &reports));
+            }
+        }
+        tokio::time::sleep(step * STEPS_WITHOUT_LEADER).await;
+    }
+}
+
+/// Discards this node's Raft state if the bootstrap row names another group. Returns the row's group, if it can be read.
+async fn check_group(shared: &Shared, founder: &dyn Founder) -> Option<u64> {
+    let before = shared.identity();
+    let row = tokio::time::timeout(ROW_TIMEOUT, founder.group()).await;
+    let named = row.ok()?.ok()??;
+    let (_, group) = before;
+    if group != 0 && group != named {
+        let _identity = shared.identity_changes.lock().await;
+        // A recovery on this node may have finished since the row was read.
+        if shared.identity() == before {
+            tracing::warn!("this node's control group was replaced; joining the cluster's group");
+            if let Err(error) = shared.begin_anew().await {
+                let code = error.cause().code;
+                tracing::error!(code, %error, "{code}: cannot discard the old control group state");
+            }
+        }
+    }
+    Some(named)
+}
