@@ -7,8 +7,8 @@ use crate::node::Node;
 use crate::repartition::{self, Request as SplitRequest};
 use std::sync::Arc;
 use std::time::Duration;
-use tim_catalogue::{Report, repartition as causes};
-use tim_cluster::control::RemoveError;
+use tim_catalogue::{Report, node as node_causes, repartition as causes};
+use tim_cluster::control::{RecoverError, RemoveError};
 use tim_core::id::{AccountId, NodeName, Slot};
 use tim_core::repartition::{Config, Ending, OperationId, Phase, Progress};
 use tim_proto::control::v1 as api;
@@ -72,8 +72,7 @@ fn percent(phase: &Phase) -> u32 {
 }
 
 /// Why a repartition has failed, goes back or waits; `told` is what its coordinator says.
-fn why_not_further(progress: &Progress, told: Option<String>) -> Option<Report> {
-    let limits = Config::default();
+fn why_not_further(progress: &Progress, limits: &Config, told: Option<String>) -> Option<Report> {
     let differs = progress.mismatches >= limits.max_mismatches;
     match (&progress.phase, told) {
         (Phase::Undoing(_) | Phase::Ended(_), Some(reason)) if differs => {
@@ -100,6 +99,7 @@ impl Control {
     fn repartition(&self, held: &tim_core::control::Repartition) -> api::Repartition {
         let shown = crate::admin::repartition(&self.0, held);
         let progress = &held.progress;
+        let limits = repartition::limits(held);
         let pause = u32::try_from(shown.write_pause_ms).unwrap_or(u32::MAX);
         api::Repartition {
             operation_id: shown.operation_id,
@@ -109,14 +109,18 @@ impl Control {
             at: progress.plan.from.0,
             source_database: shown.source_database,
             target_database: shown.target_database,
-            n_rows_total: 0,
-            n_rows_copied: progress.rows_copied,
+            n_rows_total: shown.rows_estimated,
+            n_rows_copied: shown.rows_copied,
+            n_rows_verified: shown.rows_verified,
             n_changes_pending: shown.changes_pending,
             n_rows_mismatched: u64::from(progress.mismatches),
             write_pause_ms: pause,
-            cause: why_not_further(progress, shown.waits_for).map(|report| cause(&report)),
-            started_unix_ms: 0,
-            finished_unix_ms: 0,
+            cause: why_not_further(progress, &limits, shown.waits_for).map(|report| cause(&report)),
+            started_unix_ms: held.options.started_ms,
+            finished_unix_ms: progress.statistics.finished_ms,
+            fencing_epoch: progress.plan.target_epoch.0,
+            n_cutovers: progress.cutovers,
+            write_pause_max_ms: u32::try_from(limits.max_pause_ms).unwrap_or(u32::MAX),
             coordinator: shown.coordinator.unwrap_or_default(),
             coordinator_term: held.term.0,
             percent: percent(&progress.phase),
@@ -269,7 +273,7 @@ impl NodeControl for Control {
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let removed = self.0.control.remove(&name).await;
         let cause = removed.as_ref().err().map(|error: &RemoveError| api::Cause {
-            code: tim_catalogue::node::NO_LEADER.code.to_owned(),
+            code: node_causes::NO_LEADER.code.to_owned(),
             detail: error.to_string(),
         });
         Ok(Response::new(api::RemoveVoterReply {
@@ -278,17 +282,45 @@ impl NodeControl for Control {
         }))
     }
 
+    async fn recover_control_group(
+        &self,
+        request: Request<api::RecoverControlGroupRequest>,
+    ) -> Result<Response<api::RecoverControlGroupReply>, Status> {
+        let failure = self.0.control.recover(request.into_inner().force).await.err();
+        let report = failure.map(|error| match error {
+            RecoverError::Refused(_) => Report::new(&node_causes::RECOVERY_REFUSED, error.to_string()),
+            _ => Report::new(&node_causes::RECOVERY_FAILED, error.to_string()),
+        });
+        Ok(Response::new(api::RecoverControlGroupReply {
+            cause: report.as_ref().map(cause),
+        }))
+    }
+
     async fn start_repartition(
         &self,
         request: Request<api::StartRepartitionRequest>,
     ) -> Result<Response<api::RepartitionReply>, Status> {
         let request = request.into_inner();
-        let split = SplitRequest {
-            operation: OperationId(request.operation_id.clone()),
-            at: Slot(request.at),
-            target: request.target_database.clone(),
+        let started = match api::RepartitionOperation::try_from(request.operation) {
+            Ok(api::RepartitionOperation::Split | api::RepartitionOperation::Unspecified) => {
+                let split = SplitRequest {
+                    operation: OperationId(request.operation_id.clone()),
+                    from: Slot(request.from),
+                    at: Slot(request.at),
+                    target: request.target_database.clone(),
+                    max_pause_ms: (request.write_pause_max_ms > 0)
+                        .then_some(u64::from(request.write_pause_max_ms)),
+                };
+                Box::pin(repartition::start(&self.0, split)).await
+            }
+            Err(_) => Err(Report::new(
+                &causes::OPERATION_UNSUPPORTED,
+                format!(
+                    "operation {} is unknown to this node, which can only split",
+                    request.operation
+                ),
+            )),
         };
-        let started = Box::pin(repartition::start(&self.0, split)).await;
         Ok(Response::new(api::RepartitionReply {
             repartition: self.find(&request.operation_id),
             cause: started.err().as_ref().map(cause),

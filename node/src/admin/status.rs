@@ -198,6 +198,9 @@ pub(crate) struct Repartition {
     pub(crate) source_database: String,
     pub(crate) target_database: String,
     pub(crate) rows_copied: u64,
+    /// 0 until the copy begins.
+    pub(crate) rows_estimated: u64,
+    pub(crate) rows_verified: u64,
     pub(crate) changes_pending: u64,
     pub(crate) mismatches: u32,
     pub(crate) write_pause_ms: u64,
@@ -438,10 +441,17 @@ fn running(node: &Node) -> Option<Repartition> {
 
 /// A repartition with what this node knows of it.
 pub(crate) fn repartition(node: &Node, held: &control::Repartition) -> Repartition {
-    let progress = &held.progress;
-    let figures = node.repartition.of(&progress.plan.operation);
-    let status = node.control.status();
-    let status = status.borrow();
+    let status = node.control.status().borrow().clone();
+    let mut progress = held.progress.clone();
+    // The coordinator's measurements are newer than the replicated ones, but a former coordinator's are older.
+    let coordinates = status.is_leader && status.term == held.term;
+    let figures = node
+        .repartition
+        .of(&progress.plan.operation)
+        .filter(|_| coordinates);
+    if let Some(figures) = &figures {
+        figures.record(&mut progress);
+    }
     let failed = match &progress.phase {
         Phase::Undoing(Ending::Failed(reason)) | Phase::Ended(Ending::Failed(reason)) => Some(reason.clone()),
         _ => None,
@@ -454,9 +464,11 @@ pub(crate) fn repartition(node: &Node, held: &control::Repartition) -> Repartiti
         source_database: progress.plan.source.as_str().to_owned(),
         target_database: progress.plan.target.as_str().to_owned(),
         rows_copied: progress.rows_copied,
+        rows_estimated: progress.statistics.rows_estimated,
+        rows_verified: progress.statistics.rows_verified,
         changes_pending: figures.as_ref().map_or(0, |figures| figures.changes_pending),
         mismatches: progress.mismatches,
-        write_pause_ms: figures.as_ref().map_or(0, |figures| figures.write_pause_ms),
+        write_pause_ms: progress.statistics.write_pause_ms,
         waits_for: failed.or_else(|| figures.and_then(|figures| figures.waits_for)),
         coordinator: status.leader.as_ref().map(|(_, name)| name.as_str().to_owned()),
         term: held.term.0,

@@ -1,15 +1,14 @@
 //! While this node leads the control group: the coordinator of the repartition under way.
 
-use super::Figures;
+use super::{Figures, Running, limits};
 use crate::databases::Databases;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tim_cluster::control::{ControlGroup, ControlStatus, ControlView, ProposeError};
 use tim_core::control::{Command, Refused, Repartition};
 use tim_core::id::Term;
-use tim_core::repartition::{
-    Config, Coordinator, Done, Effect, Event, OperationId, Plan, Progress, Step, StepError,
-};
+use tim_core::repartition::{Coordinator, Done, Effect, Event, OperationId, Plan, Progress, Step, StepError};
+use tim_store::StoreError;
 use tim_store::repartition::step_result;
 use tokio::sync::{mpsc, watch};
 
@@ -60,7 +59,10 @@ impl Driver {
         let plan = repartition.progress.plan.clone();
         tracing::info!(tim.repartition.id = plan.operation.0, term = term.0, phase = ?repartition.progress.phase, "coordinating");
         let (answers, mut answered) = mpsc::channel(ANSWERS_MAX);
-        let mut coordinator = Coordinator::new(Config::default());
+        let mut coordinator = Coordinator::new(limits(&repartition));
+        self.figures.update(&plan.operation, |running| {
+            *running = Running::resume(&repartition.progress);
+        });
         let mut next = Some(Event::Lead {
             term,
             progress: repartition.progress,
@@ -125,10 +127,16 @@ impl Driver {
         false
     }
 
-    async fn persist(&self, progress: Progress) -> Event {
+    async fn persist(&self, mut progress: Progress) -> Event {
         let Some(term) = self.term() else {
             return Event::Deposed;
         };
+        if let Some(running) = self.figures.of(&progress.plan.operation) {
+            running.record(&mut progress);
+        }
+        if progress.phase.is_final() {
+            progress.statistics.finished_ms = crate::clock::wall_ms();
+        }
         match self.control.propose(Command::Report { term, progress }).await {
             Ok(()) => Event::Persisted,
             Err(ProposeError::Refused(
@@ -147,9 +155,48 @@ impl Driver {
         status.is_leader.then_some(status.term)
     }
 
+    async fn copy_chunk(&self, plan: &Plan, term: Term) -> Result<Done, StoreError> {
+        let (store, operation) = (self.databases.store(), &plan.operation);
+        let done = Box::pin(store.run_step(plan, term, &Step::CopyChunk)).await?;
+        let Done::Copied { rows, finished } = done else {
+            return Ok(done);
+        };
+        let counted = self.figures.of(operation).is_some_and(|running| running.counted);
+        // The checkpoints include the chunks of earlier coordinators and those whose commit was in doubt.
+        let total = match finished || !counted {
+            true => Some(store.copied_rows(plan).await?),
+            false => None,
+        };
+        let estimate = match counted {
+            true => None,
+            false => store
+                .estimate_rows(plan)
+                .await
+                .inspect_err(|error| tracing::warn!(%error, "cannot estimate the rows to copy"))
+                .ok(),
+        };
+        self.figures.update(operation, |running| {
+            running.counted = true;
+            running.rows_copied = total.unwrap_or(running.rows_copied + rows);
+            running.rows_estimated = estimate.unwrap_or(running.rows_estimated);
+        });
+        Ok(done)
+    }
+
+    async fn verify(&self, plan: &Plan, term: Term) -> Result<Done, StoreError> {
+        let found = self.databases.store().verify_move(plan, term).await?;
+        self.figures
+            .update(&plan.operation, |running| running.rows_verified = found.rows);
+        Ok(Done::Verified { equal: found.equal })
+    }
+
     async fn step(&self, plan: &Plan, term: Term, step: &Step) -> Result<Done, StepError> {
         let begun = Instant::now();
-        let result = Box::pin(self.databases.store().run_step(plan, term, step)).await;
+        let result = match step {
+            Step::CopyChunk => Box::pin(self.copy_chunk(plan, term)).await,
+            Step::Verify => Box::pin(self.verify(plan, term)).await,
+            _ => Box::pin(self.databases.store().run_step(plan, term, step)).await,
+        };
         if let Err(error) = &result {
             tracing::warn!(
                 code = error.cause().code,

@@ -4,7 +4,7 @@ use crate::node::Node;
 use std::time::Duration;
 use tim_catalogue::{Report, node as node_causes, repartition as causes};
 use tim_cluster::control::ProposeError;
-use tim_core::control::{Command, ControlState, Refused};
+use tim_core::control::{Command, ControlState, Refused, Start, StartOptions};
 use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::repartition::{OperationId, Plan};
 use tim_store::Database;
@@ -14,9 +14,13 @@ use tokio::time::Instant;
 #[derive(Debug, Clone)]
 pub(crate) struct Request {
     pub(crate) operation: OperationId,
+    /// First slot of the range that the caller expects to split.
+    pub(crate) from: Slot,
     /// First slot that moves, to the end of its range.
     pub(crate) at: Slot,
     pub(crate) target: String,
+    /// Write pause limit of the cut-over; `None` for the default.
+    pub(crate) max_pause_ms: Option<u64>,
 }
 
 /// How long a request waits for what is just coming up: the map of a node that has started, a database that was added
@@ -40,8 +44,8 @@ pub(crate) async fn start(node: &Node, request: Request) -> Result<(), Report> {
         let planned = {
             let view = node.control.view();
             let view = view.borrow();
-            if view.state.repartitions.contains_key(&request.operation) {
-                return Ok(());
+            if let Some(held) = view.state.repartitions.get(&request.operation) {
+                return check_repeated(&held.progress.plan, &request);
             }
             plan(node, &view.state, &request)
         };
@@ -52,7 +56,23 @@ pub(crate) async fn start(node: &Node, request: Request) -> Result<(), Report> {
             Err(Refusal::NotYet(_)) => tokio::time::sleep(START_LOOK).await,
         }
     };
-    propose(node, Command::Start(plan)).await
+    let options = StartOptions {
+        max_pause_ms: request.max_pause_ms,
+        started_ms: crate::clock::wall_ms(),
+    };
+    propose(node, Command::Start(Start { plan, options })).await
+}
+
+/// Refuses an operation id that is reused for a different split.
+fn check_repeated(plan: &Plan, request: &Request) -> Result<(), Report> {
+    if plan.from == request.at && plan.target.as_str() == request.target {
+        return Ok(());
+    }
+    let detail = format!(
+        "the operation id is already used by a split at slot {} to \"{}\"",
+        plan.from, plan.target
+    );
+    Err(Report::new(&causes::STEP_REFUSED, detail))
 }
 
 /// The target, open at this node. One that is not named at all shall not be waited for without end: its name may be
@@ -99,6 +119,12 @@ fn plan(node: &Node, state: &ControlState, request: &Request) -> Result<Plan, Re
         return Err(slot_invalid(format!(
             "a range already starts at slot {}",
             request.at
+        )));
+    }
+    if range.from != request.from {
+        return Err(slot_invalid(format!(
+            "slot {} is in the range that starts at {}, not {}",
+            request.at, range.from, request.from
         )));
     }
     if range.database.as_str() == request.target {
