@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
+use tim_cluster::control::Quorum;
 use tim_cluster::links::Handshaker;
 use tim_cluster::membership::{MemberState, Members, MembershipEvent};
 use tim_core::session;
@@ -150,7 +151,12 @@ pub(crate) async fn environment(node: Arc<Node>) {
             leaderless_since = None;
             node.board.clear(&Place::Control);
         } else if now.duration_since(since) > LEADERLESS_AFTER {
-            let report = Report::new(&causes::NO_LEADER, "no leader is known to this node");
+            let quorum = node.control.status().borrow().quorum.clone();
+            let observed = match quorum {
+                None | Some(Quorum::Available) => "no leader is known to this node".to_owned(),
+                Some(quorum) => quorum.to_string(),
+            };
+            let report = Report::new(&causes::NO_LEADER, observed);
             node.board.raise(Place::Control, Effect::Told, report);
         }
     }

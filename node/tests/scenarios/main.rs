@@ -85,6 +85,7 @@ mod operation {
     mod lost_commits;
     mod proxies;
     mod gauges;
+    mod repartitions;
     mod telemetry;
     mod three_nodes;
 }
