@@ -160,7 +160,10 @@ fn running(node: &Node, read: impl Fn(&tim_core::repartition::Progress) -> u64) 
 fn repartition(node: &Arc<Node>) {
     observe_u64(
         &names::REPARTITION_ROWS_COPIED,
-        one(node, |node| running(node, |progress| progress.rows_copied)),
+        one(node, |node| {
+            let held = node.control.view().borrow().state.running().cloned();
+            held.map_or(0, |held| crate::admin::repartition(node, &held).rows_copied)
+        }),
     );
     observe_u64(
         &names::REPARTITION_VERIFY_MISMATCHES,
