@@ -11,7 +11,7 @@ use crate::observed::{NodeReport, ReportedDrain, ReportedRange, ReportedState};
 use crate::repartition::{OperationReport, Start};
 
 /// Longest write pause at the cut-over, in milliseconds, until the field for it comes.
-const WRITE_PAUSE_MAX_MILLIS: u32 = 500;
+const WRITE_PAUSE_MAX_MILLIS: u32 = 1_000;
 
 /// What a node says of itself; an unknown state counts as joining, which asks nothing of the node.
 pub fn node_report(reply: StatusReply) -> NodeReport {
@@ -75,6 +75,9 @@ pub fn operation_report(operation: Repartition) -> OperationReport {
         target: operation.target_database,
         rows_total: operation.n_rows_total,
         rows_copied: operation.n_rows_copied,
+        rows_verified: operation.n_rows_verified,
+        fencing_epoch: operation.fencing_epoch,
+        cutovers: operation.n_cutovers,
         rows_mismatched: operation.n_rows_mismatched,
         write_pause_millis: u64::from(operation.write_pause_ms),
         cause: operation.cause.map(pair),

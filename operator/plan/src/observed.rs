@@ -316,6 +316,8 @@ pub struct RepartitionSummary {
     pub created: Timestamp,
     /// Whether the nodes have taken it on.
     pub started: bool,
+    /// Whether it cannot start for a reason of its own, and so does not hold the queue.
+    pub blocked: bool,
     /// Databases it moves data to: they cannot leave the spec meanwhile.
     pub targets: Vec<String>,
 }
@@ -337,6 +339,7 @@ impl RepartitionSummary {
                 .as_ref()
                 .map_or(Timestamp::UNIX_EPOCH, |time| time.0),
             started: status.is_some_and(|status| status.operation_id.is_some()),
+            blocked: status.is_some_and(crate::repartition::is_blocked),
             targets: targets.map(|target| target.database.clone()).collect(),
         })
     }
