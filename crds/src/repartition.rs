@@ -230,7 +230,7 @@ pub struct RangeProgress {
     /// Estimated number of rows; -1 if unknown.
     #[serde(default)]
     pub rows_estimated: i64,
-    /// Rows compared.
+    /// Rows found equal by the last verification. Excludes rows with changes that were still to be copied.
     #[serde(default)]
     pub rows_verified: i64,
     /// Mismatches found during verification.

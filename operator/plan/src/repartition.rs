@@ -19,6 +19,8 @@ use tim_crds::{
 
 use crate::observed::{RepartitionSummary, ReportedRange};
 
+pub(crate) use checks::is_blocked;
+
 /// When to look again while data moves or is about to.
 const REQUEUE_BUSY: Duration = Duration::from_secs(2);
 /// When to look again once it has ended.
@@ -69,6 +71,12 @@ pub struct OperationReport {
     pub rows_total: u64,
     /// Rows copied.
     pub rows_copied: u64,
+    /// Rows compared by the last verification.
+    pub rows_verified: u64,
+    /// Epoch of the moved range after the cut-over; 0 if the node does not report it.
+    pub fencing_epoch: u64,
+    /// Cut-overs attempted.
+    pub cutovers: u32,
     /// Rows that differ.
     pub rows_mismatched: u64,
     /// How long writes waited at the last cut-over.

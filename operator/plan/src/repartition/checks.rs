@@ -1,6 +1,7 @@
 //! Why an operation cannot start yet.
 
 use tim_catalogue::{Report, node, repartition};
+use tim_crds::TimRepartitionStatus;
 
 use super::{Known, Observed, cut};
 
@@ -44,7 +45,24 @@ pub(super) fn waiting(observed: &Observed) -> Option<Report> {
     range(observed, split.from, at, &target)
 }
 
-/// The repartition that comes before this one: one that has begun, else an older one.
+/// Whether a repartition last failed to start because of its own request or target. Causes that delay all repartitions
+/// alike, such as unreachable nodes, do not count: they must not change the order.
+pub(crate) fn is_blocked(status: &TimRepartitionStatus) -> bool {
+    let causes = [
+        &repartition::TARGET_INVALID,
+        &repartition::SLOT_INVALID,
+        &repartition::TARGET_UNREACHABLE,
+        &repartition::STEP_REFUSED,
+        &repartition::OPERATION_UNSUPPORTED,
+    ];
+    status.conditions.iter().any(|condition| {
+        condition.type_ == "Waiting"
+            && condition.status == "True"
+            && causes.iter().any(|cause| cause.reason == condition.reason)
+    })
+}
+
+/// The repartition that comes before this one: one that has begun, else an older one that is not blocked.
 fn ahead(observed: &Observed) -> Option<&str> {
     let own = &observed.repartition;
     let begun = own
@@ -57,6 +75,7 @@ fn ahead(observed: &Observed) -> Option<&str> {
     let turns = observed
         .others
         .iter()
+        .filter(|other| !other.blocked)
         .map(|other| (!other.started, Some(other.created), other.name.as_str()));
     turns
         .filter(|turn| *turn < own_turn)

@@ -71,37 +71,39 @@ fn follow(observed: &Observed, report: &OperationReport, status: &mut TimReparti
         source: report.source.clone(),
         target: report.target.clone(),
         rows_copied: signed(report.rows_copied),
-        rows_estimated: if report.rows_total == 0 {
-            -1
-        } else {
-            signed(report.rows_total)
+        rows_estimated: match report.rows_total {
+            0 if is_copied(report.phase) => signed(report.rows_copied),
+            0 => -1,
+            total => signed(total),
         },
-        rows_verified: if is_copied(report.phase) {
-            signed(report.rows_copied)
-        } else {
-            0
-        },
+        rows_verified: signed(report.rows_verified),
         mismatches: signed(report.rows_mismatched),
     }];
+    if report.fencing_epoch > 0 {
+        status.fencing_epoch = Some(signed(report.fencing_epoch));
+    }
     let shown = status.progress.as_ref().map_or(-1, |progress| progress.percent);
     status.progress = Some(Progress {
         percent: percent(report).max(shown),
     });
-    if is_past_return(report.phase) {
-        status.point_of_no_return = true;
+    status.point_of_no_return |= is_past_return(report.phase);
+    if status.point_of_no_return || report.cutovers > 0 {
         let before = status.cutover.clone().unwrap_or_default();
+        let now = status
+            .point_of_no_return
+            .then(|| Time(whole_seconds(observed.now)));
         status.cutover = Some(CutoverStatus {
-            attempts: before.attempts.max(1),
+            attempts: i32::try_from(report.cutovers)
+                .unwrap_or(i32::MAX)
+                .max(before.attempts)
+                .max(1),
             last_write_pause_millis: signed(report.write_pause_millis),
-            switched_at: before
-                .switched_at
-                .or_else(|| Some(Time(whole_seconds(observed.now)))),
+            switched_at: before.switched_at.or(now),
         });
     }
-    status.start_time = status
-        .start_time
-        .clone()
-        .or_else(|| report.started.map(|time| Time(whole_seconds(time))));
+    // Older nodes do not report the start, so the first sighting stands in for it.
+    let started = report.started.unwrap_or(observed.now);
+    status.start_time.get_or_insert(Time(whole_seconds(started)));
     if report.phase.is_final() {
         let finished = report.finished.unwrap_or(observed.now);
         status.completion_time = status

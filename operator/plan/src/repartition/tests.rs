@@ -174,6 +174,7 @@ fn one_runs_at_a_time_the_one_that_has_begun_then_the_oldest() {
         name: name.into(),
         created: now() + SignedDuration::from_secs(seconds),
         started,
+        blocked: false,
         targets: Vec::new(),
     };
     for (other, waits) in [
@@ -196,6 +197,70 @@ fn one_runs_at_a_time_the_one_that_has_begun_then_the_oldest() {
             );
         }
     }
+}
+
+#[test]
+fn repartition_that_cannot_start_does_not_hold_the_queue() {
+    fn refuse(observed: &mut Observed, code: &str) {
+        observed.refusal = Some((code.into(), "refused".into()));
+    }
+    type Fault = fn(&mut Observed);
+    let cases: [(&str, Fault, bool); 7] = [
+        (
+            "undeclared target",
+            |o| o.cluster.as_mut().expect("a cluster").spec.databases.truncate(1),
+            false,
+        ),
+        ("already split", |o| o.ranges[1].from = 262_144, false),
+        ("refused by the nodes", |o| refuse(o, "TIM-R101"), false),
+        ("unreachable target", |o| refuse(o, "TIM-R106"), false),
+        ("no leader", |o| refuse(o, "TIM-N111"), true),
+        ("no node", |o| o.known = Known::Silence, true),
+        (
+            "running",
+            |o| o.known = report(RepartitionPhase::Copying, 1),
+            true,
+        ),
+    ];
+    for (case, fault, holds) in cases {
+        let mut first = observed();
+        first.repartition.metadata.name = Some("first".into());
+        first.repartition.metadata.creation_timestamp = Some(Time(now() - SignedDuration::from_secs(5)));
+        fault(&mut first);
+        step(&mut first);
+        let mut second = observed();
+        second.others = RepartitionSummary::of(&first.repartition).into_iter().collect();
+        assert_eq!(step(&mut second).actions.contains(&start()), !holds, "{case}");
+    }
+}
+
+#[test]
+fn status_shows_the_measurements_of_the_nodes() {
+    use tim_proto::control::v1 as api;
+    let started = now() - SignedDuration::from_secs(30);
+    let mut observed = observed();
+    let operation = api::Repartition {
+        phase: api::RepartitionPhase::Succeeded.into(),
+        n_rows_total: 210,
+        n_rows_copied: 200,
+        n_rows_verified: 197,
+        fencing_epoch: 4,
+        n_cutovers: 3,
+        started_unix_ms: started.as_millisecond(),
+        ..api::Repartition::default()
+    };
+    observed.known = Known::Report(Box::new(crate::control_api::operation_report(operation)));
+    let status = step(&mut observed).status;
+    let range = &status.ranges[0];
+    assert_eq!(
+        (range.rows_estimated, range.rows_copied, range.rows_verified),
+        (210, 200, 197)
+    );
+    assert_eq!(
+        (status.fencing_epoch, status.start_time),
+        (Some(4), Some(Time(started)))
+    );
+    assert_eq!(status.cutover.map(|cutover| cutover.attempts), Some(3));
 }
 
 #[test]
