@@ -20,11 +20,11 @@ use tim_plan::repartition::{self as planner, Known, Observed};
 use tim_proto::control::v1::{CancelRepartitionRequest, RepartitionReply, RepartitionStatusRequest};
 
 /// The nodes of a cluster, as far as a repartition needs them.
-struct Nodes {
-    trust: OperatorTrust,
+pub(super) struct Nodes {
+    pub(super) trust: OperatorTrust,
     /// Nodes that answer, the control group's leader first: it drives the work.
-    answering: Vec<NodeAddress>,
-    reports: Vec<NodeReport>,
+    pub(super) answering: Vec<NodeAddress>,
+    pub(super) reports: Vec<NodeReport>,
 }
 
 /// Brings the repartition one step further.
@@ -62,7 +62,8 @@ async fn cluster_of(context: &Context, repartition: &TimRepartition) -> Result<O
     .map_err(Failure::api(format!("read TimCluster {name}")))
 }
 
-async fn nodes(context: &Context, cluster: &TimCluster) -> Result<Option<Nodes>, Failure> {
+/// Queries the status of every node; `None` before the operator has its certificate.
+pub(super) async fn nodes(context: &Context, cluster: &TimCluster) -> Result<Option<Nodes>, Failure> {
     let Some(trust) = ClusterSecrets::read(context, cluster).await?.operator_trust() else {
         return Ok(None);
     };

@@ -1,0 +1,73 @@
+//! `tim recover` through the operator, after two of three volumes are lost.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use kube::ResourceExt as _;
+use serde_json::Value;
+use tim_crds::labels;
+use tim_e2e::kubernetes::Sandbox;
+use tim_e2e::kubernetes::command::{Output, run};
+use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
+
+/// The nodes' status pages cannot be watched.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Runs the `tim` that was built together with this test.
+async fn tim(sandbox: &Sandbox, arguments: &[&str]) -> anyhow::Result<Output> {
+    let test = std::env::current_exe()?;
+    let program = test
+        .ancestors()
+        .nth(2)
+        .context("find the build directory")?
+        .join("tim");
+    let arguments = [arguments, &["--namespace", sandbox.namespace.as_str()]].concat();
+    run(program, &arguments, None).await
+}
+
+async fn until_status(sandbox: &Sandbox, wanted: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
+    let begin = Instant::now();
+    loop {
+        let output = tim(sandbox, &["status", "chat", "--output", "json"]).await?;
+        let status: Value = serde_json::from_str(&output.stdout).context(output.stderr)?;
+        if wanted(&status) {
+            return Ok(status);
+        }
+        anyhow::ensure!(begin.elapsed() < PATIENCE, "{status:#}");
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_quorum_is_recovered_by_one_command() -> anyhow::Result<()> {
+    Sandbox::run("recover", async |sandbox| {
+        let cluster = Cluster::of_the_examples(sandbox).await?;
+        let has_three_voters =
+            |status: &Value| status["verdict"] == "HEALTHY" && status["roomToLoseANode"] == true;
+        until_status(sandbox, has_three_voters).await?;
+
+        let claims = ["delete", "pvc", "data-chat-1", "data-chat-2", "--wait=false"];
+        sandbox.kubectl(&claims).await?;
+        let pods = ["delete", "pod", "chat-1", "chat-2", "--grace-period=1"];
+        sandbox.kubectl(&pods).await?;
+        let lost = until_status(sandbox, |status| {
+            let reason = status["reason"].as_str().unwrap_or_default();
+            reason.contains("quorum permanently lost")
+        })
+        .await?;
+        anyhow::ensure!(lost["roomToLoseANode"] == false, "{lost:#}");
+
+        let recovered = tim(sandbox, &["recover", "chat", "--yes"]).await?;
+        anyhow::ensure!(recovered.success, "{recovered:?}");
+        until_status(sandbox, has_three_voters).await?;
+        let object = cluster.get().await?;
+        anyhow::ensure!(
+            !object.annotations().contains_key(labels::ANNOTATION_RECOVER),
+            "the request remains"
+        );
+        let again = tim(sandbox, &["recover", "chat", "--yes", "--force"]).await?;
+        anyhow::ensure!(again.stderr.contains("TIM-N133"), "{again:?}");
+        Ok(())
+    })
+    .await
+}
