@@ -29,6 +29,16 @@ pub const ANNOTATION_ZONE: &str = "timcluster.io/zone";
 pub const ANNOTATION_PAUSE: &str = "timcluster.io/pause";
 /// Of the user: a changed value is a rolling restart.
 pub const ANNOTATION_RESTART: &str = "timcluster.io/restart";
+/// Set by `tim recover`: [`RECOVER`] or [`RECOVER_FORCE`]. The operator forwards it to a node once and removes it.
+pub const ANNOTATION_RECOVER: &str = "timcluster.io/recover";
+/// Value of [`ANNOTATION_RECOVER`]: recover only if the quorum is provably lost.
+pub const RECOVER: &str = "true";
+/// Value of [`ANNOTATION_RECOVER`]: treat unreachable voters as lost.
+pub const RECOVER_FORCE: &str = "force";
+/// Set by the operator: [`RECOVERED`], or an error code, a space and the details.
+pub const ANNOTATION_RECOVER_RESULT: &str = "timcluster.io/recover-result";
+/// Value of [`ANNOTATION_RECOVER_RESULT`] on success.
+pub const RECOVERED: &str = "recovered";
 
 /// Finalizer of both resources.
 pub const FINALIZER: &str = "timcluster.io/finalizer";

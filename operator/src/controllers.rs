@@ -2,6 +2,7 @@
 
 pub(crate) mod backoff;
 mod cluster;
+mod recovery;
 mod repartition;
 mod status;
 

@@ -27,6 +27,7 @@ struct Progress {
 /// Brings the cluster one step nearer to its spec.
 pub(crate) async fn reconcile(cluster: Arc<TimCluster>, context: Arc<Context>) -> Result<Action, Failure> {
     let started = Instant::now();
+    super::recovery::forward(&context, &cluster).await?;
     let mut span = Span::root_always(&names::RECONCILE, Kind::Internal);
     span.set(attribute(
         &names::K8S_NAMESPACE_NAME,

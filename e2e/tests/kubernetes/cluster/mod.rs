@@ -8,6 +8,7 @@ mod deletion;
 mod life;
 mod network;
 mod quiet;
+mod recovery;
 mod refusals;
 mod revisions;
 mod tracing;
