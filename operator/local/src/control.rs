@@ -138,6 +138,24 @@ impl Controls {
         })
     }
 
+    /// Asks the node to recover the control group. Returns the cause if it refused or failed.
+    ///
+    /// # Errors
+    /// It did not answer in time.
+    pub async fn recover(
+        &self,
+        node: &str,
+        address: SocketAddr,
+        force: bool,
+        limit: Duration,
+    ) -> Result<Option<control::Cause>, ControlError> {
+        let request = control::RecoverControlGroupRequest { force };
+        let call = self.call(node, address, limit, |mut client| async move {
+            client.recover_control_group(request).await
+        });
+        Ok(call.await?.cause)
+    }
+
     /// Starts a repartition, or asks how it is if it was started.
     ///
     /// # Errors
