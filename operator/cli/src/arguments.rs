@@ -6,8 +6,8 @@ mod verbs;
 pub use bench::{BenchArguments, BenchLoad};
 pub use verbs::{
     AccountsAction, AccountsArguments, ChatArguments, ClientLanguage, CompletionArguments, DownArguments,
-    ExplainArguments, HelpArguments, LogsArguments, ManArguments, ScaleArguments, SplitArguments,
-    StatusArguments, UpArguments, UrlArguments, Verb, WaitFor,
+    ExplainArguments, HelpArguments, LogsArguments, ManArguments, RecoverArguments, ScaleArguments,
+    SplitArguments, StatusArguments, UpArguments, UrlArguments, Verb, WaitFor,
 };
 
 use crate::output::OutputFormat;
@@ -25,7 +25,7 @@ Examples
   tim scale chat --replicas 5    add nodes (or edit the manifest, which tim up watches)
   tim split chat --at 262144     split a partition online
 
-status, scale and split also work on Kubernetes: kubectl tim status chat -n chat, or
+status, scale, split and recover also work on Kubernetes: kubectl tim status chat -n chat, or
 tim --context prod status chat.
 Exit codes: tim help exit-codes. Error codes: tim explain TIM-N104.";
 

@@ -16,8 +16,10 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::status::Observation;
 use async_trait::async_trait;
+use std::time::Duration;
 use tim_catalogue::{command_line, repartition};
 use tim_crds::TimRepartition;
+use tim_proto::control::v1::Cause;
 
 /// A split that was asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,6 +65,8 @@ pub trait Target: Send + Sync {
     async fn split(&self, cluster: &str, request: &SplitRequest) -> Outcome<String>;
     /// A TimRepartition of the cluster.
     async fn repartition(&self, name: &str) -> Outcome<TimRepartition>;
+    /// Asks a serving node to recover the control group. Returns the cause if it refused or failed.
+    async fn recover(&self, cluster: &str, force: bool, limit: Duration) -> Outcome<Option<Cause>>;
 }
 
 /// Whether the options, or the name that the program was called by, mean Kubernetes.

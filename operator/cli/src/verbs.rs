@@ -7,6 +7,7 @@ pub mod explain;
 pub mod help;
 pub mod logs;
 pub mod man;
+pub mod recover;
 pub mod scale;
 pub mod split;
 pub mod status;

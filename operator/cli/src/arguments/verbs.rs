@@ -60,6 +60,14 @@ Examples
   tim split chat --at 262144 --to d2   move to a database listed in spec.databases
   tim split chat --at 262144 --wait --yes        skip the prompt and wait for completion")]
     Split(SplitArguments),
+    /// Restore the control group (Raft) after it has lost its quorum
+    #[command(before_help = "\
+Examples
+  tim recover chat                     recover after most nodes have lost their volumes
+  tim recover chat --force             also treat unreachable nodes as lost
+  kubectl tim recover chat -n chat     recover a cluster on Kubernetes
+Clients stay connected. The partition map and a running split are kept.")]
+    Recover(RecoverArguments),
     /// Chat from the terminal
     #[command(before_help = "\
 Examples
@@ -232,6 +240,23 @@ pub struct SplitArguments {
     #[arg(long)]
     pub yes: bool,
     /// Show the changes without applying them
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+/// `tim recover`.
+#[derive(Debug, Clone, Args)]
+pub struct RecoverArguments {
+    /// Cluster name
+    #[arg(value_name = "CLUSTER")]
+    pub cluster: String,
+    /// Treat unreachable voters as permanently lost
+    #[arg(long)]
+    pub force: bool,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    pub yes: bool,
+    /// Show the state of the control group without changing it
     #[arg(long)]
     pub dry_run: bool,
 }

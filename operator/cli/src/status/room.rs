@@ -22,12 +22,15 @@ pub fn reason_against(observed: &Observation) -> Option<String> {
     let alive = group
         .voters
         .iter()
-        .filter(|voter| observed.serving().any(|node| node.name == **voter))
+        .filter(|voter| observed.can_vote(voter))
         .count();
     // One more than a majority of them.
     let enough = voters / 2 + 2;
     if serving >= NODES_MIN && alive >= enough {
-        return None;
+        return observed
+            .control_leader()
+            .is_none()
+            .then(|| "no control group leader".into());
     }
     let needed = enough.max(NODES_MIN);
     if serving < needed {
@@ -54,6 +57,19 @@ mod tests {
             group.unwrap().voters = voters.iter().map(|voter| (*voter).to_owned()).collect();
         }
         observed
+    }
+
+    #[test]
+    fn nodes_without_raft_state_or_leader_leave_no_room() {
+        let mut observed = healthy();
+        observed.nodes[0].reply.as_mut().unwrap().control_group = Some(Default::default());
+        assert_eq!(reason_against(&observed).unwrap(), "2 of 3 voters serving");
+        let mut observed = healthy();
+        for node in &mut observed.nodes {
+            let group = node.reply.as_mut().unwrap().control_group.as_mut().unwrap();
+            (group.leader, group.leader_raft_id) = (false, 0);
+        }
+        assert_eq!(reason_against(&observed).unwrap(), "no control group leader");
     }
 
     #[test]

@@ -62,6 +62,35 @@ impl Observation {
             .max_by_key(|group| group.applied_index)
     }
 
+    /// The control group's leader, if any node reports one.
+    pub fn control_leader(&self) -> Option<&str> {
+        self.replies()
+            .filter_map(|reply| reply.control_group.as_ref())
+            .find(|group| group.leader || group.leader_raft_id != 0)
+            .map(|group| group.leader_node.as_str())
+    }
+
+    /// States that there is no leader, with the diagnosis of the node that has the most Raft state.
+    pub fn no_leader_reason(&self) -> String {
+        let diagnoses = self.replies().filter_map(|reply| {
+            let cause = reply
+                .causes
+                .iter()
+                .find(|cause| cause.code == node::NO_LEADER.code)?;
+            Some((reply.control_group.as_ref()?.applied_index, &cause.detail))
+        });
+        let diagnosis = diagnoses.max().map(|(_, detail)| format!(" ({detail})"));
+        format!("the control group has no leader{}", diagnosis.unwrap_or_default())
+    }
+
+    /// Whether a voter serves and still has its Raft state. A node with a new volume has the name but not the vote.
+    pub fn can_vote(&self, voter: &str) -> bool {
+        self.serving()
+            .filter(|node| node.name == voter)
+            .filter_map(|node| node.reply.as_ref()?.control_group.as_ref())
+            .any(|group| !group.voters.is_empty())
+    }
+
     /// Whether no node that serves (or, if none does, no node at all) reaches the database.
     pub fn is_unreachable(&self, database: &str) -> bool {
         let nobody_serves = self.serving().next().is_none();
@@ -190,7 +219,7 @@ fn has_quorum(observed: &Observation) -> bool {
 /// Voters of the control group that serve, and all of them.
 fn voters(observed: &Observation) -> Option<(usize, usize)> {
     let voters = &observed.control_group()?.voters;
-    let serves = |voter: &&String| observed.serving().any(|node| node.name == **voter);
+    let serves = |voter: &&String| observed.can_vote(voter);
     Some((voters.iter().filter(serves).count(), voters.len()))
 }
 
@@ -303,11 +332,15 @@ fn silent_nodes(observed: &Observation) -> Option<Judgement> {
     let are = if count == 1 { "is" } else { "are" };
     let reason = format!("{count} of {total} nodes {are} {verb}: {}", names.join(", "));
     let meaning = if room::to_lose_a_node(observed) {
-        "Messaging continues; no message is at risk."
+        "Messaging continues; no message is at risk.".to_owned()
     } else if has_quorum(observed) {
         "Messaging continues; no message is at risk; losing one more node would block partition map changes."
+            .to_owned()
     } else {
-        "Messaging continues; no message is at risk; partition map changes are blocked until quorum returns."
+        format!(
+            "Messaging continues; no message is at risk; partition map changes are blocked until quorum returns. {}",
+            recovery_advice(observed)
+        )
     };
     Some(Judgement::new(Verdict::Degraded, reason, meaning).because(&node::NODE_UNREACHABLE))
 }
@@ -413,11 +446,15 @@ fn split_view(observed: &Observation) -> Option<Judgement> {
     })
 }
 
+fn recovery_advice(observed: &Observation) -> String {
+    format!(
+        "If nodes or their volumes are lost, run tim recover {} (on Kubernetes: kubectl tim recover).",
+        observed.cluster
+    )
+}
+
 fn control_group(observed: &Observation) -> Option<Judgement> {
-    let has_leader = observed
-        .replies()
-        .filter_map(|reply| reply.control_group.as_ref())
-        .any(|group| group.leader || group.leader_raft_id != 0);
+    let has_leader = observed.control_leader().is_some();
     if !has_leader && observed.nodes.iter().any(NodeObservation::has_just_started) {
         return Some(Judgement::new(
             Verdict::Progressing,
@@ -428,8 +465,11 @@ fn control_group(observed: &Observation) -> Option<Judgement> {
     (!has_leader).then(|| {
         Judgement::new(
             Verdict::Degraded,
-            "the control group has no leader",
-            "Messaging continues; partition map changes are blocked.",
+            observed.no_leader_reason(),
+            format!(
+                "Messaging continues; partition map changes are blocked. {}",
+                recovery_advice(observed)
+            ),
         )
         .because(&node::NO_LEADER)
     })

@@ -21,9 +21,12 @@ use tim_catalogue::{command_line, kubernetes};
 use tim_crds::cluster::{ListenerName, NodeState as StoredState};
 use tim_crds::{TimCluster, TimRepartition, labels};
 use tim_plan::names;
+use tim_proto::control::v1::Cause;
 
 /// How long the API server may take without `--timeout`.
 const CALL_MAX: Duration = Duration::from_secs(10);
+/// How often the result of a recovery request is polled.
+const RESULT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The clusters of one namespace.
 pub struct KubernetesTarget {
@@ -123,6 +126,25 @@ impl KubernetesTarget {
             )
             .exit(Exit::Usage)
         })
+    }
+
+    /// Sets or removes the recovery request, and removes the result of an earlier one.
+    async fn request_recovery(&self, cluster: &str, value: Option<&str>) -> Outcome<()> {
+        let patch = serde_json::json!({"metadata": {"annotations": {
+            labels::ANNOTATION_RECOVER: value,
+            labels::ANNOTATION_RECOVER_RESULT: null,
+        }}});
+        let parameters = PatchParams {
+            field_manager: Some(labels::USER_MANAGER.into()),
+            ..PatchParams::default()
+        };
+        let patched = self
+            .clusters_api()
+            .patch(cluster, &parameters, &Patch::Merge(patch))
+            .await;
+        patched
+            .map(drop)
+            .map_err(|error| self.failure("annotate the TimCluster", &error))
     }
 
     async fn pods(&self, cluster: &str) -> BTreeMap<String, Pod> {
@@ -331,6 +353,38 @@ impl Target for KubernetesTarget {
     async fn repartition(&self, name: &str) -> Outcome<TimRepartition> {
         let found = self.repartitions_api().get(name).await;
         found.map_err(|error| self.failure("read the TimRepartition", &error))
+    }
+
+    async fn recover(&self, cluster: &str, force: bool, limit: Duration) -> Outcome<Option<Cause>> {
+        let value = if force {
+            labels::RECOVER_FORCE
+        } else {
+            labels::RECOVER
+        };
+        self.request_recovery(cluster, Some(value)).await?;
+        let deadline = tokio::time::Instant::now() + limit;
+        while tokio::time::Instant::now() < deadline {
+            tokio::time::sleep(RESULT_INTERVAL).await;
+            let object = self.cluster(cluster).await?;
+            if let Some(result) = object.annotations().get(labels::ANNOTATION_RECOVER_RESULT) {
+                let (code, detail) = result.split_once(' ').unwrap_or((result.as_str(), ""));
+                return Ok((code != labels::RECOVERED).then(|| Cause {
+                    code: code.to_owned(),
+                    detail: detail.to_owned(),
+                }));
+            }
+        }
+        // Otherwise an operator that returns later would still act on it.
+        self.request_recovery(cluster, None).await?;
+        let observed = format!(
+            "the operator did not handle the request within {} s",
+            limit.as_secs()
+        );
+        Err(Failure::new(&command_line::WAIT_RAN_OUT, observed)
+            .remedy(
+                "check that the operator is running and is not older than tim, then run tim recover again",
+            )
+            .exit(Exit::TimedOut))
     }
 }
 

@@ -11,15 +11,18 @@ use crate::status::observation::{
 };
 use async_trait::async_trait;
 use std::path::{Path, PathBuf};
-use tim_catalogue::command_line;
+use std::time::Duration;
+use tim_catalogue::{command_line, node};
 use tim_crds::cluster::{Database, SecretKey};
 use tim_crds::repartition::{ClusterRef, Operation, Split, SplitTarget};
 use tim_crds::{TimCluster, TimRepartition, TimRepartitionSpec};
+use tim_local::control::Controls;
 use tim_local::directory::LocalDirectory;
 use tim_local::documents::add_split_database;
 use tim_local::lock::SupervisorLock;
 use tim_local::objects::{ObjectError, ObjectStore};
 use tim_local::view::{self, ClusterView, NodeView};
+use tim_proto::control::v1::{Cause, NodeState};
 
 /// The clusters of one directory.
 #[derive(Debug, Clone)]
@@ -173,6 +176,21 @@ impl Target for LocalTarget {
                 format!("TimRepartition {name} does not exist"),
             )
         })
+    }
+
+    async fn recover(&self, cluster: &str, force: bool, limit: Duration) -> Outcome<Option<Cause>> {
+        let seen = view::observe(&self.directory, cluster, NODE_ANSWER_MAX).await;
+        let seen = seen.map_err(|error| objects_failure(&error))?;
+        let serving = seen.nodes.iter().find_map(|one| {
+            let serves = one.reply.as_ref()?.state() == NodeState::Serving;
+            serves.then_some((one.name.as_str(), one.record.as_ref()?.peer_address()))
+        });
+        let (name, address) =
+            serving.ok_or_else(|| Failure::new(&node::NODE_UNREACHABLE, "no node is serving"))?;
+        let controls = Controls::load(&self.directory.cluster(cluster).tls(), &seen.cluster.cluster_id());
+        let controls = controls.map_err(|error| Failure::unexpected(&error))?;
+        let reply = controls.recover(name, address, force, limit).await;
+        reply.map_err(|error| Failure::new(&node::NODE_UNREACHABLE, error.to_string()))
     }
 }
 

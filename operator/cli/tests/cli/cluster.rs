@@ -8,6 +8,7 @@
 
 mod load;
 mod people;
+mod recovery;
 mod trouble;
 
 use crate::common::{Place, await_that, is_alive, schema};

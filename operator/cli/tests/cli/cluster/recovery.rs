@@ -1,0 +1,99 @@
+//! `tim status` and `tim recover` after two of three nodes have lost their Raft state.
+
+use super::{pids, place};
+use crate::common::{Place, kill};
+use serde_json::Value;
+
+/// Returns the exit code and everything printed, with wrapped lines joined.
+fn run(place: &Place, arguments: &[&str]) -> (Option<i32>, String) {
+    let output = place.run(arguments);
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    (
+        output.status.code(),
+        text.split_whitespace().collect::<Vec<_>>().join(" "),
+    )
+}
+
+fn await_three_voters(place: &Place) -> Value {
+    place.await_status("healthy with three voters", |status| {
+        status["verdict"] == "HEALTHY" && status["roomToLoseANode"] == true
+    })
+}
+
+#[test]
+fn lost_quorum_is_reported_and_recovered_by_one_command() {
+    let place = place();
+    assert_eq!(
+        place.exit_code(&["up", "chat.yaml", "--detach"]),
+        0,
+        "{}",
+        place.logs()
+    );
+    let before = await_three_voters(&place);
+    let (code, text) = run(&place, &["recover", "chat", "--yes", "--force"]);
+    assert!(code == Some(5) && text.contains("TIM-N133"), "{text}");
+
+    let nodes = before["nodes"].as_array().unwrap();
+    let survivor = nodes
+        .iter()
+        .position(|node| node["controlLeader"] == true)
+        .unwrap_or(0);
+    let lost = [(survivor + 1) % 3, (survivor + 2) % 3];
+    for index in lost {
+        kill("-STOP", pids(&before)[index]);
+        let file = format!(".tim/chat/nodes/chat-{index}/volume/control.redb");
+        std::fs::remove_file(place.folder.path().join(file)).unwrap();
+    }
+    for index in lost {
+        kill("-KILL", pids(&before)[index]);
+    }
+    let status = place.await_status("a lost quorum", |status| {
+        status["reason"]
+            .as_str()
+            .unwrap()
+            .contains("quorum permanently lost")
+    });
+    assert_eq!(
+        (&status["verdict"], &status["code"]),
+        (&"DEGRADED".into(), &"TIM-N111".into())
+    );
+    let (_, screen) = run(&place, &["status"]);
+    assert!(screen.contains("tim recover chat"), "{screen}");
+    assert!(
+        screen.contains("Tolerates node loss: no") && !screen.contains("control leader"),
+        "{screen}"
+    );
+
+    let (code, text) = run(&place, &["recover", "chat"]);
+    assert!(code == Some(5) && text.contains("confirmation"), "{text}");
+    let (code, text) = run(&place, &["recover", "chat", "--dry-run"]);
+    assert!(
+        code == Some(0) && text.contains("quorum permanently lost"),
+        "{text}"
+    );
+    assert_eq!(place.status()["code"], "TIM-N111");
+
+    let (code, text) = run(&place, &["recover", "chat", "--yes"]);
+    assert!(
+        code == Some(0) && text.contains("control group recovered"),
+        "{text}\n{}",
+        place.logs()
+    );
+    let after = await_three_voters(&place);
+    assert_eq!(pids(&after), pids(&status), "no node was restarted");
+    let (code, text) = run(
+        &place,
+        &[
+            "split",
+            "chat",
+            "--at",
+            "262144",
+            "--yes",
+            "--wait",
+            "--timeout",
+            "2m",
+        ],
+    );
+    assert_eq!(code, Some(0), "{text}");
+    assert_eq!(place.exit_code(&["down"]), 0);
+}
