@@ -32,6 +32,8 @@ rbac:
   create: true
   # -- `cluster` grants access to all namespaces. `namespaced` creates Roles only in the watched namespaces.
   scope: cluster
+  # -- Add TimClusters and TimRepartitions to the built-in view, edit and admin roles. Requires scope `cluster`.
+  aggregate: true
 
 # -- Namespaces to watch. Defaults to all, or to the release namespace if rbac.scope is `namespaced`.
 watchNamespaces: []
@@ -52,6 +54,12 @@ log:
 telemetry:
   # -- OTLP endpoint for traces, metrics and logs, such as http://host:4317.
   otlpEndpoint: ""
+
+# -- Additional environment variables of the operator container, as a list of EnvVar objects.
+extraEnv: []
+
+# -- Omit runAsUser and runAsGroup from the operator's pods, for platforms that assign them, such as OpenShift.
+platformAssignsIds: false
 
 # -- Resources of the operator container. There is no CPU limit by default.
 resources:
@@ -74,4 +82,5 @@ affinity: {}
 priorityClassName: ""
 
 # -- Patches merged into the rendered objects: overlay.deployment, overlay.service, overlay.podDisruptionBudget.
+# Lists of named items, such as containers, env and ports, merge by name; other lists are replaced. null removes a field.
 overlay: {}

@@ -27,3 +27,45 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- define "tim-operator.watchNamespaces" -}}
 {{- if .Values.watchNamespaces }}{{ join "," .Values.watchNamespaces }}{{ else if eq .Values.rbac.scope "namespaced" }}{{ .Release.Namespace }}{{ end }}
 {{- end }}
+
+{{- /* Merges .patch into .base in place. Maps merge by key, and null removes a key. Lists merge by name if every item
+       of both has one; other lists are replaced. */ -}}
+{{- define "tim-operator.merge" -}}
+{{- range $key, $value := .patch -}}
+  {{- $present := get $.base $key -}}
+  {{- if kindIs "invalid" $value -}}
+    {{- $_ := unset $.base $key -}}
+  {{- else if and (kindIs "map" $present) (kindIs "map" $value) -}}
+    {{- include "tim-operator.merge" (dict "base" $present "patch" $value) -}}
+  {{- else if and (include "tim-operator.isNamedList" $present) (include "tim-operator.isNamedList" $value) -}}
+    {{- $byName := dict -}}
+    {{- range $present }}{{ $_ := set $byName (toString .name) . }}{{ end -}}
+    {{- range $item := $value -}}
+      {{- with get $byName (toString $item.name) -}}
+        {{- include "tim-operator.merge" (dict "base" . "patch" $item) -}}
+      {{- else -}}
+        {{- $present = append $present $item -}}
+      {{- end -}}
+    {{- end -}}
+    {{- $_ := set $.base $key $present -}}
+  {{- else -}}
+    {{- $_ := set $.base $key $value -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
+{{- /* "true" for a non-empty list whose items all have a name; otherwise empty. */ -}}
+{{- define "tim-operator.isNamedList" -}}
+{{- $named := and (kindIs "slice" .) (not (empty .)) -}}
+{{- if $named }}{{ range . }}{{ $named = and $named (kindIs "map" .) (hasKey . "name") }}{{ end }}{{ end -}}
+{{- if $named }}true{{ end -}}
+{{- end }}
+
+{{- /* Renders the template tim-operator.KIND with overlay.KIND merged into it. */ -}}
+{{- define "tim-operator.withOverlay" -}}
+{{- $object := include (printf "tim-operator.%s" .kind) .root | fromYaml -}}
+{{- with $object.Error }}{{ fail . }}{{ end -}}
+{{- $overlay := get (.root.Values.overlay | default dict) .kind | default dict -}}
+{{- include "tim-operator.merge" (dict "base" $object "patch" (deepCopy $overlay)) -}}
+{{- toYaml $object -}}
+{{- end }}

@@ -31,8 +31,10 @@ spec:
       {{- end }}
       securityContext:
         runAsNonRoot: true
+        {{- if not .Values.platformAssignsIds }}
         runAsUser: 65532
         runAsGroup: 65532
+        {{- end }}
         seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
       - maxSkew: 1
@@ -68,6 +70,9 @@ spec:
         {{- with .Values.telemetry.otlpEndpoint }}
         - {name: TIM_OPERATOR_OTLP_ENDPOINT, value: {{ . | quote }}}
         {{- end }}
+        {{- with .Values.extraEnv }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         ports:
         - {name: http, containerPort: 8080, protocol: TCP}
         livenessProbe:
@@ -83,5 +88,4 @@ spec:
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
 {{- end }}
-{{- $deployment := include "tim-operator.deployment" . | fromYaml }}
-{{ mergeOverwrite $deployment (deepCopy (.Values.overlay.deployment | default dict)) | toYaml }}
+{{ include "tim-operator.withOverlay" (dict "root" . "kind" "deployment") }}

@@ -12,6 +12,5 @@ spec:
     matchLabels: {{- include "tim-operator.selector" . | nindent 6 }}
 {{- end }}
 {{- if .Values.podDisruptionBudget.enabled }}
-{{- $budget := include "tim-operator.podDisruptionBudget" . | fromYaml }}
-{{ mergeOverwrite $budget (deepCopy (.Values.overlay.podDisruptionBudget | default dict)) | toYaml }}
+{{ include "tim-operator.withOverlay" (dict "root" . "kind" "podDisruptionBudget") }}
 {{- end }}

@@ -10,5 +10,4 @@ spec:
   ports:
   - {name: http, port: 8080, targetPort: http, protocol: TCP}
 {{- end }}
-{{- $service := include "tim-operator.service" . | fromYaml }}
-{{ mergeOverwrite $service (deepCopy (.Values.overlay.service | default dict)) | toYaml }}
+{{ include "tim-operator.withOverlay" (dict "root" . "kind" "service") }}

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
-use serde_json::Value;
-use tim_e2e::kubernetes::command::{helm, kubectl, run};
+use serde_json::{Value, json};
+use tim_e2e::kubernetes::command::{expect, helm, kubectl, run};
 use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE, OPERATOR_RELEASE};
 use tim_e2e::kubernetes::{Surroundings, repository_root};
 
@@ -159,6 +159,100 @@ async fn overlays_reach_the_objects_they_name() -> anyhow::Result<()> {
         rendered.contains("hostNetwork: true") && rendered.contains("a: b"),
         "{rendered}"
     );
+    Ok(())
+}
+
+/// Renders the chart with these JSON values and returns the objects of one kind.
+async fn rendered(kind: &str, values: Value) -> anyhow::Result<Vec<Value>> {
+    let arguments = ["template", OPERATOR_RELEASE, CHART, "--values", "-"];
+    let text = expect("helm", &arguments, Some(&values.to_string())).await?;
+    let objects = text.split("\n---\n").map(serde_yaml::from_str::<Value>);
+    let mut objects = objects.collect::<Result<Vec<_>, _>>()?;
+    objects.retain(|object| object["kind"] == kind);
+    Ok(objects)
+}
+
+async fn operator_pod(values: Value) -> anyhow::Result<Value> {
+    let deployments = rendered("Deployment", values).await?;
+    Ok(deployments.first().context("no Deployment")?["spec"]["template"]["spec"].clone())
+}
+
+#[tokio::test]
+async fn overlay_merges_lists_by_name() -> anyhow::Result<()> {
+    let listen = json!({"name": "TIM_OPERATOR_LISTEN", "value": "[::]:8080"});
+    let extra = json!({"name": "OTEL_SERVICE_NAME", "value": "a: {{ b }}"});
+    let sidecar = json!({"name": "sidecar", "image": "proxy"});
+    let patch = json!({
+        "automountServiceAccountToken": false,
+        "topologySpreadConstraints": [],
+        "containers": [
+            sidecar,
+            {"name": "operator", "livenessProbe": null, "env": [listen, {"name": "TIM_OPERATOR_LOG", "value": "debug"}]},
+        ],
+    });
+    let mut expected = operator_pod(json!({"log": {"filter": "debug"}})).await?;
+    expected["automountServiceAccountToken"] = json!(false);
+    expected["topologySpreadConstraints"] = json!([]);
+    let operator = &mut expected["containers"][0];
+    operator
+        .as_object_mut()
+        .context("no container")?
+        .remove("livenessProbe");
+    operator["env"]
+        .as_array_mut()
+        .context("no env")?
+        .extend([extra.clone(), listen]);
+    expected["containers"]
+        .as_array_mut()
+        .context("no containers")?
+        .push(sidecar);
+    let values =
+        json!({"extraEnv": [extra], "overlay": {"deployment": {"spec": {"template": {"spec": patch}}}}});
+    let merged = operator_pod(values).await?;
+    anyhow::ensure!(merged == expected, "{merged:#}");
+
+    let overlay = json!({"service": {"spec": {"ports": [{"name": "http", "port": 80}]}}});
+    let services = rendered("Service", json!({ "overlay": overlay })).await?;
+    let ports = json!([{"name": "http", "port": 80, "targetPort": "http", "protocol": "TCP"}]);
+    anyhow::ensure!(services[0]["spec"]["ports"] == ports, "{services:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn platform_assigns_ids_leaves_no_fixed_id() -> anyhow::Result<()> {
+    for assigned in [false, true] {
+        let values = json!({ "platformAssignsIds": assigned });
+        let test_pod = rendered("Pod", values.clone()).await?.remove(0)["spec"].take();
+        for pod in [operator_pod(values).await?, test_pod] {
+            anyhow::ensure!(pod.to_string().contains("65532") != assigned, "{pod}");
+            anyhow::ensure!(pod["securityContext"]["runAsNonRoot"] == true, "{pod}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn built_in_roles_are_extended_and_view_cannot_write() -> anyhow::Result<()> {
+    let verbs = |roles: &[Value], built_in: &str| -> BTreeSet<String> {
+        let label = format!("rbac.authorization.k8s.io/aggregate-to-{built_in}");
+        let roles = roles
+            .iter()
+            .filter(|role| role["metadata"]["labels"][&label] == "true");
+        let rules = roles.flat_map(|role| role["rules"].as_array().into_iter().flatten());
+        let verbs = rules.flat_map(|rule| rule["verbs"].as_array().into_iter().flatten());
+        verbs.filter_map(Value::as_str).map(str::to_owned).collect()
+    };
+    let roles = rendered("ClusterRole", json!({})).await?;
+    anyhow::ensure!(verbs(&roles, "view") == ["get", "list", "watch"].map(String::from).into());
+    for built_in in ["edit", "admin"] {
+        let granted = verbs(&roles, built_in);
+        anyhow::ensure!(
+            granted.contains("list") && granted.contains("create"),
+            "{granted:?}"
+        );
+    }
+    let roles = rendered("ClusterRole", json!({"rbac": {"aggregate": false}})).await?;
+    anyhow::ensure!(verbs(&roles, "admin").is_empty());
     Ok(())
 }
 

@@ -11,9 +11,14 @@ metadata:
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
+  {{- with .Values.image.pullSecrets }}
+  imagePullSecrets: {{- toYaml . | nindent 2 }}
+  {{- end }}
   securityContext:
     runAsNonRoot: true
+    {{- if not .Values.platformAssignsIds }}
     runAsUser: 65532
+    {{- end }}
     seccompProfile: {type: RuntimeDefault}
   containers:
   - name: test
