@@ -278,38 +278,6 @@ pub static LISTENER_CERTIFICATE_EXPIRED: Cause = Cause {
     severity: Severity::Stays,
 };
 
-/// The external user database cannot serve one request.
-pub static USER_RECORD_UNUSABLE: Cause = Cause {
-    code: "TIM-N145",
-    name: "user_record_unusable",
-    reason: "UserRecordUnusable",
-    what: "The external user database cannot serve one request.",
-    why: "A row holds an invalid ID or an unsupported password hash, or the statement rejects a value that a client sent.",
-    meaning: "That login or request is refused. Other users are not affected. The node logs this at most once a minute.",
-    remedy: "correct the row or the statement named in the message; no action is needed if a client sent an invalid name or ID",
-    severity: Severity::Stays,
-};
-
-/// A trusted proxy sent an invalid PROXY protocol header.
-pub static INVALID_PROXY_HEADER: Cause = Cause {
-    code: "TIM-N146",
-    name: "invalid_proxy_header",
-    reason: "InvalidProxyHeader",
-    what: "A trusted proxy sent an invalid PROXY protocol header.",
-    why: "The header is malformed, incomplete or larger than 4 KiB.",
-    meaning: "The connection was closed. The node logs this at most once a minute per listener.",
-    remedy: "configure the proxy to send PROXY protocol version 1 or 2",
-    severity: Severity::Stays,
-/// Some webhook events keep failing while others are accepted.
-pub static WEBHOOK_EVENTS_DEFERRED: Cause = Cause {
-    code: "TIM-N165",
-    name: "webhook_events_deferred",
-    reason: "WebhookEventsDeferred",
-    what: "Some webhook events cannot be delivered.",
-    why: "The endpoint keeps failing on these events although it accepts others, or this node cannot decode them.",
-    meaning: "The events stay queued and are retried one by one. Later events are delivered before them. Messaging continues.",
-    remedy: "find the event's ID in the endpoint's log, and make the endpoint return 2xx even for events that it discards",
-    severity: Severity::Retried,
 /// A safety check refused to recover the control group.
 pub static RECOVERY_REFUSED: Cause = Cause {
     code: "TIM-N133",
@@ -332,6 +300,42 @@ pub static RECOVERY_FAILED: Cause = Cause {
     meaning: "Messaging continues and the partition map is intact. Recovery is safe to repeat.",
     remedy: "fix the cause named in the message, check tim status, then run tim recover again",
     severity: Severity::Stays,
+};
+
+/// The external user database cannot serve one request.
+pub static USER_RECORD_UNUSABLE: Cause = Cause {
+    code: "TIM-N135",
+    name: "user_record_unusable",
+    reason: "UserRecordUnusable",
+    what: "The external user database cannot serve one request.",
+    why: "A row holds an invalid ID or an unsupported password hash, or the statement rejects a value that a client sent.",
+    meaning: "That login or request is refused. Other users are not affected. The node logs this at most once a minute.",
+    remedy: "correct the row or the statement named in the message; no action is needed if a client sent an invalid name or ID",
+    severity: Severity::Stays,
+};
+
+/// A trusted proxy sent an invalid PROXY protocol header.
+pub static INVALID_PROXY_HEADER: Cause = Cause {
+    code: "TIM-N136",
+    name: "invalid_proxy_header",
+    reason: "InvalidProxyHeader",
+    what: "A trusted proxy sent an invalid PROXY protocol header.",
+    why: "The header is malformed, incomplete or larger than 4 KiB.",
+    meaning: "The connection was closed. The node logs this at most once a minute per listener.",
+    remedy: "configure the proxy to send PROXY protocol version 1 or 2",
+    severity: Severity::Stays,
+};
+
+/// Some webhook events keep failing while others are accepted.
+pub static WEBHOOK_EVENTS_DEFERRED: Cause = Cause {
+    code: "TIM-N137",
+    name: "webhook_events_deferred",
+    reason: "WebhookEventsDeferred",
+    what: "Some webhook events cannot be delivered.",
+    why: "The endpoint keeps failing on these events although it accepts others, or this node cannot decode them.",
+    meaning: "The events stay queued and are retried one by one. Later events are delivered before them. Messaging continues.",
+    remedy: "find the event's ID in the endpoint's log, and make the endpoint return 2xx even for events that it discards",
+    severity: Severity::Retried,
 };
 
 /// Every cause of this class, by number.
@@ -359,9 +363,9 @@ pub(crate) static ALL: &[&Cause] = &[
     &WEBHOOK_BEHIND,
     &LISTENER_CERTIFICATE_UNUSABLE,
     &LISTENER_CERTIFICATE_EXPIRED,
+    &RECOVERY_REFUSED,
+    &RECOVERY_FAILED,
     &USER_RECORD_UNUSABLE,
     &INVALID_PROXY_HEADER,
     &WEBHOOK_EVENTS_DEFERRED,
-    &RECOVERY_REFUSED,
-    &RECOVERY_FAILED,
 ];

@@ -82,9 +82,9 @@ mod operation {
     mod database_servers;
     mod databases;
     mod failures;
+    mod gauges;
     mod lost_commits;
     mod proxies;
-    mod gauges;
     mod repartitions;
     mod telemetry;
     mod three_nodes;

@@ -118,7 +118,7 @@ async fn an_unusable_row_fails_only_its_own_login() {
     let log = cluster.log(0);
     let warnings = log
         .lines()
-        .filter(|line| line.contains(" WARN ") && line.contains("TIM-N145"));
+        .filter(|line| line.contains(" WARN ") && line.contains("TIM-N135"));
     assert_eq!(warnings.count(), 1, "{log}");
 }
 

@@ -64,7 +64,7 @@ async fn oversized_event_loses_its_content_and_rejected_event_is_deferred() {
         "{oversized}"
     );
     assert_eq!(next().await["content"]["dataString"], "later");
-    let is_reported = |_, body: &str| body.contains("TIM-N165") && body.contains("returned 500");
+    let is_reported = |_, body: &str| body.contains("TIM-N137") && body.contains("returned 500");
     cluster
         .until(0, "/status", "the deferred event", is_reported)
         .await;
@@ -75,6 +75,6 @@ async fn oversized_event_loses_its_content_and_rejected_event_is_deferred() {
 
     fixed.store(true, Ordering::Relaxed);
     assert_eq!(next().await["content"]["dataString"], "poison");
-    let is_clear = |_, body: &str| !body.contains("TIM-N165");
+    let is_clear = |_, body: &str| !body.contains("TIM-N137");
     cluster.until(0, "/status", "an empty outbox", is_clear).await;
 }

@@ -220,7 +220,7 @@ async fn limits_follow_the_proxy_protocol_on_every_listener() {
     }
     let malformed = [b"PROXY TCP4 nonsense ", request].concat();
     assert_eq!(exchange_slowly(node.admin_port, &malformed).await, "");
-    assert!(it.cluster.log(0).contains("TIM-N146"));
+    assert!(it.cluster.log(0).contains("TIM-N136"));
     let untrusted = forwarder(2, node.admin_port, version_1.to_vec()).await;
     let response = exchange_slowly(untrusted, b"").await;
     assert!(response.starts_with("HTTP/1.1 400"), "{response}");
