@@ -8,6 +8,7 @@ use crate::commands::Refusal;
 use crate::node::Node;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::time::Instant;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_store::SecurityStamp;
 use tim_wire::{ErrorCode, TimAuth};
@@ -55,6 +56,9 @@ pub(crate) struct LoggedIn {
     pub(crate) grant: Grant,
     /// Whether a used token resumed an earlier session.
     pub(crate) is_resumed: bool,
+    /// When the stamp was read, if the credential does not depend on it. Earlier revocations, such as the one that a JWT
+    /// login causes itself, do not concern this login.
+    pub(crate) stamp_read: Option<Instant>,
 }
 
 /// Decides a login.
@@ -112,6 +116,7 @@ async fn admit(node: &Node, auth: &TimAuth, principal: Principal) -> Result<Logg
     if let Some(until_ms) = blocked.map_err(|report| Refusal::database(&report))? {
         return Err(Refusal::blocked(until_ms));
     }
+    let stamp_read = stamp.is_none().then(Instant::now);
     let stamp = match stamp {
         Some(stamp) => stamp,
         None => revocation::current_stamp(node, &account)
@@ -133,6 +138,7 @@ async fn admit(node: &Node, auth: &TimAuth, principal: Principal) -> Result<Logg
         extend,
         logged_in_ms,
         grant,
+        stamp_read,
         is_resumed: token.is_some_and(|token| token.previous.is_some()),
     })
 }

@@ -118,7 +118,8 @@ fn accepted(
         return refused(connection, Refusal::blocked(until_ms), encoding, begun);
     }
     // Likewise for a revocation. The credential may still be valid, which the client's next attempt shows.
-    if node.accounts.grants.was_revoked_since(&account, begun) {
+    let checked = logged_in.stamp_read.unwrap_or(begun);
+    if node.accounts.grants.was_revoked_since(&account, checked) {
         live.forget(&node);
         let refusal = Refusal::overloaded("the account was logged out during this login; log in again");
         return refused(connection, refusal, encoding, begun);

@@ -10,8 +10,8 @@ use futures::TryStreamExt;
 use sea_orm::{DbErr, RuntimeErr};
 use sqlx::sqlite::{SqliteConnectOptions, SqlitePool, SqlitePoolOptions};
 use sqlx::{
-    Column, ConnectOptions, Database, Encode, Executor, IntoArguments, MySql, Postgres, SqlSafeStr as _,
-    Sqlite, Statement as _, Type, TypeInfo as _,
+    Column, ConnectOptions, Encode, Executor, IntoArguments, MySql, Postgres, SqlSafeStr as _, Sqlite,
+    Statement as _, Type, TypeInfo as _,
 };
 
 use crate::connection::{Driver, Isolation, Limits, Pool, Purpose};

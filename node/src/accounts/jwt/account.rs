@@ -94,12 +94,15 @@ async fn update_lock(node: &Node, account: &AccountId, keep_passwords: bool) -> 
             return false;
         };
         account.password_hash = updated;
+        if !keep_passwords {
+            account.revoke_access(crate::clock::wall_ms());
+        }
         true
     };
     let changed = node.databases.change_account(account, &change).await;
     changed.map_err(|report| Refusal::database(&report))?;
     if !keep_passwords {
-        let ended = online::log_out(node, account).await;
+        let ended = online::log_out(node, account, None).await;
         tracing::info!(
             sessions_ended = ended.sessions,
             nodes_unreachable = ended.missing.len(),

@@ -156,6 +156,7 @@ async fn a_token_login_locks_every_password_but_an_administrators() {
     for name in ["registered", "created", "imported"] {
         let (mut squatter, id) = session(cluster, 1, &password(name, "mine")).await;
         assert_eq!(id.as_deref(), Ok(name));
+        let saved = post(cluster, Command::Token, &password(name, "mine")).await;
         let (mut owner, id) = session(cluster, 0, &signed(&claims(name))).await;
         assert_eq!(id.as_deref(), Ok(name));
         assert_eq!(squatter.closed().await, Some(1008), "{name}");
@@ -165,6 +166,7 @@ async fn a_token_login_locks_every_password_but_an_administrators() {
             "{name}"
         );
         assert!(log_in(cluster, &signed(&claims(name))).await.is_ok());
+        assert_eq!(log_in(cluster, &with_token(saved.n.unwrap())).await, Err(4115));
         owner.ping().await;
     }
 
