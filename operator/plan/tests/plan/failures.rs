@@ -86,6 +86,15 @@ fn a_refused_template_stops_replacements_but_not_scale_in() {
 }
 
 #[test]
+fn a_stopped_cluster_shows_a_refusal_as_its_phase_reason() {
+    let mut observed = Model::chat().observed();
+    observed.cluster.spec.replicas = 0;
+    refuse(&mut observed, writes_workload);
+    let reason = plan(&observed).status.phase_reason;
+    assert_eq!(reason.as_deref(), Some("TIM-K109 denied by policy"));
+}
+
+#[test]
 fn a_single_failure_shows_only_in_reconciled() {
     let mut observed = running();
     observed.cluster.spec.replicas = 4;

@@ -32,7 +32,10 @@ pub(super) fn of(picture: &Picture<'_>) -> (ClusterPhase, String) {
         .first()
         .map(|problem| problem.report.condition_message());
     match picture.healthy {
-        _ if picture.settled && wanted == 0 => (ClusterPhase::Stopped, "replicas is 0; data is kept".into()),
+        _ if picture.settled && wanted == 0 => (
+            ClusterPhase::Stopped,
+            trouble.unwrap_or_else(|| "replicas is 0; data is kept".into()),
+        ),
         _ if picture.settled && trouble.is_none() => {
             (ClusterPhase::Running, format!("{wanted} of {wanted} nodes ready"))
         }
