@@ -441,9 +441,14 @@ spec:
                   overlay:
                     description: |-
                       Partial pod template (`metadata`, `spec`) applied to the operator's template as a strategic merge. Containers,
-                      volumes and environment variables merge by name, other fields by key. The node container is named `node`.
+                      volumes and environment variables merge by name, other fields by key. `$patch: delete` removes an object.
+                      The node container is named `node`.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  platformAssignsIds:
+                    description: Omits the default `fsGroup` (65532), for platforms
+                      that assign user and group IDs, such as OpenShift.
+                    type: boolean
                   resources:
                     description: |-
                       Compute resources of the node container. Requests default to `cpu: 100m` and `memory: 128Mi` unless that
@@ -522,8 +527,9 @@ spec:
                     type: object
                   size:
                     default: 1Gi
-                    description: Volume size. Can be increased if the StorageClass
-                      allows expansion, but never decreased.
+                    description: |-
+                      Volume size. Can be increased if the StorageClass allows expansion. Cannot be decreased, except back to
+                      `status.storageSize` after a failed expansion.
                     maxLength: 16
                     pattern: ^[1-9][0-9]{0,9}(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$
                     type: string
@@ -534,10 +540,6 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - messageExpression: '''TIM-C104 storage.size cannot shrink (from
-                    '' + oldSelf.size + '' to '' + self.size + ''): volumes only grow.
-                    try: size: '' + oldSelf.size'
-                  rule: quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0
                 - message: 'TIM-C104 storage.storageClassName cannot be changed, added
                     or removed: existing volumes keep their class'
                   rule: has(self.storageClassName) == has(oldSelf.storageClassName)
@@ -547,7 +549,7 @@ spec:
                 properties:
                   otlpEndpoint:
                     description: |-
-                      OTLP/gRPC endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without them,
+                      OTLP endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without them,
                       export is disabled.
                     maxLength: 512
                     pattern: ^(https?://.+)?$
@@ -666,6 +668,11 @@ spec:
               currentRevision:
                 description: Last revision that was rolled out to all nodes.
                 maxLength: 64
+                type: string
+              defaultImage:
+                description: 'Image used while `spec.image` is unset: the operator''s
+                  default when the cluster was created.'
+                maxLength: 512
                 type: string
               nodes:
                 description: Status of each node.
@@ -825,6 +832,11 @@ spec:
                 description: Pod label selector for the scale subresource.
                 maxLength: 512
                 type: string
+              storageSize:
+                description: Size of the smallest volume, or 0 if none is provisioned.
+                  `spec.storage.size` can be lowered to this value.
+                maxLength: 32
+                type: string
               targetImage:
                 description: Desired node image.
                 maxLength: 512
@@ -853,6 +865,14 @@ spec:
             40 lower-case letters, digits or '-', because pod and Service names derive
             from it
           rule: size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - fieldPath: .spec.storage.size
+          messageExpression: '''TIM-C104 storage.size cannot shrink (from '' + oldSelf.spec.storage.size
+            + '' to '' + self.spec.storage.size + ''): volumes only grow. try: size:
+            '' + (has(oldSelf.status) && has(oldSelf.status.storageSize) ? oldSelf.status.storageSize
+            : oldSelf.spec.storage.size)'
+          rule: quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size))
+            >= 0 || has(oldSelf.status) && has(oldSelf.status.storageSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storageSize))
+            >= 0
     served: true
     storage: true
     subresources:
@@ -1157,7 +1177,8 @@ spec:
                       type: integer
                     rowsVerified:
                       default: 0
-                      description: Rows compared.
+                      description: Rows found equal by the last verification. Excludes
+                        rows with changes that were still to be copied.
                       format: int64
                       type: integer
                     source:
@@ -1194,6 +1215,47 @@ spec:
     storage: true
     subresources:
       status: {}
+
+---
+# Source: tim-operator/templates/aggregated-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: tim-system-tim-operator-view
+  labels:
+    app.kubernetes.io/name: tim-operator
+    app.kubernetes.io/instance: tim
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    app.kubernetes.io/part-of: timcluster
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+- apiGroups: [timcluster.io]
+  resources: [timclusters, timclusters/scale, timclusters/status, timrepartitions, timrepartitions/status]
+  verbs: [get, list, watch]
+---
+# Source: tim-operator/templates/aggregated-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: tim-system-tim-operator-edit
+  labels:
+    app.kubernetes.io/name: tim-operator
+    app.kubernetes.io/instance: tim
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+    app.kubernetes.io/part-of: timcluster
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+- apiGroups: [timcluster.io]
+  resources: [timclusters, timrepartitions]
+  verbs: [create, update, patch, delete, deletecollection]
+- apiGroups: [timcluster.io]
+  resources: [timclusters/scale]
+  verbs: [update, patch]
 
 ---
 # Source: tim-operator/templates/rbac.yaml
@@ -1256,6 +1318,7 @@ rules:
   verbs:
   - list
   - watch
+  - patch
   - delete
 - apiGroups:
   - ""
@@ -1263,6 +1326,7 @@ rules:
   - persistentvolumeclaims
   verbs:
   - list
+  - watch
   - patch
 - apiGroups:
   - ""
@@ -1279,13 +1343,14 @@ rules:
   - ""
   resources:
   - services
-  - configmaps
   - serviceaccounts
   verbs:
   - get
   - list
+  - watch
   - create
   - patch
+  - delete
 - apiGroups:
   - policy
   resources:
@@ -1293,8 +1358,10 @@ rules:
   verbs:
   - get
   - list
+  - watch
   - create
   - patch
+  - delete
 - apiGroups:
   - networking.k8s.io
   resources:
@@ -1302,9 +1369,23 @@ rules:
   verbs:
   - get
   - list
+  - watch
   - create
   - patch
   - delete
+- apiGroups:
+  - ""
+  resources:
+  - configmaps
+  verbs:
+  - get
+  - delete
+- apiGroups:
+  - ""
+  resources:
+  - events
+  verbs:
+  - list
 - apiGroups:
   - events.k8s.io
   resources:
@@ -1312,6 +1393,12 @@ rules:
   verbs:
   - create
   - patch
+- apiGroups:
+  - ""
+  resources:
+  - nodes
+  verbs:
+  - get
 ---
 # Source: tim-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1

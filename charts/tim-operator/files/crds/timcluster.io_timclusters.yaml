@@ -471,7 +471,7 @@ spec:
                 properties:
                   otlpEndpoint:
                     description: |-
-                      OTLP/gRPC endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without them,
+                      OTLP endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without them,
                       export is disabled.
                     maxLength: 512
                     pattern: ^(https?://.+)?$

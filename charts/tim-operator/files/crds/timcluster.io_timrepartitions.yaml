@@ -265,7 +265,7 @@ spec:
                       type: integer
                     rowsVerified:
                       default: 0
-                      description: Rows compared.
+                      description: Rows found equal by the last verification. Excludes rows with changes that were still to be copied.
                       format: int64
                       type: integer
                     source:
