@@ -104,10 +104,7 @@ fn every_configuration_key_is_read_by_the_node() {
     };
     let unread = all.iter().filter(|(path, field)| !is_read(path, field));
     let unread: Vec<&str> = unread.map(|(path, _)| path.as_str()).collect();
-    assert_eq!(
-        unread,
-        ["storage.connections_max", "storage.statement_timeout_millis"]
-    );
+    assert!(unread.is_empty(), "accepted but never read: {unread:?}");
 }
 
 #[test]
@@ -147,5 +144,5 @@ fn every_metric_is_emitted() {
         .into_iter()
         .filter(|constant| !is_emitted(constant))
         .collect();
-    assert_eq!(silent, ["OPERATOR_BACKOFF_OBJECT_COUNT", "OPERATOR_LEADER"]);
+    assert!(silent.is_empty(), "documented but never emitted: {silent:?}");
 }
