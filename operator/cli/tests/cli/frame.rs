@@ -61,6 +61,7 @@ const CALLS: [&[&str]; 33] = [
     &["status", "--output", "name"],
     &["status", "nobody"],
     &["scale", "chat", "--replicas", "2", "--dry-run"],
+    &["recover", "chat", "--dry-run"],
     &["split", "chat", "--at", "100"],
     &["chat", "--as", "alice", "bob"],
     &[
