@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Every verb, and more ways to call it than one.
-const CALLS: [&[&str]; 33] = [
+const CALLS: [&[&str]; 34] = [
     &[],
     &["--help"],
     &["--version"],
