@@ -1,6 +1,6 @@
 //! The node's configuration: one typed tree, read from TOML files and the environment, checked before the first socket.
 //!
-//! Both substrates write it (the operator into a ConfigMap, `tim up` into a file) and the node reads it, so the tree lives
+//! Both substrates write it (the operator into a Secret, `tim up` into a file) and the node reads it, so the tree lives
 //! in a crate of its own. Later sources win: defaults, then each `--config` file in order, then variables
 //! `TIM_<SECTION>__<KEY>`. An unknown key is refused with its name and the nearest valid one ([`LoadError`]).
 

@@ -71,6 +71,17 @@ pub(crate) fn rule(error_type: &str) -> Option<Reason> {
             "the account is banned from the room",
             "ask a manager or the founder to add the account again: command 41 with rtype 12",
         ),
+        "malformed" => reason(
+            "the new founder or a manager is not a member, or there are too many managers",
+            "specify only members, and at most 256 managers",
+        ),
+        other => return user_source_rule(other),
+    })
+}
+
+/// A rule that follows from where the cluster's users come from.
+fn user_source_rule(error_type: &str) -> Option<Reason> {
+    Some(match error_type {
         "users_are_elsewhere" => reason(
             "this data is managed in the external user database (accounts.database)",
             "make the change in that database",
@@ -82,10 +93,6 @@ pub(crate) fn rule(error_type: &str) -> Option<Reason> {
         "no_accounts_here" => reason(
             "accounts cannot be registered or changed because accounts.users is \"anyone\"",
             "log in with any name, without a password",
-        ),
-        "malformed" => reason(
-            "the new founder or a manager is not a member, or there are too many managers",
-            "specify only members, and at most 256 managers",
         ),
         _ => return None,
     })

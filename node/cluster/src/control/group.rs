@@ -166,10 +166,10 @@ impl ControlGroup {
     pub fn run(&self, founder: Arc<dyn Founder>) {
         let cancelled = self.shared.cancelled.clone();
         let founder = self.shared.founder.get_or_init(|| founder);
-        let work = futures::future::join(
+        let work = Box::pin(futures::future::join(
             steward::run(self.shared.clone(), founder.clone()),
             monitor::run(self.shared.clone(), founder.clone()),
-        );
+        ));
         tokio::spawn(async move { cancelled.run_until_cancelled(work).await });
     }
 

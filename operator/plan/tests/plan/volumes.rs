@@ -7,7 +7,9 @@ use tim_plan::{Action, Observed, observed::Volume, plan};
 fn sized(spec: &str, claims: &str) -> Observed {
     let mut observed = running();
     observed.cluster.spec.storage.size = spec.into();
-    observed.workload.as_mut().expect("a workload").volume_size = Some("1Gi".into());
+    if let Some(workload) = &mut observed.workload {
+        workload.volume_size = Some("1Gi".into());
+    }
     let volume = Volume {
         requested_size: claims.into(),
         capacity: Some("1Gi".into()),
