@@ -52,7 +52,17 @@ const MARKS: [&str; 16] = [
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
 
 /// Expressions with a mark and no code: file, part of the expression, and why that is right.
-const NEED_NONE: [(&str, &str, &str); 40] = [
+const NEED_NONE: [(&str, &str, &str); 42] = [
+    (
+        CONDITIONS,
+        "see the Stalled condition",
+        "that condition has the code",
+    ),
+    (
+        CONDITIONS,
+        "a node is waiting to be created",
+        "progress; it becomes an error with a code at its deadline",
+    ),
     (
         "operator/cli/src/verbs/accounts/endpoint.rs",
         "TOO_MANY_REQUESTS",

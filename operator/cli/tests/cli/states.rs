@@ -82,7 +82,7 @@ const STATES: [State; 8] = [
         enter: |world| world.database.borrow_mut().crash().unwrap(),
         verdict: "UNAVAILABLE",
         code: Some("TIM-S103"),
-        reason: "refuses connections",
+        reason: "Connection refused",
         meaning: "none is lost",
         fails: true,
         leave: |world| world.database.borrow_mut().restart().unwrap(),
