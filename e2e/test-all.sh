@@ -93,9 +93,21 @@ install_tier() {
 
 tests_tier() {
     local filter='not (binary(=conformance) | binary(=suite) | binary(=kubernetes) | test(=write_files))'
-    # Single-node variants of three-node scenarios, the simulator's checks of itself, the long gossip simulation, and `full_*`.
-    local full_only='test(/^\w+::\w+::one_node::/) | (package(tim-simulator) & test(/is_found$|_trace$/)) | test(in_ten_minutes_at) | test(/(^|::)full_/)'
-    [ -n "${TIM_TEST_FULL:-}" ] || filter+=" & not ($full_only)"
+    local full_only=(
+        'test(/(^|::)full_/)'
+        # Variants of scenarios that also run on three nodes or on PostgreSQL.
+        'test(/^\w+::\w+::one_node::/)' 'test(/::(account_deletion|retention)::.*_over_mariadb$/)'
+        # The simulator's checks of itself, and the long gossip simulation.
+        '(package(tim-simulator) & test(/is_found$|_trace$/))' 'test(in_ten_minutes_at)'
+        # Query plans and decoder limits, which need large data.
+        'binary(=plans)' 'test(all_maps_are_measured_together)'
+        # Load tests through the CLI. The node's own scenarios kill nodes and split partitions under load.
+        'test(/^cluster::(load::a_split_moves|trouble::.*killed_under)/)'
+    )
+    if [ -z "${TIM_TEST_FULL:-}" ]; then
+        filter+=" & not ($(IFS='|' && echo "${full_only[*]}"))"
+        export PROPTEST_CASES=64
+    fi
     export TIM_TEST_PROGRAMS=$BINARIES TIM_TEST_PYTHON=/usr/bin/python3 TIM_TEST_AXE=$TOOLS/browser/node_modules/axe-core/axe.min.js
     # The ignored tests are those that need a browser or another language, and `write_files`, which rewrites the CRDs.
     step "unit, simulation, process and browser tests" nextest --run-ignored all --filterset "$filter"

@@ -32,7 +32,7 @@ fn another_seed_gives_another_trace() {
 
 #[test]
 fn storms_and_quiet_times_violate_nothing() {
-    for seed in 1..=5 {
+    for seed in crate::seeds(5) {
         let report = run(&Options::new(seed));
         assert_eq!(report.violations, [], "seed {seed}");
         assert!(

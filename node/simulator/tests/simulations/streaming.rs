@@ -21,7 +21,7 @@ fn is_found(mutation: Mutation) {
 
 #[test]
 fn a_stream_goes_on_in_order_whatever_dies() {
-    for seed in 1..=20 {
+    for seed in crate::seeds(20) {
         let report = stream(seed, None);
         assert_eq!(report.violations, [], "seed {seed}");
         assert!(report.faults > 10 && report.heard > report.pushed, "{report:?}");
