@@ -57,6 +57,16 @@ impl Evidence {
     }
 }
 
+/// Reports an error of an open database. A stalled server times out requests and reconnects in turn, and both get one code.
+fn report_of(error: &StoreError) -> Report {
+    match error {
+        StoreError::Unreachable { reason, .. } if reason.is_connect_timeout() => {
+            Report::new(&causes::TIMEOUT, error.to_string())
+        }
+        _ => error.report(),
+    }
+}
+
 /// How many operations on a database have succeeded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Answers {
@@ -123,7 +133,7 @@ impl Troubles {
             _ => *error.cause() == causes::TIMEOUT && *known.report.cause() == causes::UNREACHABLE,
         });
         if !is_known_better {
-            self.raise(&mut troubles, database, error.report(), evidence, now);
+            self.raise(&mut troubles, database, report_of(error), evidence, now);
         }
     }
 
@@ -152,7 +162,13 @@ impl Troubles {
             _ => Evidence::of(error).unwrap_or(Evidence::Certain),
         };
         if evidence != Evidence::MayPass || after == before {
-            self.raise(&mut self.troubles.lock(), database, error.report(), evidence, now);
+            self.raise(
+                &mut self.troubles.lock(),
+                database,
+                report_of(error),
+                evidence,
+                now,
+            );
         }
     }
 

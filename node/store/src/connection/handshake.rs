@@ -79,7 +79,7 @@ impl Connector {
     pub(super) fn timed_out(&self) -> DriverError {
         let millis = self.limits.connect.as_millis();
         DriverError::new(
-            Fault::Connection,
+            Fault::ConnectTimeout,
             format!("connecting timed out after {millis} ms"),
         )
     }
@@ -123,6 +123,7 @@ impl Connector {
             Fault::Crowded,
             Fault::ReadOnly,
             Fault::Connection,
+            Fault::ConnectTimeout,
         ]
         .into_iter()
         .find(|fault| failures.iter().any(|(_, error)| error.fault == *fault));

@@ -143,7 +143,7 @@ impl Pool {
     fn exhausted(&self) -> DriverError {
         let state = self.state();
         match &state.failure {
-            Some(failure) if state.leased == 0 => failure.error.clone(),
+            Some(failure) if state.leased == 0 || failure.error.is_connect_timeout() => failure.error.clone(),
             Some(failure) => DriverError::new(Fault::Connection, failure.error.to_string()),
             None if state.connecting && state.leased == 0 => self.connector().timed_out(),
             None => DriverError::new(Fault::Timeout, "all pooled connections are in use"),

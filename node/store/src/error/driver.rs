@@ -25,6 +25,8 @@ pub(crate) enum Fault {
     Contention,
     /// The connection is gone or was never there.
     Connection,
+    /// The host did not complete the handshake in time.
+    ConnectTimeout,
     /// The host refused the connection or the handshake.
     Refused,
     /// TLS could not be negotiated, or the certificate is not trusted.
@@ -82,6 +84,12 @@ impl DriverError {
     #[must_use]
     pub fn is_refusal(&self) -> bool {
         matches!(self.fault, Fault::Refused | Fault::Tls | Fault::Crowded)
+    }
+
+    /// Whether a connection attempt timed out.
+    #[must_use]
+    pub fn is_connect_timeout(&self) -> bool {
+        self.fault == Fault::ConnectTimeout
     }
 
     /// A remedy that is more specific than the error code's.

@@ -300,7 +300,8 @@ fn every_state_has_its_verdict_and_none_is_healthy_while_messages_fail() {
         world.probe.be_quiet(false);
         if state.fails {
             world.probe.await_failures(3);
-            assert!(state.is_told(&world.look()), "{}: it stays so", state.name);
+            let status = world.look();
+            assert!(state.is_told(&status), "{}: it stays so: {status:#}", state.name);
         }
         (state.leave)(&world);
         world.await_health(state.name);
