@@ -166,6 +166,12 @@ export class Chat extends EventTarget {
     });
     this.contacts.forgetPresence();
     this.#historyAsked = [];
+    // First: a contact asks for the name once, as soon as this account sends it anything.
+    if (this.#profileName) {
+      const usermap = { [this.#session.me]: { nickName: this.#profileName } };
+      this.#wish(Command.NODES, { ntype: NodesKind.CHANGE_PROFILE, usermap });
+      this.#profileName = null;
+    }
     // With the same ids: what was stored before the connection broke is not stored a second time.
     for (const { address, message } of this.#unanswered.values()) this.#sendMessage(address, message);
     this.#wish(Command.OFFLINE);
@@ -176,11 +182,6 @@ export class Chat extends EventTarget {
     this.#business(Business.ROSTER);
     this.#business(Business.BLOCKED_LIST);
     this.rooms.list();
-    if (this.#profileName) {
-      const usermap = { [this.#session.me]: { nickName: this.#profileName } };
-      this.#wish(Command.NODES, { ntype: NodesKind.CHANGE_PROFILE, usermap });
-      this.#profileName = null;
-    }
     this.#wish(Command.BROADCAST_PRESENCE, { subStatus: Presence.ASKS, show: 0, status: this.status });
     this.#askProfiles(this.contacts.addresses);
     // What was said on other devices while this one was away.
