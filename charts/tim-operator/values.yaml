@@ -70,9 +70,36 @@ podDisruptionBudget:
   enabled: true
 
 serviceMonitor:
-  # -- Create a ServiceMonitor. Requires the Prometheus Operator CRDs.
+  # -- Create a ServiceMonitor that scrapes the operator. Requires the Prometheus Operator CRDs.
   enabled: false
   labels: {}
+
+podMonitor:
+  # -- Create a PodMonitor that scrapes the nodes in the watched namespaces. Requires the Prometheus Operator CRDs.
+  enabled: false
+  labels: {}
+  # -- The endpoint's tlsConfig. If set, all nodes are scraped over HTTPS.
+  tlsConfig: {}
+
+prometheusRule:
+  # -- Create a PrometheusRule from files/monitoring/alerts.yaml. Requires the Prometheus Operator CRDs.
+  enabled: false
+  labels: {}
+  # -- Labels added to every alert.
+  alertLabels: {}
+  # -- URL of your copy of docs/how-to/alerts.md. Adds a runbook_url annotation to every alert.
+  runbookUrl: ""
+  # -- Overrides by alert name: enabled, threshold, for and labels.
+  alerts: {}
+
+grafanaDashboard:
+  # -- Create a ConfigMap from files/monitoring/dashboard.json for Grafana's dashboard sidecar.
+  enabled: false
+  # -- Namespace of the ConfigMap. Defaults to the release namespace.
+  namespace: ""
+  # -- Labels that the sidecar selects. Defaults to grafana_dashboard: "1".
+  labels: {}
+  annotations: {}
 
 podLabels: {}
 podAnnotations: {}

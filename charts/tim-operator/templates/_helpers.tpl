@@ -28,6 +28,13 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- if .Values.watchNamespaces }}{{ join "," .Values.watchNamespaces }}{{ else if eq .Values.rbac.scope "namespaced" }}{{ .Release.Namespace }}{{ end }}
 {{- end }}
 
+{{- /* Fails, naming .value, if the Prometheus Operator's CRDs are missing. */ -}}
+{{- define "tim-operator.requirePrometheusOperator" -}}
+{{- if not (.root.Capabilities.APIVersions.Has "monitoring.coreos.com/v1") -}}
+{{- fail (printf "%s needs the CRDs of the Prometheus Operator (monitoring.coreos.com/v1), which this Kubernetes cluster does not have" .value) -}}
+{{- end -}}
+{{- end }}
+
 {{- /* Merges .patch into .base in place. Maps merge by key, and null removes a key. Lists merge by name if every item
        of both has one; other lists are replaced. */ -}}
 {{- define "tim-operator.merge" -}}

@@ -1,7 +1,7 @@
 {{- /* Every value of the chart, by its section. values.schema.json says the same with types; a test compares the two.
        The schema leaves unknown names to this file, since its own refusal cannot say which name was meant. */ -}}
 {{- define "tim-operator.values" -}}
-values: [global, enabled, image, nodeImage, replicas, crds, rbac, watchNamespaces, serviceAccount, concurrency, log, telemetry, extraEnv, platformAssignsIds, resources, podDisruptionBudget, serviceMonitor, podLabels, podAnnotations, nodeSelector, tolerations, affinity, priorityClassName, overlay]
+values: [global, enabled, image, nodeImage, replicas, crds, rbac, watchNamespaces, serviceAccount, concurrency, log, telemetry, extraEnv, platformAssignsIds, resources, podDisruptionBudget, serviceMonitor, podMonitor, prometheusRule, grafanaDashboard, podLabels, podAnnotations, nodeSelector, tolerations, affinity, priorityClassName, overlay]
 image: [registry, repository, tag, digest, pullPolicy, pullSecrets]
 crds: [install]
 rbac: [create, scope, aggregate]
@@ -10,6 +10,9 @@ log: [filter]
 telemetry: [otlpEndpoint]
 podDisruptionBudget: [enabled]
 serviceMonitor: [enabled, labels]
+podMonitor: [enabled, labels, tlsConfig]
+prometheusRule: [enabled, labels, alertLabels, runbookUrl, alerts]
+grafanaDashboard: [enabled, namespace, labels, annotations]
 overlay: [deployment, service, podDisruptionBudget]
 {{- end }}
 
@@ -36,12 +39,17 @@ overlay: [deployment, service, podDisruptionBudget]
   {{- $prefix := "" -}}
   {{- $given := $values -}}
   {{- if ne $section "values" }}{{ $prefix = printf "%s." $section }}{{ $given = get $values $section | default dict }}{{ end -}}
-  {{- range $name, $_ := $given -}}
-    {{- if not (has $name $known) -}}
-      {{- $try := printf ". Known: %s" (join ", " $known) -}}
-      {{- with include "tim-operator.nearest" (dict "word" $name "known" $known) }}{{ $try = printf "; did you mean %s%s?" $prefix . }}{{ end -}}
-      {{- fail (printf "TIM-C101 %s%s is not a value of the chart tim-operator%s Nothing was changed." $prefix $name $try) -}}
-    {{- end -}}
+  {{- include "tim-operator.checkNames" (dict "prefix" $prefix "given" $given "known" $known) -}}
+{{- end -}}
+{{- end }}
+
+{{- /* Fails if a key of .given is not in .known. .prefix is the path of .given in the values. */ -}}
+{{- define "tim-operator.checkNames" -}}
+{{- range $name, $_ := .given -}}
+  {{- if not (has $name $.known) -}}
+    {{- $try := printf ". Known: %s" (join ", " $.known) -}}
+    {{- with include "tim-operator.nearest" (dict "word" $name "known" $.known) }}{{ $try = printf "; did you mean %s%s?" $.prefix . }}{{ end -}}
+    {{- fail (printf "TIM-C101 %s%s is not a value of the chart tim-operator%s Nothing was changed." $.prefix $name $try) -}}
   {{- end -}}
 {{- end -}}
 {{- end }}

@@ -1,7 +1,5 @@
 {{- if .Values.serviceMonitor.enabled }}
-{{- if not (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1") }}
-{{- fail "serviceMonitor.enabled needs the CRDs of the Prometheus Operator (monitoring.coreos.com/v1), which this Kubernetes cluster does not have" }}
-{{- end }}
+{{- include "tim-operator.requirePrometheusOperator" (dict "root" . "value" "serviceMonitor.enabled") }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:

@@ -1,0 +1,275 @@
+# Prometheus alert rules for TimCluster: a plain rules file, and the source of the chart's PrometheusRule.
+# docs/how-to/monitoring.md lists the target labels that they need.
+# An expression that ends in "> NUMBER" or "< NUMBER" has a threshold that chart values can override.
+groups:
+- name: tim-node
+  rules:
+  - alert: TimClusterUnavailable
+    expr: |-
+      count by (namespace, timcluster) (up{job="tim-node"})
+      unless count by (namespace, timcluster) (tim_member_count{job="tim-node", tim_member_state="serving"} != 0)
+    for: 2m
+    labels: {severity: critical}
+    annotations:
+      summary: No node is serving.
+      description: No node of {{ $labels.namespace }}/{{ $labels.timcluster }} is both reachable and serving clients.
+      runbook: docs/how-to/alerts.md#timclusterunavailable
+
+  - alert: TimNodeDown
+    expr: max by (namespace, timcluster, pod) (up{job="tim-node"}) == 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: A node is unreachable.
+      description: Prometheus cannot scrape {{ $labels.namespace }}/{{ $labels.pod }}.
+      runbook: docs/how-to/alerts.md#timnodedown
+
+  - alert: TimNodeRestarting
+    expr: max by (namespace, timcluster, pod) (resets(process_uptime_seconds{job="tim-node"}[30m])) > 2
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: A node restarts repeatedly.
+      description: '{{ $labels.namespace }}/{{ $labels.pod }} restarted {{ $value }} times in 30 minutes.'
+      runbook: docs/how-to/alerts.md#timnoderestarting
+
+  - alert: TimMembershipSplit
+    expr: |-
+      count by (namespace, timcluster) (tim_member_count{job="tim-node", tim_member_state="serving"})
+      - min by (namespace, timcluster) (sum by (namespace, timcluster, pod) (tim_member_count{job="tim-node"})) > 0
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: Running nodes cannot reach each other.
+      description: A node of {{ $labels.namespace }}/{{ $labels.timcluster }} is missing {{ $value }} running nodes from its member list.
+      runbook: docs/how-to/alerts.md#timmembershipsplit
+
+  - alert: TimDrainStuck
+    expr: max by (namespace, timcluster, pod) (tim_drain_session_remaining{job="tim-node"}) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: A drain does not finish.
+      description: '{{ $labels.namespace }}/{{ $labels.pod }} is draining and still has {{ $value }} sessions.'
+      runbook: docs/how-to/alerts.md#timdrainstuck
+
+  - alert: TimSessionsNearLimit
+    expr: max by (namespace, timcluster, pod) (tim_session_count{job="tim-node"} / tim_session_limit{job="tim-node"}) > 0.8
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: A node is close to its connection limit.
+      description: '{{ $labels.namespace }}/{{ $labels.pod }} is at {{ $value | humanizePercentage }} of limits.connections_max.'
+      runbook: docs/how-to/alerts.md#timsessionsnearlimit
+
+  - alert: TimSessionsUnregistered
+    expr: |-
+      max by (namespace, timcluster, pod) (tim_session_unregistered_count{job="tim-node"} / tim_session_count{job="tim-node"})
+      > 0.05
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Sessions are missing from the presence registry.
+      description: '{{ $value | humanizePercentage }} of the sessions on {{ $labels.namespace }}/{{ $labels.pod }} are not registered.'
+      runbook: docs/how-to/alerts.md#timsessionsunregistered
+
+  - alert: TimLoginErrors
+    expr: |-
+      sum by (namespace, timcluster) (rate(tim_login_duration_seconds_count{job="tim-node", tim_login_outcome=~"busy|failed"}[5m]))
+      / sum by (namespace, timcluster) (rate(tim_login_duration_seconds_count{job="tim-node"}[5m])) > 0.05
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: Logins fail with server errors.
+      description: '{{ $value | humanizePercentage }} of the logins to {{ $labels.namespace }}/{{ $labels.timcluster }} fail because of overload or an unavailable dependency.'
+      runbook: docs/how-to/alerts.md#timloginerrors
+
+  - alert: TimMessageErrors
+    expr: |-
+      sum by (namespace, timcluster) (
+        rate(tim_message_rejected_total{job="tim-node", error_type=~"storage_.+|database_.+|fence_refused|node_overloaded"}[5m])
+      ) / sum by (namespace, timcluster) (
+        rate(tim_message_accepted_total{job="tim-node"}[5m]) or rate(tim_message_rejected_total{job="tim-node"}[5m])
+      ) > 0.01
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: Messages fail with server errors.
+      description: '{{ $value | humanizePercentage }} of the messages sent to {{ $labels.namespace }}/{{ $labels.timcluster }} fail because of overload or a database error.'
+      runbook: docs/how-to/alerts.md#timmessageerrors
+
+  - alert: TimSendLatencyHigh
+    expr: |-
+      histogram_quantile(0.99,
+        sum by (namespace, timcluster, le) (rate(tim_message_ack_duration_seconds_bucket{job="tim-node"}[5m]))
+      ) > 0.5
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: Send latency is high.
+      description: The p99 send latency of {{ $labels.namespace }}/{{ $labels.timcluster }} is {{ $value | humanizeDuration }}.
+      runbook: docs/how-to/alerts.md#timsendlatencyhigh
+
+  - alert: TimRedeliveriesHigh
+    # label_replace makes the two label sets differ, so that `or` keeps both.
+    expr: |-
+      sum by (namespace, timcluster) (rate(tim_message_redelivered_total{job="tim-node"}[5m]))
+      / sum by (namespace, timcluster) (
+        rate(tim_message_delivered_total{job="tim-node"}[5m])
+        or label_replace(rate(tim_message_redelivered_total{job="tim-node"}[5m]), "resent", "true", "", "")
+      ) > 0.2
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Clients do not confirm deliveries.
+      description: '{{ $value | humanizePercentage }} of the deliveries in {{ $labels.namespace }}/{{ $labels.timcluster }} are resends.'
+      runbook: docs/how-to/alerts.md#timredeliverieshigh
+
+  - alert: TimQueueNearLimit
+    expr: |-
+      max by (namespace, timcluster, pod, tim_queue_name) (tim_queue_length{job="tim-node"} / tim_queue_limit{job="tim-node"})
+      > 0.8
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: A queue is almost full.
+      description: The {{ $labels.tim_queue_name }} queue of {{ $labels.namespace }}/{{ $labels.pod }} is {{ $value | humanizePercentage }} full.
+      runbook: docs/how-to/alerts.md#timqueuenearlimit
+
+  - alert: TimDatabaseUnreachable
+    expr: count by (namespace, timcluster, tim_database_name) (tim_database_reachable_ratio{job="tim-node"} == 0) > 0
+    for: 2m
+    labels: {severity: critical}
+    annotations:
+      summary: A database is unavailable.
+      description: Database {{ $labels.tim_database_name }} is unavailable to {{ $value }} nodes of {{ $labels.namespace }}/{{ $labels.timcluster }}.
+      runbook: docs/how-to/alerts.md#timdatabaseunreachable
+
+  - alert: TimCommitLatencyHigh
+    expr: |-
+      histogram_quantile(0.99,
+        sum by (namespace, timcluster, tim_database_name, le) (rate(tim_storage_commit_duration_seconds_bucket{job="tim-node"}[5m]))
+      ) > 0.25
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: Database commits are slow.
+      description: The p99 commit latency of database {{ $labels.tim_database_name }} in {{ $labels.namespace }}/{{ $labels.timcluster }} is {{ $value | humanizeDuration }}.
+      runbook: docs/how-to/alerts.md#timcommitlatencyhigh
+
+  - alert: TimControlGroupNoLeader
+    expr: max by (namespace, timcluster) (tim_control_leader_ratio{job="tim-node"}) == 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The control group (Raft) has no leader.
+      description: '{{ $labels.namespace }}/{{ $labels.timcluster }} cannot change its partition map. Chat continues.'
+      runbook: docs/how-to/alerts.md#timcontrolgroupnoleader
+
+  - alert: TimRepartitionStalled
+    # Phases: 1 preparing, 2 copying.
+    expr: |-
+      max by (namespace, timcluster) (changes(tim_repartition_rows_copied{job="tim-node"}[5m])) == 0
+      and (max by (namespace, timcluster) (tim_repartition_phase_ratio{job="tim-node"}) >= 1) <= 2
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: A repartition copies no rows.
+      description: The repartition of {{ $labels.namespace }}/{{ $labels.timcluster }} makes no progress while preparing or copying.
+      runbook: docs/how-to/alerts.md#timrepartitionstalled
+
+  - alert: TimRepartitionCutoverDelayed
+    # Phases: 3 catching up, 4 verifying, 5 cutting over.
+    expr: (max by (namespace, timcluster) (tim_repartition_phase_ratio{job="tim-node"}) >= 3) <= 5
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: A repartition does not complete its cutover.
+      description: The repartition of {{ $labels.namespace }}/{{ $labels.timcluster }} is still catching up, verifying or cutting over.
+      runbook: docs/how-to/alerts.md#timrepartitioncutoverdelayed
+
+  - alert: TimRepartitionMismatch
+    expr: max by (namespace, timcluster) (max_over_time(tim_repartition_verify_mismatches{job="tim-node"}[1h])) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: A repartition failed verification.
+      description: Source and target in {{ $labels.namespace }}/{{ $labels.timcluster }} differed in {{ $value }} verifications.
+      runbook: docs/how-to/alerts.md#timrepartitionmismatch
+
+  - alert: TimWebhookErrors
+    expr: |-
+      sum by (namespace, timcluster) (rate(tim_webhook_duration_seconds_count{job="tim-node", tim_webhook_outcome="failed"}[5m]))
+      / sum by (namespace, timcluster) (rate(tim_webhook_duration_seconds_count{job="tim-node"}[5m])) > 0.25
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: Webhook requests fail.
+      description: '{{ $value | humanizePercentage }} of the webhook requests of {{ $labels.namespace }}/{{ $labels.timcluster }} fail.'
+      runbook: docs/how-to/alerts.md#timwebhookerrors
+
+  - alert: TimWebhookBacklog
+    expr: max by (namespace, timcluster) (tim_webhook_lag_seconds{job="tim-node"}) > 600
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Webhook delivery lags.
+      description: The oldest queued webhook event of {{ $labels.namespace }}/{{ $labels.timcluster }} is {{ $value | humanizeDuration }} old.
+      runbook: docs/how-to/alerts.md#timwebhookbacklog
+
+  - alert: TimWebhookEventsDropped
+    # The series first appears with a non-zero value, which increase() alone would miss.
+    expr: |-
+      sum by (namespace, timcluster) (
+        (
+          tim_webhook_events_total{job="tim-node", tim_webhook_outcome="dropped"}
+          unless last_over_time(tim_webhook_events_total{job="tim-node", tim_webhook_outcome="dropped"}[1h] offset 15m)
+        ) or increase(tim_webhook_events_total{job="tim-node", tim_webhook_outcome="dropped"}[15m])
+      ) > 0
+    labels: {severity: critical}
+    annotations:
+      summary: Webhook events are being lost.
+      description: '{{ $labels.namespace }}/{{ $labels.timcluster }} dropped about {{ $value | printf "%.0f" }} webhook events in 15 minutes.'
+      runbook: docs/how-to/alerts.md#timwebhookeventsdropped
+
+  - alert: TimCertificateExpiring
+    expr: |-
+      (min by (namespace, timcluster, tim_certificate_purpose) (tim_certificate_not_after_seconds{job="tim-node"}) - time())
+      / 86400 < 14
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: A certificate expires soon.
+      description: The {{ $labels.tim_certificate_purpose }} certificate of {{ $labels.namespace }}/{{ $labels.timcluster }} has {{ $value | printf "%.1f" }} days left.
+      runbook: docs/how-to/alerts.md#timcertificateexpiring
+
+  - alert: TimCertificateExpiryImminent
+    expr: |-
+      (min by (namespace, timcluster, tim_certificate_purpose) (tim_certificate_not_after_seconds{job="tim-node"}) - time())
+      / 86400 < 2
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: A certificate is about to expire, or has expired.
+      description: The {{ $labels.tim_certificate_purpose }} certificate of {{ $labels.namespace }}/{{ $labels.timcluster }} has {{ $value | printf "%.1f" }} days left.
+      runbook: docs/how-to/alerts.md#timcertificateexpiryimminent
+- name: tim-operator
+  rules:
+  - alert: TimOperatorNoLeader
+    expr: |-
+      max by (namespace) (tim_operator_leader_ratio{job="tim-operator"}) == 0
+      or max by (namespace) (absent(tim_operator_leader_ratio{job="tim-operator"}))
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: No operator replica is the leader.
+      description: Changes to TimClusters are not applied and certificates are not renewed. Running nodes are unaffected.
+      runbook: docs/how-to/alerts.md#timoperatornoleader
+
+  - alert: TimOperatorReconcileErrors
+    expr: max by (namespace) (tim_operator_backoff_object_count{job="tim-operator"}) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Reconciliation keeps failing.
+      description: The operator in {{ $labels.namespace }} cannot reconcile {{ $value }} objects.
+      runbook: docs/how-to/alerts.md#timoperatorreconcileerrors
