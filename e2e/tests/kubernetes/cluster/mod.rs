@@ -1,5 +1,6 @@
 //! TimClusters, each in a namespace of its own; several at once.
 
+mod autoscaling;
 mod certificates;
 mod chatting;
 mod coexistence;
