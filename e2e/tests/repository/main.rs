@@ -3,3 +3,4 @@
 mod effects;
 mod error_codes;
 mod generated_files;
+mod monitoring;

@@ -1,0 +1,490 @@
+# Unit tests of the alert rules: promtool test rules alerts.test.yaml
+# Each check lists all firing alerts. The cluster "ok" stays just short of the thresholds.
+rule_files: [../../../../charts/tim-operator/files/monitoring/alerts.yaml]
+evaluation_interval: 1m
+tests:
+- name: one node is down, then all
+  interval: 1m
+  input_series:
+  - series: 'up{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 1x9 0x9
+  - series: 'up{job="tim-node", namespace="n", timcluster="chat", pod="chat-1"}'
+    values: 0x19
+  - series: 'tim_member_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_member_state="serving"}'
+    values: 1x9 stale
+  promql_expr_test:
+  - expr: &node sum without (alertstate, severity) (ALERTS{alertstate="firing", alertname!~"TimOperator.+"})
+    eval_time: 4m
+    exp_samples: []
+  - expr: *node
+    eval_time: 5m
+    exp_samples:
+    - {labels: '{alertname="TimNodeDown", namespace="n", timcluster="chat", pod="chat-1"}', value: 1}
+  - expr: *node
+    eval_time: 12m
+    exp_samples:
+    - {labels: '{alertname="TimNodeDown", namespace="n", timcluster="chat", pod="chat-1"}', value: 1}
+    - {labels: '{alertname="TimClusterUnavailable", namespace="n", timcluster="chat"}', value: 1}
+
+- name: the only node runs but does not serve
+  interval: 1m
+  input_series:
+  - series: 'up{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 1x5
+  - series: 'tim_member_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_member_state="serving"}'
+    values: 0x5
+  - series: 'tim_member_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_member_state="joining"}'
+    values: 1x5
+  promql_expr_test:
+  - expr: *node
+    eval_time: 2m
+    exp_samples:
+    - {labels: '{alertname="TimClusterUnavailable", namespace="n", timcluster="chat"}', value: 1}
+
+- name: restarts
+  interval: 1m
+  input_series:
+  - series: 'process_uptime_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 90 5 65 5 65 5 65
+  - series: 'process_uptime_seconds{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 90 5 65 5 65 125 185
+  promql_expr_test:
+  - expr: *node
+    eval_time: 6m
+    exp_samples:
+    - {labels: '{alertname="TimNodeRestarting", namespace="n", timcluster="chat", pod="chat-0"}', value: 1}
+
+- name: a partition into equal halves
+  interval: 1m
+  input_series:
+  - series: 'tim_member_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_member_state="serving"}'
+    values: 1x5
+  - series: 'tim_member_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-1", tim_member_state="serving"}'
+    values: 1x5
+  promql_expr_test:
+  - expr: *node
+    eval_time: 5m
+    exp_samples:
+    - {labels: '{alertname="TimMembershipSplit", namespace="n", timcluster="chat"}', value: 1}
+
+- name: a drain that never ends
+  interval: 1m
+  input_series:
+  - series: 'tim_drain_session_remaining{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 3x15
+  promql_expr_test:
+  - expr: *node
+    eval_time: 14m
+    exp_samples: []
+  - expr: *node
+    eval_time: 15m
+    exp_samples:
+    - {labels: '{alertname="TimDrainStuck", namespace="n", timcluster="chat", pod="chat-0"}', value: 1}
+
+- name: sessions
+  interval: 1m
+  input_series:
+  - series: 'tim_session_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 81x10
+  - series: 'tim_session_limit{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 100x10
+  - series: 'tim_session_unregistered_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 5x10
+  - series: 'tim_session_count{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 79x10
+  - series: 'tim_session_limit{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 100x10
+  - series: 'tim_session_unregistered_count{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 3x10
+  promql_expr_test:
+  - expr: *node
+    eval_time: 10m
+    exp_samples:
+    - {labels: '{alertname="TimSessionsNearLimit", namespace="n", timcluster="chat", pod="chat-0"}', value: 1}
+    - {labels: '{alertname="TimSessionsUnregistered", namespace="n", timcluster="chat", pod="chat-0"}', value: 1}
+
+- name: login errors, but not wrong passwords
+  interval: 1m
+  input_series:
+  - series: 'tim_login_duration_seconds_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_login_outcome="accepted"}'
+    values: 0+94x15
+  - series: 'tim_login_duration_seconds_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_login_outcome="busy"}'
+    values: 0+3x15
+  - series: 'tim_login_duration_seconds_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_login_outcome="failed"}'
+    values: 0+3x15
+  - series: 'tim_login_duration_seconds_count{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", tim_login_outcome="refused"}'
+    values: 0+100x15
+  - series: 'tim_login_duration_seconds_count{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", tim_login_outcome="failed"}'
+    values: 0+4x15
+  promql_expr_test:
+  - expr: *node
+    eval_time: 15m
+    exp_samples:
+    - {labels: '{alertname="TimLoginErrors", namespace="n", timcluster="chat"}', value: 1}
+
+- name: message errors, but not client errors
+  interval: 1m
+  input_series:
+  - series: 'tim_message_accepted_total{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", messaging_destination_template="direct"}'
+    values: 0+980x10
+  - series: 'tim_message_rejected_total{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", error_type="node_overloaded"}'
+    values: 0+20x10
+  - series: 'tim_message_accepted_total{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", messaging_destination_template="direct"}'
+    values: 0+900x10
+  - series: 'tim_message_rejected_total{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", error_type="not_friends"}'
+    values: 0+95x10
+  - series: 'tim_message_rejected_total{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", error_type="storage_timeout"}'
+    values: 0+5x10
+  promql_expr_test:
+  - expr: *node
+    eval_time: 10m
+    exp_samples:
+    - {labels: '{alertname="TimMessageErrors", namespace="n", timcluster="chat"}', value: 1}
+
+- name: no message was ever accepted
+  interval: 1m
+  input_series:
+  - series: 'tim_message_rejected_total{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", error_type="storage_unavailable"}'
+    values: 0+20x10
+  promql_expr_test:
+  - expr: *node
+    eval_time: 10m
+    exp_samples:
+    - {labels: '{alertname="TimMessageErrors", namespace="n", timcluster="chat"}', value: 1}
+
+- name: latency
+  interval: 1m
+  input_series:
+  - series: 'tim_message_ack_duration_seconds_bucket{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", le="0.5"}'
+    values: 0+980x15
+  - series: 'tim_message_ack_duration_seconds_bucket{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", le="1"}'
+    values: 0+1000x15
+  - series: 'tim_message_ack_duration_seconds_bucket{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", le="+Inf"}'
+    values: 0+1000x15
+  - series: 'tim_message_ack_duration_seconds_bucket{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", le="0.5"}'
+    values: 0+995x15
+  - series: 'tim_message_ack_duration_seconds_bucket{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", le="1"}'
+    values: 0+1000x15
+  - series: 'tim_message_ack_duration_seconds_bucket{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", le="+Inf"}'
+    values: 0+1000x15
+  - series: 'tim_storage_commit_duration_seconds_bucket{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_database_name="d0", le="0.25"}'
+    values: 0+980x15
+  - series: 'tim_storage_commit_duration_seconds_bucket{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_database_name="d0", le="0.5"}'
+    values: 0+1000x15
+  - series: 'tim_storage_commit_duration_seconds_bucket{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_database_name="d0", le="+Inf"}'
+    values: 0+1000x15
+  - series: 'tim_storage_commit_duration_seconds_bucket{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_database_name="d1", le="0.25"}'
+    values: 0+995x15
+  - series: 'tim_storage_commit_duration_seconds_bucket{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_database_name="d1", le="0.5"}'
+    values: 0+1000x15
+  - series: 'tim_storage_commit_duration_seconds_bucket{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_database_name="d1", le="+Inf"}'
+    values: 0+1000x15
+  promql_expr_test:
+  - expr: *node
+    eval_time: 15m
+    exp_samples:
+    - {labels: '{alertname="TimSendLatencyHigh", namespace="n", timcluster="chat"}', value: 1}
+    - {labels: '{alertname="TimCommitLatencyHigh", namespace="n", timcluster="chat", tim_database_name="d0"}', value: 1}
+
+- name: resends
+  interval: 1m
+  input_series:
+  - series: 'tim_message_delivered_total{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0+79x20
+  - series: 'tim_message_redelivered_total{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0+21x20
+  - series: 'tim_message_delivered_total{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 0+81x20
+  - series: 'tim_message_redelivered_total{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 0+19x20
+  promql_expr_test:
+  - expr: *node
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="TimRedeliveriesHigh", namespace="n", timcluster="chat"}', value: 1}
+
+- name: no delivery was ever confirmed
+  interval: 1m
+  input_series:
+  - series: 'tim_message_redelivered_total{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0+5x20
+  promql_expr_test:
+  - expr: *node
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="TimRedeliveriesHigh", namespace="n", timcluster="chat"}', value: 1}
+
+- name: queues
+  interval: 1m
+  input_series:
+  - series: 'tim_queue_length{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_queue_name="home"}'
+    values: 81x5
+  - series: 'tim_queue_limit{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_queue_name="home"}'
+    values: 100x5
+  - series: 'tim_queue_length{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_queue_name="engine"}'
+    values: 500x5
+  - series: 'tim_queue_length{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", tim_queue_name="home"}'
+    values: 79x5
+  - series: 'tim_queue_limit{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", tim_queue_name="home"}'
+    values: 100x5
+  promql_expr_test:
+  - expr: *node
+    eval_time: 5m
+    exp_samples:
+    - {labels: '{alertname="TimQueueNearLimit", namespace="n", timcluster="chat", pod="chat-0", tim_queue_name="home"}', value: 1}
+
+- name: one node loses one database
+  interval: 1m
+  input_series:
+  - series: 'tim_database_reachable_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_database_name="d0"}'
+    values: 0x2
+  - series: 'tim_database_reachable_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-1", tim_database_name="d0"}'
+    values: 1x2
+  - series: 'tim_database_reachable_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_database_name="d1"}'
+    values: 1x2
+  promql_expr_test:
+  - expr: *node
+    eval_time: 1m
+    exp_samples: []
+  - expr: *node
+    eval_time: 2m
+    exp_samples:
+    - {labels: '{alertname="TimDatabaseUnreachable", namespace="n", timcluster="chat", tim_database_name="d0"}', value: 1}
+
+- name: no Raft leader
+  interval: 1m
+  input_series:
+  - series: 'tim_control_leader_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0x5
+  - series: 'tim_control_leader_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-1"}'
+    values: 0x5
+  - series: 'tim_control_leader_ratio{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 1x5
+  promql_expr_test:
+  - expr: *node
+    eval_time: 5m
+    exp_samples:
+    - {labels: '{alertname="TimControlGroupNoLeader", namespace="n", timcluster="chat"}', value: 1}
+
+- name: copying stops
+  interval: 1m
+  input_series:
+  - series: 'tim_repartition_phase_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 2x25
+  - series: 'tim_repartition_rows_copied{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0+10x5 50x20
+  - series: 'tim_repartition_phase_ratio{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 0x25
+  - series: 'tim_repartition_rows_copied{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 0x25
+  promql_expr_test:
+  - expr: *node
+    eval_time: 15m
+    exp_samples: []
+  - expr: *node
+    eval_time: 25m
+    exp_samples:
+    - {labels: '{alertname="TimRepartitionStalled", namespace="n", timcluster="chat"}', value: 1}
+
+- name: the cutover is retried for an hour
+  interval: 1m
+  input_series:
+  - series: 'tim_repartition_phase_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 3x19 4x19 5 3x19 4
+  - series: 'tim_repartition_rows_copied{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 50x61
+  - series: 'tim_repartition_phase_ratio{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 6x61
+  - series: 'tim_repartition_rows_copied{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 50x61
+  promql_expr_test:
+  - expr: *node
+    eval_time: 59m
+    exp_samples: []
+  - expr: *node
+    eval_time: 61m
+    exp_samples:
+    - {labels: '{alertname="TimRepartitionCutoverDelayed", namespace="n", timcluster="chat"}', value: 1}
+
+- name: a mismatch stays visible after the repartition has ended
+  interval: 1m
+  input_series:
+  - series: 'tim_repartition_verify_mismatches{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0 1 0x65
+  promql_expr_test:
+  - expr: *node
+    eval_time: 30m
+    exp_samples:
+    - {labels: '{alertname="TimRepartitionMismatch", namespace="n", timcluster="chat"}', value: 1}
+  - expr: *node
+    eval_time: 65m
+    exp_samples: []
+
+- name: a failing webhook endpoint
+  interval: 1m
+  input_series:
+  - series: 'tim_webhook_duration_seconds_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_webhook_outcome="failed"}'
+    values: 0+1x20
+  - series: 'tim_webhook_lag_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0+60x20
+  - series: 'tim_webhook_duration_seconds_count{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", tim_webhook_outcome="failed"}'
+    values: 0+2x20
+  - series: 'tim_webhook_duration_seconds_count{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", tim_webhook_outcome="accepted"}'
+    values: 0+8x20
+  - series: 'tim_webhook_lag_seconds{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 590x20
+  promql_expr_test:
+  - expr: *node
+    eval_time: 12m
+    exp_samples:
+    - {labels: '{alertname="TimWebhookErrors", namespace="n", timcluster="chat"}', value: 1}
+  - expr: *node
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="TimWebhookErrors", namespace="n", timcluster="chat"}', value: 1}
+    - {labels: '{alertname="TimWebhookBacklog", namespace="n", timcluster="chat"}', value: 1}
+
+- name: the first and a later drop, but not a gap in the scrapes
+  interval: 1m
+  input_series:
+  - series: 'tim_webhook_events_total{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_webhook_outcome="dropped"}'
+    values: _x4 7x19 stale _x9 7x25 9x5
+  - series: 'tim_webhook_events_total{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_webhook_outcome="accepted"}'
+    values: 0+10x65
+  promql_expr_test:
+  - expr: *node
+    eval_time: 5m
+    exp_samples:
+    - {labels: '{alertname="TimWebhookEventsDropped", namespace="n", timcluster="chat"}', value: 1}
+  - expr: *node
+    eval_time: 22m
+    exp_samples: []
+  - expr: *node
+    eval_time: 36m
+    exp_samples: []
+  - expr: *node
+    eval_time: 62m
+    exp_samples:
+    - {labels: '{alertname="TimWebhookEventsDropped", namespace="n", timcluster="chat"}', value: 1}
+
+- name: certificates with 1, 13 and 15 days left
+  interval: 1m
+  input_series:
+  - series: 'tim_certificate_not_after_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_certificate_purpose="client"}'
+    values: 86400x15
+  - series: 'tim_certificate_not_after_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_certificate_purpose="admin"}'
+    values: 1123200x15
+  - series: 'tim_certificate_not_after_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_certificate_purpose="peer"}'
+    values: 1296000x15
+  promql_expr_test:
+  - expr: *node
+    eval_time: 15m
+    exp_samples:
+    - {labels: '{alertname="TimCertificateExpiryImminent", namespace="n", timcluster="chat", tim_certificate_purpose="client"}', value: 1}
+    - {labels: '{alertname="TimCertificateExpiring", namespace="n", timcluster="chat", tim_certificate_purpose="client"}', value: 1}
+    - {labels: '{alertname="TimCertificateExpiring", namespace="n", timcluster="chat", tim_certificate_purpose="admin"}', value: 1}
+
+- name: no operator is running
+  interval: 1m
+  input_series:
+  - series: 'tim_session_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0x10
+  promql_expr_test:
+  - expr: &operator sum without (alertstate, severity) (ALERTS{alertstate="firing", alertname=~"TimOperator.+"})
+    eval_time: 9m
+    exp_samples: []
+  - expr: *operator
+    eval_time: 10m
+    exp_samples:
+    - {labels: '{alertname="TimOperatorNoLeader"}', value: 1}
+
+- name: only standbys are running
+  interval: 1m
+  input_series:
+  - series: 'tim_operator_leader_ratio{job="tim-operator", namespace="ops", pod="a"}'
+    values: 0x10
+  - series: 'tim_operator_leader_ratio{job="tim-operator", namespace="ops", pod="b"}'
+    values: 0x10
+  promql_expr_test:
+  - expr: *operator
+    eval_time: 10m
+    exp_samples:
+    - {labels: '{alertname="TimOperatorNoLeader", namespace="ops"}', value: 1}
+
+- name: reconciliation fails
+  interval: 1m
+  input_series:
+  - series: 'tim_operator_leader_ratio{job="tim-operator", namespace="ops", pod="a"}'
+    values: 1x15
+  - series: 'tim_operator_backoff_object_count{job="tim-operator", namespace="ops", pod="a"}'
+    values: 1x15
+  promql_expr_test:
+  - expr: *operator
+    eval_time: 14m
+    exp_samples: []
+  - expr: *operator
+    eval_time: 15m
+    exp_samples:
+    - {labels: '{alertname="TimOperatorReconcileErrors", namespace="ops"}', value: 1}
+
+# Minutes 5 to 12: chat-1 drains for five minutes and restarts. Minutes 14 to 21: chat-0 does, and the leaders change.
+# Minutes 25 to 29: chat-1 is scaled in. Minutes 30 to 62: a split.
+- name: nothing fires during a rolling update, a scale-in and a split
+  interval: 1m
+  input_series:
+  - series: 'up{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 1x18 0 0 1x48
+  - series: 'up{job="tim-node", namespace="n", timcluster="chat", pod="chat-1"}'
+    values: 1x9 0 0 1x17 stale
+  - series: 'tim_member_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_member_state="serving"}'
+    values: 2x4 1x7 2 1x4 stale _ 2x3 1x44
+  - series: 'tim_member_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_member_state="draining"}'
+    values: 0x4 1x4 0x3 1x4 stale _ 0x3 1x4 0x39
+  - series: 'tim_member_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-1", tim_member_state="serving"}'
+    values: 2x4 1x4 stale _ 1 2 1x6 2x3 1x4 stale
+  - series: 'tim_member_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-1", tim_member_state="draining"}'
+    values: 0x4 1x4 stale _ 0 0 1x4 0x5 1x4 stale
+  - series: 'process_uptime_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 900+60x18 stale _ 5+60x48
+  - series: 'tim_drain_session_remaining{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0x13 50-10x4 stale _ 0x48
+  - series: 'tim_session_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 50x13 50-10x4 stale _ 0 10x7 70x39
+  - series: 'tim_session_limit{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 100x18 stale _ 100x48
+  - series: 'tim_session_unregistered_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0x4 20 0x12 stale _ 0x48
+  - series: 'tim_login_duration_seconds_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_login_outcome="accepted"}'
+    values: 0+100x18 stale _ 0+100x48
+  - series: 'tim_login_duration_seconds_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_login_outcome="busy"}'
+    values: _x14 20+20x4 stale
+  - series: 'tim_message_accepted_total{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", messaging_destination_template="direct"}'
+    values: 0+1000x18 stale _ 0+1000x48
+  - series: 'tim_message_rejected_total{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", error_type="fence_refused"}'
+    values: _x56 1 30x12
+  - series: 'tim_database_reachable_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_database_name="d0"}'
+    values: 1x18 stale _ 0 1x47
+  - series: 'tim_control_leader_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 1x13 0x4 stale _ 0x4 1x43
+  - series: 'tim_control_leader_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-1"}'
+    values: 0x9 stale _ 0x2 1x9 0x4 stale
+  - series: 'tim_repartition_phase_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0x18 stale _ 0x8 1 2x19 3 4x4 5 6x4 0x6
+  - series: 'tim_repartition_rows_copied{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0x18 stale _ 0x9 10+10x19 200x11 0x6
+  - series: 'tim_repartition_verify_mismatches{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0x69
+  - series: 'tim_webhook_lag_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0x18 stale _ 120 0x47
+  - series: 'tim_certificate_not_after_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_certificate_purpose="peer"}'
+    values: 2592000x69
+  - series: 'tim_operator_leader_ratio{job="tim-operator", namespace="ops", pod="a"}'
+    values: 1x13 stale
+  - series: 'tim_operator_leader_ratio{job="tim-operator", namespace="ops", pod="b"}'
+    values: 0x14 1x54
+  - series: 'tim_operator_backoff_object_count{job="tim-operator", namespace="ops", pod="b"}'
+    values: _x15 1 1 0x52
+  promql_expr_test:
+  - expr: &ever count_over_time(ALERTS{alertstate="firing"}[2h])
+    eval_time: 69m
+    exp_samples: []
