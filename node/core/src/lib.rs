@@ -23,6 +23,7 @@
 //!
 //! The same machines run in the node and, with virtual time, in `tim-simulator`.
 
+pub mod authorisation;
 pub mod backlog;
 pub mod control;
 pub mod conversation;
