@@ -169,7 +169,7 @@ fn dump(config: &NodeConfig) -> ExitCode {
     reason = "the result of the command"
 )]
 fn admin_token(name: &str, role: Role) -> ExitCode {
-    let made = crate::admin::new_token(name, role);
+    let made = tim_node_admin::new_token(name, role);
     // The secret apart from what may be kept: the lines can go straight into the file.
     eprintln!(
         "Token for {name} (shown only once and not stored):\n{}\n",
@@ -190,7 +190,7 @@ fn admin_password(name: &str) -> ExitCode {
     if let Err(error) = read {
         return say(&reported(error.into()), EXIT_FAILED);
     }
-    match crate::accounts::hash_password(password.trim_end_matches(['\r', '\n'])) {
+    match tim_node_service::accounts::hash_password(password.trim_end_matches(['\r', '\n'])) {
         Ok(hash) => {
             print!("[[users]]\nname = \"{name}\"\npassword_hash = \"{hash}\"\n");
             ExitCode::SUCCESS

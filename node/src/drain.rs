@@ -3,10 +3,7 @@
 //! A drain is asked for by the operator, by `tim-node drain` before a container stops, or by the signal that ends the
 //! process; it lives as long as somebody asks again.
 
-use crate::board::{Effect as BoardEffect, Place};
-use crate::engine::Input;
 use crate::node::Node;
-use crate::session::{CloseReason, Input as SessionInput};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -14,6 +11,10 @@ use tim_catalogue::{Report, node as causes};
 use tim_cluster::membership::MemberState;
 use tim_core::drain::{Config, Drain, Effect, Event, Phase};
 use tim_core::id::SessionId;
+use tim_node_runtime::board::{Effect as BoardEffect, Place};
+use tim_node_runtime::clock;
+use tim_node_runtime::engine::Input;
+use tim_node_runtime::session::{CloseReason, Input as SessionInput};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
@@ -166,7 +167,7 @@ pub(crate) async fn run(node: Arc<Node>, mut inputs: DrainInputs) {
         progress: Progress::default(),
     };
     loop {
-        let now = crate::clock::now();
+        let now = clock::now();
         let wait = shell
             .machine
             .deadline()
@@ -230,7 +231,7 @@ impl Shell {
             self.machine = Drain::new(config);
         }
         self.progress.deadline_ms =
-            crate::clock::wall_ms().saturating_add(i64::try_from(config.deadline_ms).unwrap_or(i64::MAX));
+            clock::wall_ms().saturating_add(i64::try_from(config.deadline_ms).unwrap_or(i64::MAX));
         self.progress.leadership_handed_over = false;
         self.progress.membership_left = false;
         tracing::info!(tim.drain.id = asked.drain_id, "drain requested");
@@ -256,7 +257,7 @@ impl Shell {
 
     fn event(&mut self, event: Event) {
         let mut effects = Vec::new();
-        self.machine.handle(crate::clock::now(), event, &mut effects);
+        self.machine.handle(clock::now(), event, &mut effects);
         for effect in effects {
             self.effect(effect);
         }

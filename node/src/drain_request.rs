@@ -9,6 +9,7 @@ use std::time::Duration;
 use tim_cluster::tls::{Material, PeerIdentity, Trust};
 use tim_config::NodeConfig;
 use tim_core::id::NodeName;
+use tim_node_runtime::random;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -27,7 +28,7 @@ pub(crate) async fn ask(config: &NodeConfig, wait: bool, limit: Duration) -> any
         false => None,
     };
     let deadline = Instant::now() + limit;
-    let id = format!("local-{}", crate::random::number());
+    let id = format!("local-{}", random::number());
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
         let done = tokio::time::timeout(ANSWER_LIMIT, once(port, tls.as_ref(), &id, left))

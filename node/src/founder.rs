@@ -1,11 +1,11 @@
 //! What the control group asks of the databases: which group is the cluster's, and the map it begins with.
 
-use crate::databases::founding_map;
 use tim_cluster::control::{Founder, FounderError};
 use tim_config::NodeConfig;
 use tim_core::control::ControlState;
 use tim_core::id::{DatabaseName, NodeName, Term};
 use tim_core::map::PartitionMap;
+use tim_node_runtime::databases::founding_map;
 use tim_store::{Bootstrap, Database, Store, StoreError};
 
 /// The first database, and the fences of all.

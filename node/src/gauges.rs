@@ -1,9 +1,10 @@
 //! Metrics that are read when somebody asks for them.
 
-use crate::admin::{phase_word, resident_bytes};
 use crate::node::Node;
+use crate::status::{phase_word, resident_bytes};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
+use tim_node_runtime::clock;
 use tim_telemetry::{KeyValue, attribute, names, observe_f64, observe_u64};
 
 /// Values with their attributes.
@@ -71,7 +72,7 @@ pub(crate) fn register(node: &Arc<Node>) {
         node.started.elapsed().as_secs_f64()
     });
     seconds(node, &names::UNDELIVERED_AGE, |node| {
-        node.metrics.unconfirmed.age_seconds(crate::clock::now())
+        node.metrics.unconfirmed.age_seconds(clock::now())
     });
 }
 
@@ -83,7 +84,7 @@ fn seconds(node: &Arc<Node>, metric: &names::Metric, read: fn(&Node) -> f64) {
 }
 
 fn passwords(node: &Node) -> Readings {
-    let (own, others) = node.accounts.remembered.counts();
+    let (own, others) = node.service.accounts.remembered.counts();
     let of = |source: &'static str, count: u64| (count, vec![attribute(&names::PASSWORD_SOURCE, source)]);
     vec![of("node", own), of("owners", others)]
 }
@@ -162,7 +163,7 @@ fn repartition(node: &Arc<Node>) {
         &names::REPARTITION_ROWS_COPIED,
         one(node, |node| {
             let held = node.control.view().borrow().state.running().cloned();
-            held.map_or(0, |held| crate::admin::repartition(node, &held).rows_copied)
+            held.map_or(0, |held| crate::status::repartition(node, &held).rows_copied)
         }),
     );
     observe_u64(

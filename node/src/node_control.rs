@@ -1,22 +1,24 @@
 //! What an operator or a supervisor calls on this node. That it is one was checked by its certificate.
 
-use crate::accounts::blocks::{self, BlockError};
-use crate::admin::Status as NodeStatus;
 use crate::drain::Asked;
 use crate::node::Node;
 use crate::repartition::{self, Request as SplitRequest};
+use crate::status::Status as NodeStatus;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as node_causes, repartition as causes};
 use tim_cluster::control::{RecoverError, RemoveError};
 use tim_core::id::{AccountId, NodeName, Slot};
 use tim_core::repartition::{Config, Ending, OperationId, Phase, Progress};
+use tim_node_runtime::clock;
+use tim_node_service::accounts::blocks;
+use tim_node_service::accounts::blocks::BlockError;
 use tim_proto::control::v1 as api;
 use tim_proto::control::v1::node_control_server::{NodeControl, NodeControlServer};
 use tonic::{Request, Response, Status};
 
 /// The service.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) struct Control(Arc<Node>);
 
 /// What the operator calls.
@@ -97,7 +99,7 @@ impl Control {
     }
 
     fn repartition(&self, held: &tim_core::control::Repartition) -> api::Repartition {
-        let shown = crate::admin::repartition(&self.0, held);
+        let shown = crate::status::repartition(&self.0, held);
         let progress = &held.progress;
         let limits = repartition::limits(held);
         let pause = u32::try_from(shown.write_pause_ms).unwrap_or(u32::MAX);
@@ -207,7 +209,7 @@ impl Control {
     }
 }
 
-fn control_group(shown: &crate::admin::StatusControl) -> api::ControlGroup {
+fn control_group(shown: &crate::status::Control) -> api::ControlGroup {
     api::ControlGroup {
         leader_raft_id: shown.leader_raft_id,
         leader_node: shown.leader.clone().unwrap_or_default(),
@@ -222,7 +224,7 @@ fn control_group(shown: &crate::admin::StatusControl) -> api::ControlGroup {
     }
 }
 
-fn api_cause(shown: &crate::admin::StatusCause) -> api::Cause {
+fn api_cause(shown: &crate::status::Cause) -> api::Cause {
     api::Cause {
         code: shown.code.clone(),
         detail: shown.observed.clone(),
@@ -237,7 +239,7 @@ impl NodeControl for Control {
 
     async fn drain(&self, request: Request<api::DrainRequest>) -> Result<Response<api::DrainReply>, Status> {
         let request = request.into_inner();
-        let left_ms = request.deadline_ms.saturating_sub(crate::clock::wall_ms());
+        let left_ms = request.deadline_ms.saturating_sub(clock::wall_ms());
         let limit =
             (request.deadline_ms > 0).then(|| Duration::from_millis(u64::try_from(left_ms).unwrap_or(0)));
         let asked = Asked {
@@ -370,7 +372,12 @@ impl NodeControl for Control {
     ) -> Result<Response<api::BlockAccountReply>, Status> {
         let request = request.into_inner();
         let account = account(&request.account)?;
-        let told = Box::pin(blocks::block(&self.0, &account, request.until_ms)).await;
+        let told = Box::pin(blocks::block(
+            &self.0.service.accounts,
+            &account,
+            request.until_ms,
+        ))
+        .await;
         Ok(Response::new(blocked(told)?))
     }
 
@@ -379,7 +386,7 @@ impl NodeControl for Control {
         request: Request<api::UnblockAccountRequest>,
     ) -> Result<Response<api::BlockAccountReply>, Status> {
         let account = account(&request.into_inner().account)?;
-        let told = Box::pin(blocks::unblock(&self.0, &account)).await;
+        let told = Box::pin(blocks::unblock(&self.0.service.accounts, &account)).await;
         Ok(Response::new(blocked(told)?))
     }
 
@@ -387,7 +394,7 @@ impl NodeControl for Control {
         &self,
         _: Request<api::ListBlockedAccountsRequest>,
     ) -> Result<Response<api::ListBlockedAccountsReply>, Status> {
-        let listed = Box::pin(blocks::list(&self.0)).await;
+        let listed = Box::pin(blocks::list(&self.0.runtime)).await;
         Ok(Response::new(match listed {
             Ok(blocks) => api::ListBlockedAccountsReply {
                 accounts: blocks
@@ -420,7 +427,9 @@ fn blocked(told: Result<Vec<NodeName>, BlockError>) -> Result<api::BlockAccountR
             untold_nodes: untold.iter().map(|name| name.as_str().to_owned()).collect(),
         }),
         Err(BlockError::NoSuchAccount) => Err(Status::not_found("account: no account has this ID")),
-        Err(BlockError::Users(refusal)) => Err(Status::unavailable(refusal.info())),
+        Err(BlockError::Users(refusal)) => {
+            Err(Status::unavailable(tim_node_service::tim::error_text(&refusal)))
+        }
         Err(BlockError::Database(report)) => Ok(api::BlockAccountReply {
             done: false,
             cause: Some(cause(&report)),

@@ -3,12 +3,12 @@
 //! Everything else is read once, at the start. Files with secrets are followed by those who use them: keys and
 //! certificates by the trust, DSNs by each database's keeper.
 
-use crate::board::{Effect, Place};
 use crate::node::Node;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_node_runtime::board::{Effect, Place};
 
 /// Where the configuration comes from.
 #[derive(Debug, Clone)]

@@ -11,15 +11,10 @@ mod secrets;
 mod sockets;
 mod tasks;
 
-pub(crate) use derived::server_mark;
-
-use crate::admin::{Access, AdminState, router as admin_router, server_api};
-use crate::board::{Board, Effect, Place};
+use crate::admin_port::{self, Probes};
 use crate::drain::Asked;
-use crate::edge;
 use crate::node::Node;
 use crate::reload::{self, ConfigSource};
-use crate::supervisor::Supervisor;
 use anyhow::Context;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
@@ -27,6 +22,10 @@ use std::time::Duration;
 use tim_catalogue::command_line::UNEXPECTED;
 use tim_catalogue::{Report, node as causes};
 use tim_config::NodeConfig;
+use tim_node_admin::{Access, AdminState, server_api};
+use tim_node_runtime::board::{Board, Effect, Place};
+use tim_node_runtime::listener;
+use tim_node_runtime::supervisor::Supervisor;
 use tim_telemetry::{Settings, Telemetry};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -64,7 +63,7 @@ fn telemetry(config: &NodeConfig) -> anyhow::Result<Telemetry> {
         service_namespace: config.node.cluster_id.clone(),
         service_instance_id: config.node.name.clone(),
         otlp_endpoint: config.telemetry.otlp_endpoint.clone(),
-        log_filter: config.telemetry.log_filter.clone(),
+        log_filter: derived::log_filter(&config.telemetry.log_filter),
         log_json: config.telemetry.log_json,
         trace_ratio: config.telemetry.trace_ratio,
         ..Settings::new("tim-node", env!("CARGO_PKG_VERSION"))
@@ -89,22 +88,25 @@ async fn serve(config: NodeConfig, source: ConfigSource, telemetry: &Telemetry) 
     let shown: Arc<OnceLock<Arc<Node>>> = Arc::default();
     let scrape = telemetry.scrape();
     let access = administrators(&config, &board, &mut supervisor);
-    let server_api_access = Arc::clone(&access);
-    let tls = edge::ListenersTls::new(&config.listeners);
-    let admin_door = edge::Door {
-        proxies: edge::Proxies::of(&config.listeners, tim_config::ListenerName::Admin),
+    let tls = listener::ListenersTls::new(&config.listeners);
+    let admin_door = listener::Door {
+        proxies: listener::Proxies::of(&config.listeners, tim_config::ListenerName::Admin),
         tls: shown_by(&tls.admin),
         limited_by: None,
     };
-    let admin = admin_router(AdminState {
+    let apis = AdminState {
+        service: Arc::default(),
         access,
+    };
+    let probes = Probes {
         board: Arc::clone(&board),
         node: Arc::clone(&shown),
         metrics: Arc::new(scrape),
-    });
+    };
+    let admin = admin_port::router(probes, apis.clone());
     supervisor.run(
         "admin",
-        edge::serve(sockets.admin, admin, admin_door, supervisor.stop()),
+        listener::serve(sockets.admin, admin, admin_door, supervisor.stop()),
     );
     let parts = build::Sockets {
         client: sockets.client.address,
@@ -118,11 +120,12 @@ async fn serve(config: NodeConfig, source: ConfigSource, telemetry: &Telemetry) 
         () = signals.end() => return Ok(()),
     };
     let node = built;
+    let _ = apis.service.set(Arc::clone(&node.service));
     let _ = shown.set(Arc::clone(&node));
     if let Some(bound) = sockets.server_api {
         let door = server_api::Door {
-            access: server_api_access,
-            node: Arc::clone(&node),
+            access: apis.access,
+            service: Arc::clone(&node.service),
             tls: shown_by(&tls.server_api),
         };
         supervisor.run("server API", server_api::serve(bound, door));
@@ -149,9 +152,9 @@ fn administrators(config: &NodeConfig, board: &Arc<Board>, supervisor: &mut Supe
 }
 
 /// What a listener shows, where it speaks TLS.
-fn shown_by(tls: &Option<Arc<edge::ListenerTls>>) -> Option<Arc<dyn edge::TlsSource>> {
+fn shown_by(tls: &Option<Arc<listener::ListenerTls>>) -> Option<Arc<dyn listener::TlsSource>> {
     let tls = tls.as_ref()?;
-    Some(Arc::clone(tls) as Arc<dyn edge::TlsSource>)
+    Some(Arc::clone(tls) as Arc<dyn listener::TlsSource>)
 }
 
 /// A board that says that the node has just started.
@@ -175,7 +178,7 @@ async fn warn_of_a_long_start(board: Arc<Board>) {
 /// Waits for certificate, databases, map and members, then serves clients until something fails.
 async fn go(
     node: &Arc<Node>,
-    client: edge::BoundListener,
+    client: listener::BoundListener,
     supervisor: &mut Supervisor,
 ) -> anyhow::Result<()> {
     // Before it joins the others: they must not count on a node that no client can reach.
@@ -185,15 +188,15 @@ async fn go(
     ready::wait_until_ready(node).await;
     node.takes_logins.store(true, Ordering::Relaxed);
     node.board.clear(&Place::Start);
-    let door = edge::Door {
-        proxies: edge::Proxies::of(&node.config.listeners, tim_config::ListenerName::Client),
+    let door = listener::Door {
+        proxies: listener::Proxies::of(&node.config.listeners, tim_config::ListenerName::Client),
         tls: shown_by(&node.tls.client),
-        limited_by: Some(Arc::clone(node)),
+        limited_by: Some((Arc::clone(&node.edge.admission), Arc::clone(&node.metrics))),
     };
     let stop = supervisor.stop();
     supervisor.run(
         "clients",
-        edge::serve(client, edge::router(Arc::clone(node)), door, stop),
+        listener::serve(client, tim_node_edge::router(Arc::clone(&node.edge)), door, stop),
     );
     tracing::info!(node = %node.name, "serving");
     let fault = supervisor.watch().await;

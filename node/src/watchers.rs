@@ -1,10 +1,6 @@
 //! Slow things that are watched for as long as the node runs: the members, the map, the clock, the certificate.
 
-use crate::board::{Effect, Place};
-use crate::clock::{self, JumpDetector};
-use crate::engine::Input;
 use crate::node::Node;
-use crate::session::Input as SessionInput;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -13,6 +9,11 @@ use tim_cluster::control::Quorum;
 use tim_cluster::links::Handshaker;
 use tim_cluster::membership::{MemberState, Members, MembershipEvent};
 use tim_core::session;
+use tim_node_runtime::board::{Effect, Place};
+use tim_node_runtime::clock::JumpDetector;
+use tim_node_runtime::engine::Input;
+use tim_node_runtime::session::Input as SessionInput;
+use tim_node_runtime::{clock, random};
 use tokio::sync::mpsc;
 
 /// How often clock, certificate and control group are looked at.
@@ -215,10 +216,7 @@ fn expired(node: &Node) -> Option<Report> {
 /// Sweeps expired login tokens and blocks from time to time.
 pub(crate) async fn sweep(node: Arc<Node>) {
     loop {
-        tokio::time::sleep(Duration::from_millis(crate::random::jittered_ms(
-            SWEEP_INTERVAL_MS,
-        )))
-        .await;
+        tokio::time::sleep(Duration::from_millis(random::jittered_ms(SWEEP_INTERVAL_MS))).await;
         for name in node.databases.migrated() {
             node.databases.sweep_expired(&name).await;
         }

@@ -124,42 +124,42 @@ const NEED_NONE: [(&str, &str, &str); 42] = [
         "the line about the phase that was shown has the code",
     ),
     (
-        "node/src/admin/routes.rs",
+        "node/src/admin_port.rs",
         "StatusCode::NOT_FOUND",
         "lists the pages that there are",
     ),
     (
-        "node/src/admin/routes.rs",
+        "node/src/admin_port.rs",
         "StatusCode::SERVICE_UNAVAILABLE",
         "a node that starts; the causes on the page have codes",
     ),
     (
-        "node/src/admin/routes.rs",
+        "node/src/admin_port.rs",
         "StatusCode::FORBIDDEN",
         "says from where a drain is asked for",
     ),
     (
-        "node/src/edge/http.rs",
+        "node/edge/src/http.rs",
         "StatusCode::UPGRADE_REQUIRED",
         "says how to connect",
     ),
     (
-        "node/src/edge/http.rs",
+        "node/edge/src/http.rs",
         "StatusCode::NOT_FOUND",
         "a page that says what this port is",
     ),
     (
-        "node/src/edge/http.rs",
+        "node/edge/src/http.rs",
         "StatusCode::SERVICE_UNAVAILABLE, told",
         "a report begins with its code",
     ),
     (
-        "node/src/edge/http.rs",
+        "node/edge/src/http.rs",
         "StatusCode::PAYLOAD_TOO_LARGE",
         "a report begins with its code",
     ),
     (
-        "node/src/edge/http.rs",
+        "node/edge/src/http.rs",
         "StatusCode::REQUEST_TIMEOUT",
         "a report begins with its code",
     ),
@@ -424,7 +424,7 @@ const WELL: [&str; 4] = [
 
 /// Whether it is the status of an administrators' call: that of a `Problem`, which is not made without a cause.
 fn is_of_problem(mark: &str, source: &Source) -> bool {
-    let of_administrators = source.path.starts_with("node/src/admin/") && has_word(&source.text, "Problem");
+    let of_administrators = source.path.starts_with("node/admin/") && has_word(&source.text, "Problem");
     mark == "StatusCode::" && of_administrators
 }
 

@@ -1,13 +1,14 @@
 //! While this node leads the control group: the coordinator of the repartition under way.
 
 use super::{Figures, Running, limits};
-use crate::databases::Databases;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tim_cluster::control::{ControlGroup, ControlStatus, ControlView, ProposeError};
 use tim_core::control::{Command, Refused, Repartition};
 use tim_core::id::Term;
 use tim_core::repartition::{Coordinator, Done, Effect, Event, OperationId, Plan, Progress, Step, StepError};
+use tim_node_runtime::clock;
+use tim_node_runtime::databases::Databases;
 use tim_store::StoreError;
 use tim_store::repartition::step_result;
 use tokio::sync::{mpsc, watch};
@@ -74,7 +75,7 @@ impl Driver {
         loop {
             let mut effects = Vec::new();
             if let Some(event) = next.take() {
-                coordinator.handle(crate::clock::now(), event, &mut effects);
+                coordinator.handle(clock::now(), event, &mut effects);
             }
             let mut stopped = false;
             for effect in effects {
@@ -84,7 +85,7 @@ impl Driver {
                 return;
             }
             let wait = coordinator.deadline().map_or(SLEEP_MAX, |deadline| {
-                Duration::from_millis(deadline.since_ms(crate::clock::now())).min(SLEEP_MAX)
+                Duration::from_millis(deadline.since_ms(clock::now())).min(SLEEP_MAX)
             });
             next = tokio::select! {
                 event = answered.recv() => event,
@@ -135,7 +136,7 @@ impl Driver {
             running.record(&mut progress);
         }
         if progress.phase.is_final() {
-            progress.statistics.finished_ms = crate::clock::wall_ms();
+            progress.statistics.finished_ms = clock::wall_ms();
         }
         match self.control.propose(Command::Report { term, progress }).await {
             Ok(()) => Event::Persisted,

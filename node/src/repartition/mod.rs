@@ -13,9 +13,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Instant;
 use tim_core::control::Repartition;
-use tim_core::id::DatabaseName;
-use tim_core::repartition::{Config, OperationId, Plan, Progress, Step};
-use tim_store::{Fence, Store, StoreError};
+use tim_core::repartition::{Config, OperationId, Progress};
 
 /// Upper bound for a requested write pause limit. After 3 s any node aborts a cut-over as stalled.
 const PAUSE_MS_MAX: u64 = 2_000;
@@ -111,30 +109,4 @@ impl Figures {
         }
         change(entry);
     }
-}
-
-/// Opens the target of a range whose source says "moved": any node may, since its coordinator may be dead.
-pub(crate) async fn open_target(
-    store: &Store,
-    source: &DatabaseName,
-    target: &DatabaseName,
-    fence: &Fence,
-) -> Result<(), StoreError> {
-    let Some(moving) = &fence.moving else {
-        return Ok(());
-    };
-    let plan = Plan {
-        operation: OperationId(moving.operation.clone()),
-        from: fence.from,
-        until: fence.to,
-        source: source.clone(),
-        source_epoch: fence.epoch,
-        target: target.clone(),
-        target_epoch: fence.epoch,
-        homes: store.database(target)?.home_placement(),
-    };
-    store
-        .run_step(&plan, fence.term, &Step::OpenTarget)
-        .await
-        .map(drop)
 }

@@ -7,6 +7,7 @@ use tim_cluster::control::ProposeError;
 use tim_core::control::{Command, ControlState, Refused, Start, StartOptions};
 use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::repartition::{OperationId, Plan};
+use tim_node_runtime::clock;
 use tim_store::Database;
 use tokio::time::Instant;
 
@@ -58,7 +59,7 @@ pub(crate) async fn start(node: &Node, request: Request) -> Result<(), Report> {
     };
     let options = StartOptions {
         max_pause_ms: request.max_pause_ms,
-        started_ms: crate::clock::wall_ms(),
+        started_ms: clock::wall_ms(),
     };
     propose(node, Command::Start(Start { plan, options })).await
 }

@@ -1,31 +1,13 @@
 //! The parts of a node, put together.
 
-use super::derived::{config_hash, cursor_sets, guessed_map, id_scheme, server_mark, session_config};
+use super::derived::{config_hash, cursor_sets, guessed_map, id_scheme};
 use super::secrets::secrets;
 use super::tasks::{Running, run_tasks};
-use crate::accounts::Accounts;
-use crate::admission::Admission;
-use crate::backlog::Backlog;
-use crate::board::Board;
-use crate::comings;
-use crate::commands::{Audiences, Throttle};
-use crate::databases::Databases;
 use crate::drain;
-use crate::edge::{ListenersTls, Pool};
-use crate::engine;
-use crate::metrics::Metrics;
-use crate::node::{Addresses, Components, Node};
-use crate::online_news::OnlineNews;
-use crate::peers::Peers;
+use crate::node::Node;
 use crate::repartition;
-use crate::retention;
-use crate::session::{LocalAccounts, SessionTable, SmallReaders};
-use crate::streams;
-use crate::supervisor::Supervisor;
-use crate::webhooks::{self, Webhooks};
 use anyhow::Context;
 use arc_swap::ArcSwap;
-use aws_lc_rs::hmac;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -39,6 +21,17 @@ use tim_cluster::tls::{Trust, watch_files};
 use tim_config::NodeConfig;
 use tim_core::id::NodeName;
 use tim_core::view::View;
+use tim_node_edge::Edge;
+use tim_node_runtime::board::Board;
+use tim_node_runtime::databases::Databases;
+use tim_node_runtime::listener::ListenersTls;
+use tim_node_runtime::peers::Peers;
+use tim_node_runtime::session::{LocalAccounts, SessionTable};
+use tim_node_runtime::supervisor::Supervisor;
+use tim_node_runtime::{Addresses, Handles, Runtime, engine, streams};
+use tim_node_service::accounts::Accounts;
+use tim_node_service::webhooks::Webhooks;
+use tim_node_service::{Service, comings, webhooks};
 use tim_store::{StorageKeys, Store, StoreConfig};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::watch;
@@ -53,23 +46,6 @@ pub(super) struct Sockets {
     pub(super) peer: TcpListener,
     pub(super) peer_address: SocketAddr,
     pub(super) gossip: UdpSocket,
-}
-
-impl Addresses {
-    fn of([client, admin, peer]: [SocketAddr; 3]) -> Self {
-        Self { client, admin, peer }
-    }
-}
-
-/// Accounts, wherever they are; a statement that can be of no use ends the start.
-async fn accounts(
-    config: &NodeConfig,
-    board: &Arc<Board>,
-    password_tags: hmac::Key,
-) -> anyhow::Result<Accounts> {
-    let accounts = Accounts::new(config, board, password_tags)?;
-    accounts.users.check().await?;
-    Ok(accounts)
 }
 
 /// Certificates and keys, which follow their files from now on.
@@ -102,54 +78,54 @@ pub(super) async fn build(
     let members = own_generation(&handshaker, membership.members(), &name);
     let links = Links::new(trust.clone(), handshaker.clone(), members.clone());
     let control = open_control(&config, &name, &links, &membership).await?;
-    let accounts = accounts(&config, &board, keys.password_tags().clone()).await?;
-    let databases = databases(&config, keys, &board)?;
+    let password_tags = keys.password_tags().clone();
     let (engine, inputs) = engine::channel();
-    let (comings, coming_inputs) = comings::channel(&config.limits);
     let (streams, stream_inputs) = streams::channel(links.clone(), &config.limits);
-    let (drain, drain_inputs) = drain::channel();
-    let node = Arc::new(Node::from(Components {
-        config_hash: config_hash(&config),
-        started: Instant::now(),
-        addresses: Addresses::of([sockets.client, sockets.admin, advertise]),
+    let runtime = Arc::new(Runtime::from(Handles {
+        addresses: Addresses {
+            client: sockets.client,
+            admin: sockets.admin,
+            peer: advertise,
+        },
         ids: id_scheme(&config),
-        server_mark: server_mark(&name),
-        session_config: Arc::new(session_config(&config)),
         session_cursors: cursor_sets(&config.sessions),
-        board: Arc::clone(&board),
-        metrics: Arc::new(Metrics::new()),
-        wheel: Arc::default(),
-        admission: Admission::new(&config.limits),
-        audiences: Audiences::default(),
-        submitted: Arc::new(Backlog::new(config.limits.submitted_bytes_per_node_max as usize)),
-        inbound: Pool::new(config.limits.inbound_bytes_per_node_max as usize),
-        outbound: Pool::new(config.limits.outbound_bytes_per_node_max as usize),
-        throttle: Throttle::new(&config),
+        metrics: Arc::default(),
         local_accounts: LocalAccounts::default(),
-        small_readers: SmallReaders::default(),
         sessions: Arc::new(SessionTable::default()),
-        accounts,
-        comings,
-        webhooks: Webhooks::new(&config.webhooks),
-        online_news: OnlineNews::default(),
         view: ArcSwap::from_pointee(View::new(Vec::new())),
-        repartition: repartition::Figures::default(),
-        walks: retention::Walks::default(),
         takes_logins: AtomicBool::new(false),
-        foreign_key_at_ms: AtomicU64::new(0),
         peers: Arc::new(Peers::new(links, engine.clone(), &config.limits)),
+        databases: databases(&config, keys, &board)?,
         name,
         config,
+        board,
         engine,
-        databases,
         streams,
-        membership,
         members,
-        trust,
+    }));
+    let accounts = Accounts::new(&runtime, password_tags)?;
+    accounts.users.check().await?;
+    let service = Arc::new(Service::new(Arc::clone(&runtime), accounts));
+    let webhooks = Arc::new(Webhooks::new(&runtime.config.webhooks));
+    let (comings, coming_inputs) = comings::channel(&service, &webhooks);
+    let (drain, drain_inputs) = drain::channel();
+    let node = Arc::new(Node {
+        edge: Arc::new(Edge::new(Arc::clone(&service), Arc::clone(&comings))),
+        config_hash: config_hash(&runtime.config),
+        started: Instant::now(),
+        repartition: repartition::Figures::default(),
+        walks: Arc::default(),
+        foreign_key_at_ms: AtomicU64::new(0),
         tls: tls.clone(),
+        runtime,
+        service,
+        comings,
+        webhooks,
+        membership,
+        trust,
         control,
         drain,
-    }));
+    });
     let running = Running {
         inputs,
         stream_inputs,

@@ -5,9 +5,8 @@ use sha2::{Digest, Sha256};
 use std::sync::Arc;
 use tim_config::{AccountIds, Cursors, NodeConfig};
 use tim_core::cursor_sets::CursorSets;
-use tim_core::id::{DatabaseName, Epoch, NodeName, Slot};
+use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
-use tim_core::session;
 use tim_wire::IdScheme;
 
 /// What the configuration says a new cluster begins with; a guess until the fences have been read.
@@ -40,30 +39,6 @@ pub(super) fn id_scheme(config: &NodeConfig) -> IdScheme {
     }
 }
 
-/// The number that stands for this node in answers to clients (`t`).
-pub(crate) fn server_mark(name: &NodeName) -> i32 {
-    let [first, second, third, fourth, ..] = tim_core::placement::hash(name.as_bytes()).to_be_bytes();
-    i32::from_be_bytes([first, second, third, fourth])
-}
-
-/// What sessions keep to.
-pub(super) fn session_config(config: &NodeConfig) -> session::Config {
-    let sessions = &config.sessions;
-    // So many may be answered before the session knows where it begins.
-    let max_owed_echoes = config.limits.submissions_per_session_max as usize;
-    session::Config {
-        max_owed_echoes,
-        max_unconfirmed: sessions.unconfirmed_max as usize,
-        max_unconfirmed_bytes: config.limits.outbound_bytes_max as usize / 2,
-        offline_batch: sessions.offline_batch_messages as usize,
-        confirm_timeout_ms: sessions.confirm_timeout_millis,
-        max_sends: sessions.confirm_attempts,
-        offline_wait_ms: sessions.offline_grace_millis,
-        check_ms: sessions.undelivered_check_seconds * 1_000,
-        ..session::Config::default()
-    }
-}
-
 /// Which classes of devices have one cursor together.
 pub(super) fn cursor_sets(sessions: &tim_config::Sessions) -> CursorSets {
     match sessions.cursors {
@@ -79,4 +54,41 @@ pub(super) fn config_hash(config: &NodeConfig) -> String {
         .iter()
         .map(|byte| format!("{byte:02x}"))
         .collect()
+}
+
+/// Extends each directive for a module of `tim_node` to the node's other crates, so that `tim_node::accounts=debug` finds its module.
+pub(super) fn log_filter(filter: &str) -> String {
+    let mut extended = filter.to_owned();
+    for directive in filter
+        .split(',')
+        .filter_map(|directive| directive.trim().strip_prefix("tim_node::"))
+    {
+        for layer in ["runtime", "service", "edge", "admin"] {
+            let own = directive
+                .strip_prefix(layer)
+                .filter(|rest| rest.starts_with([':', '=']));
+            extended += &format!(
+                ",tim_node_{layer}{}",
+                own.map_or_else(|| format!("::{directive}"), str::to_owned)
+            );
+        }
+    }
+    extended
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn module_filters_reach_the_crate_that_has_the_module() {
+        let filter = log_filter("info, tim_node::accounts::jwt=debug,tim_node::admin=trace");
+        for expected in ["tim_node_service::accounts::jwt=debug", "tim_node_admin=trace"] {
+            assert!(
+                filter.split(',').any(|directive| directive == expected),
+                "{filter}"
+            );
+        }
+        assert_eq!(log_filter("info,tim_node=debug"), "info,tim_node=debug");
+    }
 }

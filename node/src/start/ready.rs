@@ -1,9 +1,6 @@
 //! From running to serving: databases, map, the others.
 
 use super::build::RETRY;
-use crate::board::{Effect, Place};
-use crate::databases;
-use crate::engine;
 use crate::founder::DatabaseFounder;
 use crate::node::Node;
 use std::sync::Arc;
@@ -11,6 +8,8 @@ use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_cluster::membership::MemberState;
 use tim_core::map::PartitionMap;
+use tim_node_runtime::board::{Effect, Place};
+use tim_node_runtime::{databases, engine};
 
 /// A node that knows no map yet starts with those databases that are open after this time.
 const PARTIAL_AFTER: Duration = Duration::from_secs(4);

@@ -1,12 +1,12 @@
 //! Certificates and keys of a node, waited for until their files are there and can be used.
 
 use super::build::RETRY;
-use crate::board::{Board, Effect, Place};
 use std::path::Path;
 use tim_catalogue::{Report, configuration};
 use tim_cluster::tls::{PeerIdentity, TrustFiles, TrustReloader};
 use tim_config::NodeConfig;
 use tim_core::id::NodeName;
+use tim_node_runtime::board::{Board, Effect, Place};
 use tim_store::StorageKeys;
 use zeroize::Zeroizing;
 

@@ -1,9 +1,10 @@
 //! All listening sockets, bound before anything else: a port that is taken is found out at once.
 
-use crate::edge::{self, BoundListener};
 use anyhow::Context;
 use std::net::SocketAddr;
 use tim_config::NodeConfig;
+use tim_node_runtime::listener;
+use tim_node_runtime::listener::BoundListener;
 use tokio::net::{TcpListener, UdpSocket};
 
 /// Attempts to find a port that is free for TCP and UDP alike, when the configuration leaves it open.
@@ -37,10 +38,10 @@ impl Sockets {
 /// Binds everything.
 pub(super) async fn bind(config: &NodeConfig) -> anyhow::Result<Sockets> {
     let listeners = &config.listeners;
-    let client = edge::bind("clients", listeners.client.address).await?;
-    let admin = edge::bind("admin", listeners.admin.address).await?;
+    let client = listener::bind("clients", listeners.client.address).await?;
+    let admin = listener::bind("admin", listeners.admin.address).await?;
     let server_api = match listeners.server_api.enabled {
-        true => Some(edge::bind("server API", listeners.server_api.address).await?),
+        true => Some(listener::bind("server API", listeners.server_api.address).await?),
         false => None,
     };
     let (peer, gossip) = pair(listeners.peer).await?;
@@ -65,7 +66,7 @@ async fn pair(address: SocketAddr) -> anyhow::Result<(TcpListener, UdpSocket)> {
         attempts += 1;
         let tcp = TcpListener::bind(address)
             .await
-            .map_err(|error| edge::bind_error("peers", address, &error))?;
+            .map_err(|error| listener::bind_error("peers", address, &error))?;
         let bound = tcp
             .local_addr()
             .context("read the address of the peer listener")?;
@@ -73,7 +74,7 @@ async fn pair(address: SocketAddr) -> anyhow::Result<(TcpListener, UdpSocket)> {
             Ok(udp) => return Ok((tcp, udp)),
             // Any port will do, and this one is free for TCP only.
             Err(_) if address.port() == 0 && attempts < PORT_ATTEMPTS => {}
-            Err(error) => return Err(edge::bind_error("gossip", bound, &error).into()),
+            Err(error) => return Err(listener::bind_error("gossip", bound, &error).into()),
         }
     }
 }

@@ -1,23 +1,20 @@
 //! The tasks of a node, under its supervisor.
 
-use crate::accounts::{blocks, deletion, device_limits, remembered, revocation, token_sessions};
-use crate::comings;
-use crate::databases;
 use crate::drain;
-use crate::engine;
 use crate::node::Node;
-use crate::online_news;
-use crate::peers::{self, Services};
+use crate::peer_services::{self, Services};
 use crate::repartition::{self, Driver};
-use crate::retention;
-use crate::supervisor::Supervisor;
-use crate::{gauges, node_control, streams, watchers, webhooks};
+use crate::{gauges, node_control, watchers};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::command_line::UNEXPECTED;
 use tim_cluster::links::{Handshaker, PeerServer};
 use tim_cluster::membership;
 use tim_core::map::PartitionMap;
+use tim_node_runtime::supervisor::Supervisor;
+use tim_node_runtime::{databases, engine, streams};
+use tim_node_service::accounts::{blocks, deletion, device_limits, remembered, revocation, token_sessions};
+use tim_node_service::{comings, online_news, outbox, retention, webhooks};
 use tokio::net::TcpListener;
 
 /// How long calls of peers may take once the node ends.
@@ -63,7 +60,7 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
         "streams",
         streams::run(node.streams.clone(), stream_parts, running.stream_inputs),
     );
-    supervisor.run("timers", Arc::clone(&node.wheel).turn());
+    supervisor.run("timers", Arc::clone(&node.edge).run_timers());
     supervisor.run("drain", drain::run(Arc::clone(node), running.drain_inputs));
     supervisor.run("members", watchers::members(Arc::clone(node)));
     supervisor.run(
@@ -73,10 +70,7 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
     supervisor.run("control", watchers::control(Arc::clone(node)));
     supervisor.run("environment", watchers::environment(Arc::clone(node)));
     supervisor.run("tokens", watchers::sweep(Arc::clone(node)));
-    supervisor.run("webhooks", webhooks::run(Arc::clone(node)));
-    supervisor.run("online news", online_news::follow(Arc::clone(node)));
-    supervisor.run("retention", retention::run(Arc::clone(node)));
-    run_tasks_of_accounts(node, running.coming_inputs, supervisor);
+    run_service_tasks(node, running.coming_inputs, supervisor);
     let driver = Driver {
         control: node.control.clone(),
         databases: Arc::clone(&node.databases),
@@ -91,11 +85,11 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
         handshaker: running.handshaker,
         grace: PEER_GRACE,
     };
-    let routes = peers::routes(&Services {
+    let routes = peer_services::routes(&Services {
         engine: node.engine.clone(),
         peers: Arc::clone(&node.peers),
         sessions: Arc::clone(&node.sessions),
-        node: Arc::clone(node),
+        service: Arc::clone(&node.service),
     })
     .add_service(streams::service(node.streams.clone(), Arc::clone(&node.metrics)))
     .add_service(node_control::service(Arc::clone(node)))
@@ -109,11 +103,25 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
     gauges::register(node);
 }
 
-fn run_tasks_of_accounts(node: &Arc<Node>, inputs: comings::Inputs, supervisor: &mut Supervisor) {
-    supervisor.run("comings and goings", comings::run(Arc::clone(node), inputs));
-    supervisor.run("blocks", blocks::follow(Arc::clone(node)));
-    supervisor.run("revocations", revocation::follow(Arc::clone(node)));
-    supervisor.run("token leases", token_sessions::maintain_leases(Arc::clone(node)));
-    supervisor.run("deletions", deletion::run(Arc::clone(node)));
-    supervisor.run("remembered passwords", remembered::run(Arc::clone(node)));
+fn run_service_tasks(node: &Arc<Node>, inputs: comings::Inputs, supervisor: &mut Supervisor) {
+    supervisor.run(
+        "comings and goings",
+        comings::run(Arc::clone(&node.comings), inputs),
+    );
+    let consumers = webhooks::consumers(&node.runtime, &node.webhooks);
+    supervisor.run("outbox", outbox::run(Arc::clone(&node.runtime), consumers));
+    supervisor.run(
+        "online news",
+        online_news::follow(Arc::clone(&node.service.online_news)),
+    );
+    supervisor.run(
+        "retention",
+        retention::run(Arc::clone(&node.runtime), Arc::clone(&node.walks)),
+    );
+    let accounts = || Arc::clone(&node.service.accounts);
+    supervisor.run("blocks", blocks::follow(Arc::clone(&node.runtime)));
+    supervisor.run("revocations", revocation::follow(accounts()));
+    supervisor.run("token leases", token_sessions::maintain_leases(accounts()));
+    supervisor.run("deletions", deletion::run(accounts()));
+    supervisor.run("remembered passwords", remembered::run(accounts()));
 }

@@ -2,7 +2,7 @@
 //! is given the same messages as were sent, and no large frame.
 
 // Private to the node, which is too much to build here; the file needs nothing of it.
-#[path = "../../../src/edge/parts.rs"]
+#[path = "../../../runtime/src/listener/parts.rs"]
 mod parts;
 
 use parts::{PART_BYTES, Parts};

@@ -1,0 +1,183 @@
+//! Who calls: an extractor that refuses before anything else of the request is read, and the audit of what it does.
+
+use super::{Concerned, Interface, Observed};
+use crate::problem::Problem;
+use crate::state::AdminState;
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+use axum::http::{StatusCode, header};
+use std::marker::PhantomData;
+use std::net::IpAddr;
+use std::sync::Arc;
+use tim_catalogue::{administration as causes, node as node_causes};
+use tim_config::Role;
+use tim_node_runtime::listener::Arrival;
+use tim_node_service::Service;
+
+/// The role that an endpoint needs, as a type, so that its signature names it.
+pub(crate) trait Needs {
+    const ROLE: Role;
+}
+
+/// Needs [`Role::Read`].
+#[derive(Debug)]
+pub(crate) struct Read;
+/// Needs [`Role::Operate`].
+#[derive(Debug)]
+pub(crate) struct Operate;
+/// Needs [`Role::Admin`].
+#[derive(Debug)]
+pub(crate) struct Admin;
+
+impl Needs for Read {
+    const ROLE: Role = Role::Read;
+}
+impl Needs for Operate {
+    const ROLE: Role = Role::Operate;
+}
+impl Needs for Admin {
+    const ROLE: Role = Role::Admin;
+}
+
+/// Somebody who may do what needs the role.
+#[derive(Debug)]
+pub(crate) struct Caller<N> {
+    /// Whose token it is.
+    name: String,
+    /// The node, which is there once somebody may call.
+    pub(crate) service: Arc<Service>,
+    interface: Interface,
+    needs: PhantomData<N>,
+}
+
+impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
+        let service = started(state)?;
+        let from = address(parts)?;
+        let presented = parts
+            .headers
+            .get(header::AUTHORIZATION)
+            .and_then(|value| value.to_str().ok())
+            .and_then(|value| value.split_once(' '))
+            .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
+            .map(|(_, token)| token.trim());
+        let refused = |who: Option<&str>, problem: &Problem| {
+            Observed::refused(Interface::Api, &service, (who, from), problem.name());
+        };
+        let known = state.access.by_token(&service, presented, from);
+        let (name, role) = known.inspect_err(|problem| refused(None, problem))?;
+        is_enough::<N>(&name, role).inspect_err(|problem| refused(Some(&name), problem))?;
+        Ok(Self {
+            name,
+            service,
+            interface: Interface::Api,
+            needs: PhantomData,
+        })
+    }
+}
+
+/// The node, once its parts are there.
+pub(crate) fn started(state: &AdminState) -> Result<Arc<Service>, Problem> {
+    state.service.get().cloned().ok_or_else(|| {
+        let observed = "the service is starting; see /readyz";
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, &node_causes::STARTING, observed)
+    })
+}
+
+/// Where a request comes from.
+pub(crate) fn address(parts: &Parts) -> Result<IpAddr, Problem> {
+    let arrival = parts.extensions.get::<Arrival>();
+    arrival.map(|arrival| arrival.remote.ip()).ok_or_else(|| {
+        let observed = "the request's source address is unknown";
+        Problem::new(StatusCode::UNAUTHORIZED, &causes::NOT_AUTHENTICATED, observed)
+    })
+}
+
+fn is_enough<N: Needs>(name: &str, role: Role) -> Result<(), Problem> {
+    if role >= N::ROLE {
+        return Ok(());
+    }
+    let observed = format!(
+        "token {name} has role {}; {} is required",
+        role.as_str(),
+        N::ROLE.as_str()
+    );
+    Err(Problem::new(
+        StatusCode::FORBIDDEN,
+        &causes::ROLE_TOO_LOW,
+        observed,
+    ))
+}
+
+impl Caller<Admin> {
+    /// A console user who has given its password.
+    pub(crate) fn console_user(name: &str, service: Arc<Service>, interface: Interface) -> Self {
+        Self {
+            name: name.to_owned(),
+            service,
+            interface,
+            needs: PhantomData,
+        }
+    }
+}
+
+impl<N> Caller<N> {
+    /// Does what changes nothing.
+    pub(crate) async fn read<T>(
+        &self,
+        operation: &'static str,
+        work: impl Future<Output = Result<T, Problem>> + Send,
+    ) -> Result<T, Problem> {
+        let observed = Observed::begin(self.interface, operation);
+        let outcome = Box::pin(work).await;
+        observed.end(&self.service, outcome.as_ref().err().map(Problem::name));
+        outcome
+    }
+
+    /// Does what changes something, and says so in the log. It runs to its end, and is told of, also when the caller is
+    /// gone or has waited long enough.
+    pub(crate) async fn change<T: Send + 'static>(
+        &self,
+        operation: &'static str,
+        concerned: impl Into<Concerned>,
+        work: impl Future<Output = Result<T, Problem>> + Send + 'static,
+    ) -> Result<T, Problem> {
+        self.make(operation, concerned, work, |concerned, _| concerned)
+            .await
+    }
+
+    /// The same where it is only known behind it what was made.
+    pub(crate) async fn make<T: Send + 'static>(
+        &self,
+        operation: &'static str,
+        concerned: impl Into<Concerned>,
+        work: impl Future<Output = Result<T, Problem>> + Send + 'static,
+        name_it: fn(Concerned, &T) -> Concerned,
+    ) -> Result<T, Problem> {
+        let (service, name) = (Arc::clone(&self.service), self.name.clone());
+        let concerned = concerned.into();
+        let observed = Observed::begin(self.interface, operation);
+        let work = Box::pin(work);
+        let done = tokio::spawn(async move {
+            let outcome = work.await;
+            let cause = outcome.as_ref().err().map(Problem::name);
+            observed.end(&service, cause);
+            let concerned = match &outcome {
+                Ok(made) => name_it(concerned, made),
+                Err(_) => concerned,
+            };
+            concerned.log(&name, operation, cause.unwrap_or("done"));
+            outcome
+        });
+        done.await.unwrap_or_else(|_| {
+            let observed = "the call was aborted";
+            Err(Problem::new(
+                StatusCode::INTERNAL_SERVER_ERROR,
+                &causes::TIMED_OUT,
+                observed,
+            ))
+        })
+    }
+}

@@ -1,0 +1,181 @@
+//! The files that name administrators, followed while the node runs.
+
+use super::{Access, Known, Token};
+use sha2::{Digest as _, Sha256};
+use std::io::{ErrorKind, Read as _};
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::{Report, configuration};
+use tim_config::{Administrators, FIRST_ADMINISTRATOR, Role};
+use tim_node_runtime::board::{Board, Effect, Place};
+use zeroize::Zeroizing;
+
+/// Largest file of administrators.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+/// Characters of a token that somebody may have chosen: too many to be guessed at the rate of wrong ones, few enough for a
+/// header.
+const FIRST_TOKEN_LENGTH: RangeInclusive<usize> = 20..=1_024;
+
+/// Everybody as configuration and file say now. A file that cannot be used lets nobody in that only it names.
+pub(super) fn known(config: &tim_config::Admin) -> Known {
+    let configured = Administrators {
+        tokens: config.tokens.clone(),
+        users: config.users.clone(),
+    };
+    let path = &config.tokens_file;
+    let read = match path.as_os_str().is_empty() {
+        true => Ok(Administrators::default()),
+        false => read(path),
+    };
+    let mut known = match read {
+        Ok(read) => Known::of([&configured, &read], None),
+        Err(report) => Known::of([&configured, &Administrators::default()], Some(report)),
+    };
+    match first_token(&config.first_token_file) {
+        Ok(found) => known.tokens.extend(found),
+        Err(report) => {
+            known.trouble.get_or_insert(report);
+        }
+    }
+    known
+}
+
+fn read(path: &Path) -> Result<Administrators, Report> {
+    let key = "admin.tokens_file";
+    let text = text(path).map_err(|error| unreadable(path, key, &error.to_string()))?;
+    Administrators::parse(&text, &path.display().to_string()).map_err(|error| error.report().clone())
+}
+
+/// The token that was made with the cluster; none where there is no file, or nothing in it.
+fn first_token(path: &Path) -> Result<Option<Token>, Report> {
+    let key = "admin.first_token_file";
+    let text = match text(path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(unreadable(path, key, &error.to_string())),
+    };
+    let token = text.trim();
+    if token.is_empty() {
+        return Ok(None);
+    }
+    let is_token = token.bytes().all(|byte| byte.is_ascii_graphic());
+    if !is_token || !FIRST_TOKEN_LENGTH.contains(&token.len()) {
+        let (least, most) = (FIRST_TOKEN_LENGTH.start(), FIRST_TOKEN_LENGTH.end());
+        let reason = format!("a token must be {least} to {most} ASCII characters without spaces");
+        return Err(unreadable(path, key, &reason));
+    }
+    Ok(Some(Token {
+        name: FIRST_ADMINISTRATOR.to_owned(),
+        role: Role::Admin,
+        sha256: Sha256::digest(token.as_bytes()).into(),
+    }))
+}
+
+fn text(path: &Path) -> std::io::Result<Zeroizing<String>> {
+    let mut text = Zeroizing::new(String::new());
+    let file = std::fs::File::open(path)?;
+    let length = file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text)?;
+    if length as u64 > FILE_BYTES_MAX {
+        let reason = format!("more than {FILE_BYTES_MAX} bytes");
+        return Err(std::io::Error::new(ErrorKind::FileTooLarge, reason));
+    }
+    Ok(text)
+}
+
+fn unreadable(path: &Path, key: &str, reason: &str) -> Report {
+    let observed = format!("{} ({key}): {reason}", path.display());
+    Report::new(&configuration::UNREADABLE_FILE, observed)
+}
+
+impl Access {
+    /// Looks at the files again and again, until the process ends.
+    pub async fn follow(self: Arc<Self>, interval: Duration, board: Arc<Board>) {
+        loop {
+            self.tell(&board);
+            tokio::time::sleep(interval).await;
+            let config = self.config.clone();
+            // A file may lie on a disk that does not answer.
+            let Ok(known) = tokio::task::spawn_blocking(move || known(&config)).await else {
+                continue;
+            };
+            if known != **self.known.load() {
+                let (tokens, users) = (known.tokens.len(), known.users.len());
+                tracing::info!(tokens, users, "admin credentials reloaded");
+                self.known.store(Arc::new(known));
+            }
+        }
+    }
+
+    fn tell(&self, board: &Board) {
+        match &self.known.load().trouble {
+            Some(report) => board.raise(Place::Administrators, Effect::Told, report.clone()),
+            None => board.clear(&Place::Administrators),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::new_token;
+    use super::*;
+    use tim_config::Role;
+
+    #[test]
+    fn a_file_that_cannot_be_used_lets_nobody_in_that_only_it_names() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("tokens.toml");
+        let mut config = tim_config::Admin {
+            tokens_file: path.clone(),
+            ..tim_config::Admin::default()
+        };
+        let missing = known(&config);
+        assert!(missing.tokens.is_empty() && missing.trouble.is_some());
+        let made = new_token("ci", Role::Read);
+        std::fs::write(&path, &made.lines).unwrap();
+        let present = known(&config);
+        assert!(present.by_token(&made.token).is_some() && present.trouble.is_none());
+        std::fs::write(&path, format!("{}surplus = 1\n", made.lines)).unwrap();
+        let broken = known(&config);
+        assert!(broken.by_token(&made.token).is_none());
+        let told = broken.trouble.unwrap().to_string();
+        assert!(
+            told.contains("tokens.toml:5") && told.contains("surplus"),
+            "{told}"
+        );
+        config.tokens_file = std::path::PathBuf::new();
+        assert_eq!(known(&config), Known::default());
+    }
+
+    #[test]
+    fn the_token_that_was_made_with_the_cluster_is_an_administrators() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("token");
+        let config = tim_config::Admin {
+            first_token_file: path.clone(),
+            ..tim_config::Admin::default()
+        };
+        assert_eq!(known(&config), Known::default(), "missing");
+        let token = "chosen-by-somebody-0123456789";
+        std::fs::write(&path, format!("{token}\n")).unwrap();
+        let caller = known(&config).by_token(token);
+        assert_eq!(caller, Some((FIRST_ADMINISTRATOR.to_owned(), Role::Admin)));
+        std::fs::write(&path, "\n").unwrap();
+        assert_eq!(known(&config), Known::default(), "whoever wants none empties it");
+        for unfit in [
+            "letmein",
+            "two words are no token at all",
+            "ein-schönes-langes-wort",
+        ] {
+            std::fs::write(&path, unfit).unwrap();
+            let known = known(&config);
+            let told = known.trouble.unwrap().to_string();
+            assert!(
+                known.tokens.is_empty() && told.contains("admin.first_token_file"),
+                "{told}"
+            );
+            assert!(!told.contains(unfit), "{told}");
+        }
+    }
+}

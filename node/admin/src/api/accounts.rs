@@ -1,0 +1,217 @@
+//! Accounts: registration, passwords, profiles, login tokens.
+
+use super::OrProblem;
+use super::body::{Body, Params, Path};
+use crate::access::{Admin, Caller, Operate, Read};
+use crate::operations;
+use crate::problem::Problem;
+use axum::Json;
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tim_wire::TimUserBean;
+use utoipa::{IntoParams, ToSchema};
+
+/// A new account.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct Registration {
+    /// Login name, 1 to 256 bytes.
+    name: String,
+    /// Password, 1 to 256 bytes.
+    password: String,
+    /// Namespace of the login name. Clients must log in with the same domain.
+    domain: Option<String>,
+}
+
+/// Whose id is wanted.
+#[derive(Debug, Deserialize, IntoParams, ToSchema)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Named {
+    /// Login name.
+    name: String,
+    /// Namespace of the login name.
+    domain: Option<String>,
+}
+
+/// An account.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct Account {
+    /// Account ID.
+    account: String,
+}
+
+/// A new password.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct Password {
+    /// 1 to 256 bytes.
+    password: String,
+}
+
+/// An account profile. An update replaces the fields it includes and leaves the rest unchanged.
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Profile {
+    /// Name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
+    /// Nickname.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nickname: Option<String>,
+    /// Birthday, in an application-defined format.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    birthday: Option<String>,
+    /// Application-defined gender code.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gender: Option<i8>,
+    /// Cover image.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cover: Option<String>,
+    /// Region.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    area: Option<String>,
+    /// Photos.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    photos: Option<Vec<String>>,
+    /// Application-defined key-value pairs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    extend: Option<BTreeMap<String, String>>,
+}
+
+/// A login token for one session.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct LoginToken {
+    /// Token for tim 2.1 clients.
+    token: String,
+    /// The same token in numeric form, for tim 2.0 clients.
+    number: i64,
+    /// Expiry time, in Unix milliseconds.
+    expires_unix_millis: i64,
+}
+
+impl From<Profile> for TimUserBean {
+    fn from(profile: Profile) -> Self {
+        Self {
+            name: profile.name,
+            nick_name: profile.nickname,
+            birthday: profile.birthday,
+            gender: profile.gender,
+            cover: profile.cover,
+            area: profile.area,
+            photo_tid_album: profile.photos,
+            extend: profile.extend,
+            ..Self::default()
+        }
+    }
+}
+
+impl From<TimUserBean> for Profile {
+    fn from(bean: TimUserBean) -> Self {
+        Self {
+            name: bean.name,
+            nickname: bean.nick_name,
+            birthday: bean.birthday,
+            gender: bean.gender,
+            cover: bean.cover,
+            area: bean.area,
+            photos: bean.photo_tid_album,
+            extend: bean.extend,
+        }
+    }
+}
+
+/// Creates an account.
+#[utoipa::path(post, path = "/api/v1/accounts", tag = "accounts", security(("token" = ["admin"])), request_body = Registration,
+    operation_id = "registerAccount", responses((status = 201, description = "The ID of the new account.", body = Account), OrProblem))]
+pub(super) async fn register(
+    caller: Caller<Admin>,
+    Body(given): Body<Registration>,
+) -> Result<(StatusCode, Json<Account>), Problem> {
+    let service = Arc::clone(&caller.service);
+    let id = operations::id_of(&service, &given.name, given.domain.as_deref());
+    let auth = operations::credentials(given.name, given.password, given.domain);
+    let work = operations::register(service, auth);
+    let account = caller.change("register_account", id.as_ref(), work).await?;
+    let account = account.as_str().to_owned();
+    Ok((StatusCode::CREATED, Json(Account { account })))
+}
+
+/// Looks up an account ID by login name.
+#[utoipa::path(get, path = "/api/v1/accounts", tag = "accounts", security(("token" = ["read"])), params(Named),
+    operation_id = "findAccount", responses((status = 200, description = "Account ID.", body = Account), OrProblem))]
+pub(super) async fn find(
+    caller: Caller<Read>,
+    Params(named): Params<Named>,
+) -> Result<Json<Account>, Problem> {
+    let id = operations::id_of(&caller.service, &named.name, named.domain.as_deref());
+    let id = id.ok_or_else(Problem::no_such_account)?;
+    let found = caller
+        .read("find_account", operations::find(&caller.service, &id))
+        .await?;
+    let account = found.id.as_str().to_owned();
+    Ok(Json(Account { account }))
+}
+
+/// Resets an account's password. Closes its sessions and revokes its login tokens.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/password", tag = "accounts", security(("token" = ["admin"])),
+    operation_id = "setPassword", params(("account" = String, Path, description = "Account ID.")), request_body = Password,
+    responses((status = 204, description = "The password is set."), OrProblem))]
+pub(super) async fn set_password(
+    caller: Caller<Admin>,
+    Path(account): Path<String>,
+    Body(given): Body<Password>,
+) -> Result<StatusCode, Problem> {
+    let account = operations::account("account", &account)?;
+    let work = operations::set_password(Arc::clone(&caller.service), account.clone(), given.password);
+    caller.change("set_password", Some(&account), work).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Returns an account's profile.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/profile", tag = "accounts", security(("token" = ["read"])),
+    operation_id = "readProfile", params(("account" = String, Path, description = "Account ID.")),
+    responses((status = 200, description = "The profile.", body = Profile), OrProblem))]
+pub(super) async fn profile(
+    caller: Caller<Read>,
+    Path(account): Path<String>,
+) -> Result<Json<Profile>, Problem> {
+    let account = operations::account("account", &account)?;
+    let work = operations::profile(&caller.service, &account);
+    let profile = caller.read("read_profile", work).await?;
+    Ok(Json(profile.into()))
+}
+
+/// Updates an account's profile.
+#[utoipa::path(patch, path = "/api/v1/accounts/{account}/profile", tag = "accounts", security(("token" = ["operate"])),
+    operation_id = "changeProfile", params(("account" = String, Path, description = "Account ID.")), request_body = Profile,
+    responses((status = 200, description = "The complete updated profile.", body = Profile), OrProblem))]
+pub(super) async fn change_profile(
+    caller: Caller<Operate>,
+    Path(account): Path<String>,
+    Body(given): Body<Profile>,
+) -> Result<Json<Profile>, Problem> {
+    let account = operations::account("account", &account)?;
+    let work = operations::change_profile(Arc::clone(&caller.service), account.clone(), given.into());
+    let profile = caller.change("change_profile", Some(&account), work).await?;
+    Ok(Json(profile.into()))
+}
+
+/// Creates a login token for one session of an account, valid on any node.
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/tokens", tag = "accounts", security(("token" = ["admin"])),
+    operation_id = "makeLoginToken", params(("account" = String, Path, description = "Account ID.")),
+    responses((status = 201, description = "The token. It cannot be retrieved later.", body = LoginToken), OrProblem))]
+pub(super) async fn make_token(
+    caller: Caller<Admin>,
+    Path(account): Path<String>,
+) -> Result<(StatusCode, Json<LoginToken>), Problem> {
+    let account = operations::account("account", &account)?;
+    let work = operations::make_token(Arc::clone(&caller.service), account.clone().into(), None);
+    let (token, expires_unix_millis) = caller.change("make_login_token", Some(&account), work).await?;
+    let made = LoginToken {
+        token: token.text(),
+        number: token.number(),
+        expires_unix_millis,
+    };
+    Ok((StatusCode::CREATED, Json(made)))
+}

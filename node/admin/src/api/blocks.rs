@@ -1,0 +1,153 @@
+//! Blocked accounts.
+
+use super::OrProblem;
+use super::body::{Body, Params, Path};
+use crate::access::{Caller, Operate, Read};
+use crate::operations;
+use crate::problem::Problem;
+use axum::Json;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use tim_core::id::NodeName;
+use tim_node_runtime::clock;
+use utoipa::{IntoParams, ToSchema};
+
+/// Blocks or accounts in a page when nothing is said, and at most.
+const PAGE_DEFAULT: u32 = 100;
+const PAGE_MAX: u32 = 1_000;
+
+/// Duration of a block. Set exactly one field.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct BlockUntil {
+    /// Expiry time, in Unix seconds.
+    until_unix_seconds: Option<i64>,
+    /// Duration from now, in seconds.
+    seconds: Option<u32>,
+}
+
+/// A part of a list.
+#[derive(Debug, Deserialize, IntoParams, ToSchema)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Page {
+    /// Page size, 1 to 1000. Default: 100.
+    limit: Option<u32>,
+    /// The `next` value of the previous page. Omit for the first page.
+    cursor: Option<String>,
+}
+
+/// An active block.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Block {
+    /// Account ID.
+    account: String,
+    /// Expiry time, in Unix milliseconds.
+    until_unix_millis: i64,
+}
+
+/// A page of blocks.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct Blocks {
+    /// Ordered by account.
+    blocks: Vec<Block>,
+    /// Cursor for the next page. Omitted on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+}
+
+/// Result of notifying the nodes of a change.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ToldNodes {
+    /// Nodes that could not be notified. They pick up the change within a minute.
+    untold_nodes: Vec<String>,
+}
+
+impl Page {
+    /// How many, and after whom.
+    pub(super) fn bounds(self) -> Result<(usize, Option<String>), Problem> {
+        let limit = self.limit.unwrap_or(PAGE_DEFAULT);
+        if !(1..=PAGE_MAX).contains(&limit) {
+            return Err(Problem::field(
+                "limit",
+                &format!("{limit}; valid: 1 to {PAGE_MAX}"),
+            ));
+        }
+        Ok((limit as usize, self.cursor))
+    }
+}
+
+impl BlockUntil {
+    fn until_ms(&self) -> Result<i64, Problem> {
+        let now = clock::wall_ms() / 1_000;
+        match (self.until_unix_seconds, self.seconds) {
+            (Some(until), None) => operations::block_end("untilUnixSeconds", until),
+            (None, Some(seconds)) => operations::block_end("seconds", now + i64::from(seconds)),
+            _ => Err(Problem::field(
+                "untilUnixSeconds",
+                "exactly one of untilUnixSeconds and seconds is required",
+            )),
+        }
+    }
+}
+
+/// Names of nodes, as they are told.
+pub(super) fn names(nodes: &[NodeName]) -> Vec<String> {
+    nodes.iter().map(|name| name.as_str().to_owned()).collect()
+}
+
+/// Blocks an account from logging in and closes its sessions on all nodes.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/block", tag = "blocks", security(("token" = ["operate"])),
+    operation_id = "blockAccount", params(("account" = String, Path, description = "Account ID.")), request_body = BlockUntil,
+    responses((status = 200, description = "The account is blocked.", body = ToldNodes), OrProblem))]
+pub(super) async fn block(
+    caller: Caller<Operate>,
+    Path(account): Path<String>,
+    Body(given): Body<BlockUntil>,
+) -> Result<Json<ToldNodes>, Problem> {
+    let account = operations::account("account", &account)?;
+    let work = operations::block(Arc::clone(&caller.service), account.clone(), given.until_ms()?);
+    let untold = caller.change("block_account", Some(&account), work).await?;
+    let untold_nodes = names(&untold);
+    Ok(Json(ToldNodes { untold_nodes }))
+}
+
+/// Unblocks an account. Has no effect if the account is not blocked.
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/block", tag = "blocks", security(("token" = ["operate"])),
+    operation_id = "unblockAccount", params(("account" = String, Path, description = "Account ID.")),
+    responses((status = 200, description = "The account is not blocked.", body = ToldNodes), OrProblem))]
+pub(super) async fn unblock(
+    caller: Caller<Operate>,
+    Path(account): Path<String>,
+) -> Result<Json<ToldNodes>, Problem> {
+    let account = operations::account("account", &account)?;
+    let work = operations::block(Arc::clone(&caller.service), account.clone(), 0);
+    let untold = caller.change("unblock_account", Some(&account), work).await?;
+    let untold_nodes = names(&untold);
+    Ok(Json(ToldNodes { untold_nodes }))
+}
+
+/// Lists blocked accounts.
+#[utoipa::path(get, path = "/api/v1/blocks", tag = "blocks", security(("token" = ["read"])), params(Page),
+    operation_id = "listBlocks", responses((status = 200, description = "A page of blocks.", body = Blocks), OrProblem))]
+pub(super) async fn list(caller: Caller<Read>, Params(page): Params<Page>) -> Result<Json<Blocks>, Problem> {
+    let (limit, after) = page.bounds()?;
+    let all = caller
+        .read("list_blocks", operations::blocks(&caller.service))
+        .await?;
+    let rest = all
+        .into_iter()
+        .filter(|(account, _)| after.as_deref().is_none_or(|after| account.as_str() > after));
+    let mut blocks: Vec<Block> = rest
+        .take(limit + 1)
+        .map(|(account, until_unix_millis)| Block {
+            account: account.as_str().to_owned(),
+            until_unix_millis,
+        })
+        .collect();
+    let more = blocks.len() > limit;
+    blocks.truncate(limit);
+    let next = blocks.last().filter(|_| more).map(|last| last.account.clone());
+    Ok(Json(Blocks { blocks, next }))
+}

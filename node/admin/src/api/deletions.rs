@@ -1,0 +1,143 @@
+//! Deleted accounts.
+
+use super::body::{Params, Path};
+use super::{OrProblem, blocks};
+use crate::access::{Admin, Caller, Read};
+use crate::operations;
+use crate::problem::Problem;
+use axum::Json;
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use tim_core::conversation::SentMessages;
+use tim_core::id::AccountId;
+use tim_node_service::Service;
+use tim_node_service::accounts::deletion;
+use tim_store::Deletion as Task;
+use utoipa::{IntoParams, ToSchema};
+
+/// How to handle the messages that the account sent.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Messages {
+    /// Their content goes, and who sent them.
+    #[default]
+    Erase,
+    /// They stay for those they were sent to, under the account's id.
+    Keep,
+}
+
+impl From<Messages> for SentMessages {
+    fn from(messages: Messages) -> Self {
+        match messages {
+            Messages::Erase => Self::Erased,
+            Messages::Keep => Self::Kept,
+        }
+    }
+}
+
+impl From<SentMessages> for Messages {
+    fn from(sent: SentMessages) -> Self {
+        match sent {
+            SentMessages::Erased => Self::Erase,
+            SentMessages::Kept => Self::Keep,
+        }
+    }
+}
+
+/// How an account is deleted.
+#[derive(Debug, Deserialize, IntoParams, ToSchema)]
+#[into_params(parameter_in = Query)]
+pub(super) struct How {
+    /// `erase` (default) or `keep`.
+    #[param(inline)]
+    messages: Option<Messages>,
+}
+
+/// An account deletion in progress.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Deletion {
+    /// Account ID.
+    account: String,
+    /// Start time, in Unix milliseconds.
+    begun_unix_millis: i64,
+    /// How the account's sent messages are handled.
+    messages: Messages,
+}
+
+/// Result of starting an account deletion.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Begun {
+    /// The deletion, which continues in the background.
+    deletion: Deletion,
+    /// Nodes that could not be notified. They pick up the change within a minute.
+    untold_nodes: Vec<String>,
+}
+
+/// Account deletions in progress.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct Deletions {
+    /// Ordered by account, at most 1000 per database.
+    deletions: Vec<Deletion>,
+}
+
+impl From<Task> for Deletion {
+    fn from(task: Task) -> Self {
+        Self {
+            account: task.account.as_str().to_owned(),
+            begun_unix_millis: task.begun_ms,
+            messages: task.sent.into(),
+        }
+    }
+}
+
+async fn begin(
+    service: Arc<Service>,
+    account: AccountId,
+    sent: SentMessages,
+) -> Result<deletion::Begun, Problem> {
+    let begun = Box::pin(deletion::begin(&service.accounts, &account, sent)).await;
+    begun
+        .map_err(Problem::database)?
+        .ok_or_else(Problem::no_such_account)
+}
+
+/// Permanently deletes an account.
+///
+/// Logins are disabled and sessions are closed immediately. The running nodes then erase the account's data
+/// in the background. The call is idempotent, and the account ID is never reused.
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}", tag = "accounts", security(("token" = ["admin"])),
+    operation_id = "deleteAccount", params(("account" = String, Path, description = "Account ID."), How),
+    responses((status = 202, description = "The deletion has started.", body = Begun), OrProblem))]
+pub(super) async fn delete(
+    caller: Caller<Admin>,
+    Path(account): Path<String>,
+    Params(how): Params<How>,
+) -> Result<(StatusCode, Json<Begun>), Problem> {
+    let account = operations::account("account", &account)?;
+    let sent = how.messages.unwrap_or_default().into();
+    let work = begin(Arc::clone(&caller.service), account.clone(), sent);
+    let begun = caller.change("delete_account", Some(&account), work).await?;
+    let told = Begun {
+        deletion: begun.deletion.into(),
+        untold_nodes: blocks::names(&begun.untold),
+    };
+    Ok((StatusCode::ACCEPTED, Json(told)))
+}
+
+/// Lists account deletions in progress.
+#[utoipa::path(get, path = "/api/v1/deletions", tag = "accounts", security(("token" = ["read"])),
+    operation_id = "listDeletions", responses((status = 200, description = "The deletions in progress.", body = Deletions), OrProblem))]
+pub(super) async fn list(caller: Caller<Read>) -> Result<Json<Deletions>, Problem> {
+    let service = Arc::clone(&caller.service);
+    let work = async move {
+        Box::pin(deletion::list(&service.runtime))
+            .await
+            .map_err(Problem::database)
+    };
+    let listed = caller.read("list_deletions", work).await?;
+    let deletions = listed.into_iter().map(Deletion::from).collect();
+    Ok(Json(Deletions { deletions }))
+}

@@ -1,0 +1,161 @@
+//! What was said in conversations, for callers of the highest role; every page that is read is in the audit log.
+
+use super::OrProblem;
+use super::body::{Params, Path};
+use crate::access::{Admin, Caller, Concerned};
+use crate::operations;
+use crate::operations::rooms;
+use crate::problem::Problem;
+use axum::Json;
+use base64::Engine as _;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tim_node_service::history::{Asked as HistoryAsked, Of as HistoryOf};
+use tim_wire::TimMessage;
+use utoipa::{IntoParams, ToSchema};
+
+/// Messages in a page when nothing is said.
+const PAGE_DEFAULT: u32 = 50;
+/// Digits of a time in nanoseconds.
+const NANOS_PER_MILLI: u64 = 1_000_000;
+
+/// Which part.
+#[derive(Debug, Deserialize, IntoParams, ToSchema)]
+#[into_params(parameter_in = Query)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Part {
+    /// Page size, 1 to 100. Default: 50.
+    limit: Option<u32>,
+    /// Sequence number of the newest message to return, usually the `next` value of the previous page.
+    /// Default: the latest message.
+    newest: Option<String>,
+    /// Excludes messages after this time, in Unix milliseconds. Ignored if `newest` is set.
+    until_unix_millis: Option<String>,
+}
+
+/// A message.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Message {
+    /// Sequence number within the conversation.
+    number: i64,
+    /// Account ID of the sender.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    from: Option<String>,
+    /// Time the message was stored, in Unix milliseconds.
+    unix_millis: i64,
+    /// Operation type: 1 for an ordinary message; higher values are application-defined.
+    operation: i8,
+    /// Message text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    text: Option<String>,
+    /// Binary payload, base64-encoded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<String>,
+    /// Application-defined payload type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data_type: Option<i16>,
+    /// Application-defined key-value pairs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    extend: Option<BTreeMap<String, String>>,
+}
+
+/// A page of message history.
+#[derive(Serialize, ToSchema)]
+pub(super) struct History {
+    /// Newest first.
+    messages: Vec<Message>,
+    /// Pass as `newest` to get the next (older) page. That page may be empty, because the oldest entries can
+    /// be notices, which are not returned. Omitted on an empty page and at the start of the conversation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+}
+
+impl Part {
+    fn asked(&self) -> Result<HistoryAsked, Problem> {
+        let number = |field: &str, text: &Option<String>| {
+            let text = text.as_deref().unwrap_or("0");
+            let number: u64 = text
+                .parse()
+                .map_err(|_| Problem::field(field, "must be an integer"))?;
+            Ok::<u64, Problem>(number)
+        };
+        let newest = number("newest", &self.newest)?;
+        let until_ns = number("untilUnixMillis", &self.until_unix_millis)?.saturating_mul(NANOS_PER_MILLI);
+        let limit = self.limit.unwrap_or(PAGE_DEFAULT);
+        if !(1..=100).contains(&limit) {
+            return Err(Problem::field("limit", &format!("{limit}; valid: 1 to 100")));
+        }
+        let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+        Ok(HistoryAsked::new(
+            signed(newest),
+            Some(signed(until_ns)),
+            i64::from(limit),
+        ))
+    }
+}
+
+fn shown(message: TimMessage) -> Message {
+    let base64 = |bytes: bytes::Bytes| base64::engine::general_purpose::STANDARD.encode(bytes);
+    Message {
+        number: message.mid.unwrap_or_default(),
+        from: message.from_tid.map(|tid| tid.node),
+        unix_millis: message.timestamp.unwrap_or_default() / 1_000_000,
+        operation: message.od_type,
+        text: message.data_string,
+        data: message.data_binary.map(base64),
+        data_type: message.udtype,
+        extend: message.extend,
+    }
+}
+
+fn page(messages: Vec<TimMessage>) -> Json<History> {
+    let messages: Vec<Message> = messages.into_iter().map(shown).collect();
+    let oldest = messages.last().map(|last| last.number);
+    let next = oldest
+        .filter(|number| *number > 1)
+        .map(|number| (number - 1).to_string());
+    Json(History { messages, next })
+}
+
+/// Lists the messages between two accounts, newest first.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/history/{peer}", tag = "history", security(("token" = ["admin"])),
+    operation_id = "readHistory", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), Part),
+    responses((status = 200, description = "A page of messages.", body = History), OrProblem))]
+pub(super) async fn of_accounts(
+    caller: Caller<Admin>,
+    Path((account, peer)): Path<(String, String)>,
+    Params(part): Params<Part>,
+) -> Result<Json<History>, Problem> {
+    let account = operations::account("account", &account)?;
+    let concerned = Concerned::from(&account).account(&peer);
+    let peer = operations::account("peer", &peer)?;
+    let (service, asked) = (Arc::clone(&caller.service), part.asked()?);
+    let work = async move {
+        let with = HistoryOf::Peer(peer.clone());
+        let messages = rooms::history(Arc::clone(&service), account, with, asked).await?;
+        // A misspelt id is not somebody who never wrote.
+        if messages.is_empty() {
+            service.accounts.require(&peer).await?;
+        }
+        Ok(messages)
+    };
+    // It changes nothing, but it has to be known who read what others have said.
+    Ok(page(caller.change("read_history", concerned, work).await?))
+}
+
+/// Lists the messages in a room, newest first.
+#[utoipa::path(get, path = "/api/v1/rooms/{room}/history", tag = "history", security(("token" = ["admin"])),
+    operation_id = "readRoomHistory", params(("room" = String, Path, description = "Room ID."), Part),
+    responses((status = 200, description = "A page of messages.", body = History), OrProblem))]
+pub(super) async fn of_room(
+    caller: Caller<Admin>,
+    Path(room): Path<String>,
+    Params(part): Params<Part>,
+) -> Result<Json<History>, Problem> {
+    let room = rooms::room_id(&caller.service, "room", &room)?;
+    let concerned = Concerned::from(&room);
+    let work = rooms::room_history(Arc::clone(&caller.service), room, part.asked()?);
+    Ok(page(caller.change("read_room_history", concerned, work).await?))
+}

@@ -1,0 +1,141 @@
+//! Many accounts at once, with the hashes of their passwords: from another cluster, or from the reference engine.
+
+use super::OrProblem;
+use super::accounts::Profile;
+use crate::access::{Admin, Caller, Concerned};
+use crate::limits;
+use crate::operations;
+use crate::problem::Problem;
+use crate::state::AdminState;
+use axum::Json;
+use axum::extract::{Request, State};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use tim_catalogue::administration as causes;
+use tim_core::id::AccountId;
+use tim_node_service::Service;
+use tim_store::Created;
+use tim_wire::{Encoding, TimUserBean, WireStruct};
+use utoipa::ToSchema;
+
+/// Most lines of one call.
+const LINES_MAX: usize = 10_000;
+
+/// One account to import.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct Line {
+    /// Account ID. Alternatively, set `name` and `domain`.
+    account: Option<String>,
+    /// Login name, used if `account` is omitted.
+    name: Option<String>,
+    /// Namespace of the login name.
+    domain: Option<String>,
+    /// An Argon2 hash in PHC format, a standard bcrypt hash, or a hash as stored by upstream tim.
+    password_hash: String,
+    /// Optional profile.
+    profile: Option<Profile>,
+}
+
+/// A rejected line.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct Refused {
+    /// Line number, starting at 1.
+    line: usize,
+    /// Reason for the rejection.
+    reason: String,
+}
+
+/// Result of an import.
+#[derive(Debug, Default, Serialize, ToSchema)]
+pub(super) struct Imported {
+    /// Number of accounts created.
+    created: usize,
+    /// Number of accounts skipped because they already exist or were deleted.
+    existing: usize,
+    /// Rejected lines. All other lines were processed.
+    refused: Vec<Refused>,
+}
+
+/// Imports accounts from JSON Lines.
+///
+/// The call is idempotent: existing accounts are left unchanged. Password hashes from upstream tim are
+/// replaced with argon2id hashes at first login.
+#[utoipa::path(post, path = "/api/v1/accounts/import", tag = "accounts", security(("token" = ["admin"])),
+    operation_id = "importAccounts", request_body(content = Line, content_type = "application/x-ndjson", description = "One account per line, at most 10000 lines."),
+    responses((status = 200, description = "The import result.", body = Imported), OrProblem))]
+pub(super) async fn import(
+    caller: Caller<Admin>,
+    State(state): State<AdminState>,
+    request: Request,
+) -> Result<Json<Imported>, Problem> {
+    let body = limits::body(request.into_body(), &state).await?;
+    let text = std::str::from_utf8(&body).map_err(|_| Problem::field("body", "is not UTF-8"))?;
+    let lines: Vec<String> = text
+        .trim_start_matches('\u{feff}')
+        .lines()
+        .map(str::to_owned)
+        .collect();
+    if lines.len() > LINES_MAX {
+        let observed = format!("{} lines; valid: at most {LINES_MAX}", lines.len());
+        return Err(Problem::field("body", &observed));
+    }
+    let service = Arc::clone(&caller.service);
+    let work = async move { Box::pin(all(&service, &lines)).await };
+    let made = caller.make("import_accounts", Concerned::default(), work, |_, (_, made)| {
+        Concerned::from(&made[..])
+    });
+    Ok(Json(made.await?.0))
+}
+
+/// What became of the lines, and the accounts that were made.
+async fn all(service: &Service, lines: &[String]) -> Result<(Imported, Vec<AccountId>), Problem> {
+    let (mut imported, mut made) = (Imported::default(), Vec::new());
+    for (index, line) in lines
+        .iter()
+        .enumerate()
+        .filter(|(_, line)| !line.trim().is_empty())
+    {
+        match one(service, line).await {
+            Ok((Created::New, account)) => {
+                imported.created += 1;
+                made.push(account);
+            }
+            Ok((Created::Exists, _)) => imported.existing += 1,
+            // What is wrong with a database is not wrong with the line: those behind it would fail as well.
+            Err(problem) if problem.status().is_server_error() => return Err(problem),
+            Err(problem) => imported.refused.push(Refused {
+                line: index + 1,
+                reason: problem.told().1.to_owned(),
+            }),
+        }
+    }
+    Ok((imported, made))
+}
+
+async fn one(service: &Service, line: &str) -> Result<(Created, AccountId), Problem> {
+    let line: Line =
+        serde_json::from_str(line).map_err(|error| Problem::field("line", &error.to_string()))?;
+    let account = account_of(service, &line)?;
+    let profile = line.profile.map(TimUserBean::from);
+    let profile = profile.map_or_else(Vec::new, |bean| bean.encode_payload(Encoding::Thrift).to_vec());
+    let imported = service
+        .accounts
+        .import(account.clone(), line.password_hash, profile);
+    Ok((imported.await?, account))
+}
+
+fn account_of(service: &Service, line: &Line) -> Result<AccountId, Problem> {
+    if let Some(id) = &line.account {
+        return operations::account("account", id);
+    }
+    let name = line.name.as_deref().filter(|name| !name.is_empty());
+    let id = name.and_then(|name| operations::id_of(service, name, line.domain.as_deref()));
+    id.ok_or_else(|| {
+        Problem::invalid(
+            &causes::INVALID_REQUEST,
+            "account",
+            "an account ID or a valid login name is required",
+        )
+    })
+}

@@ -1,0 +1,157 @@
+//! What the system tells accounts, and messages in the name of a connection.
+
+use super::OrProblem;
+use super::body::{Body, Path};
+use crate::access::{Admin, Caller, Concerned, Operate};
+use crate::operations;
+use crate::problem::Problem;
+use axum::Json;
+use axum::body::Bytes;
+use axum::http::StatusCode;
+use base64::Engine as _;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tim_core::id::AccountId;
+use tim_node_service::tim;
+use tim_wire::TimMessage;
+use utoipa::ToSchema;
+
+/// A system message.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct SystemMessage {
+    /// Recipient account IDs, 1 to 1000. Duplicates are ignored.
+    accounts: Vec<String>,
+    /// Message text.
+    text: Option<String>,
+    /// Binary payload, base64-encoded.
+    data: Option<String>,
+    /// Operation type: 1 (default), or an application-defined value from 31 to 127.
+    operation: Option<i8>,
+    /// Application-defined payload type.
+    data_type: Option<i16>,
+    /// Application-defined display type.
+    show: Option<i16>,
+    /// Application-defined key-value pairs.
+    extend: Option<BTreeMap<String, String>>,
+    /// Non-zero idempotency key. Retrying with the same ID does not duplicate the message for any recipient.
+    id: Option<i64>,
+}
+
+/// Result of sending a system message.
+#[derive(Serialize, ToSchema)]
+pub(super) struct ToldAccounts {
+    /// Number of accounts that received the message or will receive it when they connect.
+    told: usize,
+    /// Failed recipients and their errors. Retry with the same `id`.
+    untold: Vec<Untold>,
+}
+
+/// A recipient that the message could not be sent to.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Untold {
+    /// Account ID.
+    account: String,
+    /// Error code. Run `tim explain CODE` for details.
+    code: String,
+    /// Error message.
+    detail: String,
+}
+
+/// A message to send on behalf of a connection.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct Frame {
+    /// The base64-encoded client frame, including its command byte (90, 92 or 93, plus 128 for JSON).
+    frame: String,
+}
+
+fn bytes(field: &str, base64: &str) -> Result<Vec<u8>, Problem> {
+    let decoded = base64::engine::general_purpose::STANDARD.decode(base64);
+    decoded.map_err(|error| Problem::field(field, &format!("not base64: {error}")))
+}
+
+impl SystemMessage {
+    fn message(self) -> Result<tim_node_service::Body, Problem> {
+        let data = self.data.map(|data| bytes("data", &data)).transpose()?;
+        if self.text.is_none() && data.is_none() {
+            return Err(Problem::field("text", "text or data is required"));
+        }
+        let operation = tim::system_operation(self.operation.unwrap_or_default());
+        let message = TimMessage {
+            od_type: operation.map_err(|observed| Problem::field("operation", &observed))?,
+            id: self.id,
+            data_string: self.text,
+            data_binary: data.map(Bytes::from),
+            udtype: self.data_type,
+            udshow: self.show,
+            extend: self.extend,
+            ..TimMessage::default()
+        };
+        Ok(tim::system_message(message)?)
+    }
+}
+
+fn untold((account, problem): (AccountId, Problem)) -> Untold {
+    let (code, detail) = problem.told();
+    Untold {
+        account: account.as_str().to_owned(),
+        code: code.to_owned(),
+        detail: detail.to_owned(),
+    }
+}
+
+/// Sends a system message to accounts.
+///
+/// Devices receive it immediately, or when they next connect. It does not appear in message history.
+#[utoipa::path(post, path = "/api/v1/system-messages", tag = "messages", security(("token" = ["operate"])),
+    operation_id = "sendSystemMessage", request_body = SystemMessage,
+    responses((status = 200, description = "The number of successful recipients, and any failures.", body = ToldAccounts), OrProblem))]
+pub(super) async fn tell(
+    caller: Caller<Operate>,
+    Body(given): Body<SystemMessage>,
+) -> Result<Json<ToldAccounts>, Problem> {
+    let accounts = operations::targets("accounts", &given.accounts)?;
+    let (count, message) = (accounts.len(), given.message()?);
+    let concerned = Concerned::from(&accounts[..]);
+    let work = operations::tell(Arc::clone(&caller.service), accounts, message);
+    let left = caller.change("send_system_message", concerned, work).await?;
+    Ok(Json(ToldAccounts {
+        told: count - left.len(),
+        untold: left.into_iter().map(untold).collect(),
+    }))
+}
+
+/// Sends a message on behalf of a connection.
+///
+/// The account's permissions and rate limits apply as if its client had sent the message. Responses go to the
+/// connection.
+#[utoipa::path(post, path = "/api/v1/connections/{connection}/messages", tag = "messages", security(("token" = ["admin"])),
+    operation_id = "sendAsConnection", params(("connection" = String, Path, description = "Connection ID (`n2` in the login response).")),
+    request_body = Frame,
+    responses((status = 202, description = "The connection accepted the message. Its client receives the result."), OrProblem))]
+pub(super) async fn send_as(
+    caller: Caller<Admin>,
+    Path(connection): Path<String>,
+    Body(given): Body<Frame>,
+) -> Result<StatusCode, Problem> {
+    let session = operations::connection("connection", &connection)?;
+    let frame = operations::message_frame("frame", bytes("frame", &given.frame)?.into())?;
+    let work = operations::send_as(Arc::clone(&caller.service), session, frame);
+    let concerned = Concerned::default().connection(session);
+    caller.change("send_as_connection", concerned, work).await?;
+    Ok(StatusCode::ACCEPTED)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_wrong_is_named_as_the_caller_has_named_it() {
+        let given = r#"{"accounts": [], "text": "x", "operation": 2}"#;
+        let given: SystemMessage = serde_json::from_str(given).unwrap();
+        let problem = given.message().unwrap_err();
+        assert_eq!(problem.told().1, "operation: 2; valid: 1, 31 to 127");
+    }
+}

@@ -1,0 +1,334 @@
+//! Rooms. What changes one is asked in the name of its founder, or of the account that `by` names: under that account's
+//! rights, and with the notices that members get of it.
+
+use super::OrProblem;
+use super::blocks::Page;
+use super::body::{Body, Params, Path};
+use crate::access::{Caller, Concerned, Operate, Read};
+use crate::operations::rooms::{self, About};
+use crate::problem::Problem;
+use axum::Json;
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tim_core::conversation::RoomOperation;
+use tim_core::id::AccountId;
+use tim_node_service::Principal;
+use tim_wire::TimRoomBean;
+use utoipa::{IntoParams, ToSchema};
+
+/// A new room.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct NewRoom {
+    /// Account ID of the founder, who becomes the first member.
+    founder: String,
+    /// Room topic.
+    topic: String,
+    /// Whether joining requires approval. If false, any account can join.
+    private: Option<bool>,
+    /// The founder's domain, if any.
+    domain: Option<String>,
+}
+
+/// A room ID.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct RoomId {
+    /// Identifies the room in the client protocol and in this API.
+    room: String,
+}
+
+/// A room.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Room {
+    /// Room ID.
+    room: String,
+    /// Account ID of the owner. Omitted if membership comes from `accounts.database`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    founder: Option<String>,
+    /// Accounts that can admit and ban members.
+    managers: Vec<String>,
+    /// Whether joining requires approval.
+    private: bool,
+    /// Number of members.
+    members: u32,
+    /// Maximum number of members (`limits.room_members_max`).
+    members_max: u32,
+    /// Creation time, in Unix milliseconds.
+    created_unix_millis: i64,
+    /// Room topic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topic: Option<String>,
+    /// Cover image.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cover: Option<String>,
+    /// Label.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    label: Option<String>,
+    /// Application-defined room type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    kind: Option<i64>,
+    /// Application-defined key-value pairs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    extend: Option<BTreeMap<String, String>>,
+}
+
+/// A room update. It replaces the fields it includes and leaves the rest unchanged.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct RoomChange {
+    /// Account to act as. Default: the founder. A manager can change every field except `founder` and
+    /// `managers`.
+    by: Option<String>,
+    /// Transfers ownership to this member.
+    founder: Option<String>,
+    /// Replaces the list of managers. At most 256, all of whom must be members.
+    managers: Option<Vec<String>>,
+    /// Room topic.
+    topic: Option<String>,
+    /// Cover image.
+    cover: Option<String>,
+    /// Label.
+    label: Option<String>,
+    /// Application-defined room type.
+    kind: Option<i64>,
+    /// Application-defined key-value pairs.
+    extend: Option<BTreeMap<String, String>>,
+}
+
+/// In whose name.
+#[derive(Debug, Deserialize, IntoParams, ToSchema)]
+#[into_params(parameter_in = Query)]
+pub(super) struct By {
+    /// Account to act as: the founder (default), a manager or, in an open room, any member.
+    by: Option<String>,
+    /// Short text to include in the notification.
+    text: Option<String>,
+}
+
+/// A page of accounts.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct Accounts {
+    /// The IDs on this page.
+    accounts: Vec<String>,
+    /// Cursor for the next page. Omitted on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+}
+
+/// A page of what is in the order of its texts.
+pub(super) fn page_of(all: Vec<String>, page: Page) -> Result<(Vec<String>, Option<String>), Problem> {
+    let (limit, after) = page.bounds()?;
+    let rest = all
+        .into_iter()
+        .filter(|name| after.as_deref().is_none_or(|after| name.as_str() > after));
+    let mut listed: Vec<String> = rest.take(limit + 1).collect();
+    let more = listed.len() > limit;
+    listed.truncate(limit);
+    let next = listed.last().filter(|_| more).cloned();
+    Ok((listed, next))
+}
+
+fn accounts(all: &[AccountId], page: Page) -> Result<Json<Accounts>, Problem> {
+    let names = all.iter().map(|account| account.as_str().to_owned());
+    let (accounts, next) = page_of(names.collect(), page)?;
+    Ok(Json(Accounts { accounts, next }))
+}
+
+impl RoomChange {
+    fn bean(self) -> TimRoomBean {
+        TimRoomBean {
+            founder: self.founder,
+            managers: self.managers,
+            cover: self.cover,
+            topic: self.topic,
+            label: self.label,
+            kind: self.kind,
+            extend: self.extend,
+            ..TimRoomBean::default()
+        }
+    }
+}
+
+/// Creates a room.
+#[utoipa::path(post, path = "/api/v1/rooms", tag = "rooms", security(("token" = ["operate"])), request_body = NewRoom,
+    operation_id = "createRoom", responses((status = 201, description = "The ID of the new room.", body = RoomId), OrProblem))]
+pub(super) async fn create(
+    caller: Caller<Operate>,
+    Body(given): Body<NewRoom>,
+) -> Result<(StatusCode, Json<RoomId>), Problem> {
+    if given.topic.is_empty() {
+        return Err(Problem::field("topic", "a string is required"));
+    }
+    let founder = rooms::actor("founder", &given.founder, given.domain)?;
+    let account = founder.account.clone();
+    let private = given.private.unwrap_or_default();
+    let work = rooms::create(Arc::clone(&caller.service), founder, given.topic, private);
+    let made = caller.make("create_room", &account, work, |concerned, room| {
+        concerned.room(room.as_str())
+    });
+    let room = made.await?;
+    let room = room.as_str().to_owned();
+    Ok((StatusCode::CREATED, Json(RoomId { room })))
+}
+
+/// Returns a room, unless it was cancelled.
+#[utoipa::path(get, path = "/api/v1/rooms/{room}", tag = "rooms", security(("token" = ["read"])),
+    operation_id = "findRoom", params(("room" = String, Path, description = "Room ID.")),
+    responses((status = 200, description = "The room.", body = Room), OrProblem))]
+pub(super) async fn find(caller: Caller<Read>, Path(room): Path<String>) -> Result<Json<Room>, Problem> {
+    let service = &caller.service;
+    let room = rooms::room_id(service, "room", &room)?;
+    let found = caller.read("find_room", rooms::find(service, &room)).await?;
+    let profile = found.profile.clone();
+    let managers = found.managers.iter().map(|manager| manager.as_str().to_owned());
+    Ok(Json(Room {
+        room: found.id.as_str().to_owned(),
+        founder: found.founder().map(|founder| founder.as_str().to_owned()),
+        managers: managers.collect(),
+        private: found.private,
+        members: found.members,
+        members_max: service.runtime.config.limits.room_members_max,
+        created_unix_millis: found.created_ns / 1_000_000,
+        topic: profile.topic,
+        cover: profile.cover,
+        label: profile.label,
+        kind: profile.kind,
+        extend: profile.extend,
+    }))
+}
+
+/// Updates a room's details, managers or owner.
+#[utoipa::path(patch, path = "/api/v1/rooms/{room}", tag = "rooms", security(("token" = ["operate"])),
+    operation_id = "changeRoom", params(("room" = String, Path, description = "Room ID.")), request_body = RoomChange,
+    responses((status = 204, description = "The room was updated."), OrProblem))]
+pub(super) async fn change(
+    caller: Caller<Operate>,
+    Path(room): Path<String>,
+    Body(given): Body<RoomChange>,
+) -> Result<StatusCode, Problem> {
+    let id = rooms::room_id(&caller.service, "room", &room)?;
+    let actor = rooms::acting(&caller.service, &id, given.by.as_deref()).await?;
+    let concerned = Concerned::from(&actor.account).room(&room);
+    let work = rooms::change(Arc::clone(&caller.service), actor, room, given.bean());
+    caller.change("change_room", concerned, work).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Cancels a room. The founder must be its only member.
+#[utoipa::path(delete, path = "/api/v1/rooms/{room}", tag = "rooms", security(("token" = ["operate"])),
+    operation_id = "endRoom", params(("room" = String, Path, description = "Room ID.")),
+    responses((status = 204, description = "The room was cancelled."), OrProblem))]
+pub(super) async fn cancel(caller: Caller<Operate>, Path(room): Path<String>) -> Result<StatusCode, Problem> {
+    let by = By { by: None, text: None };
+    ask(&caller, ("cancel_room", RoomOperation::Cancel), (room, None), by).await
+}
+
+/// Lists a room's members.
+#[utoipa::path(get, path = "/api/v1/rooms/{room}/members", tag = "rooms", security(("token" = ["read"])),
+    operation_id = "listRoomMembers", params(("room" = String, Path, description = "Room ID."), Page),
+    responses((status = 200, description = "A page of members.", body = Accounts), OrProblem))]
+pub(super) async fn members(
+    caller: Caller<Read>,
+    Path(room): Path<String>,
+    Params(page): Params<Page>,
+) -> Result<Json<Accounts>, Problem> {
+    let room = rooms::room_id(&caller.service, "room", &room)?;
+    let work = rooms::members(&caller.service, &room);
+    accounts(&caller.read("list_room_members", work).await?, page)
+}
+
+/// Lists the accounts banned from a room.
+#[utoipa::path(get, path = "/api/v1/rooms/{room}/banned", tag = "rooms", security(("token" = ["read"])),
+    operation_id = "listRoomBans", params(("room" = String, Path, description = "Room ID."), Page),
+    responses((status = 200, description = "A page of accounts.", body = Accounts), OrProblem))]
+pub(super) async fn banned(
+    caller: Caller<Read>,
+    Path(room): Path<String>,
+    Params(page): Params<Page>,
+) -> Result<Json<Accounts>, Problem> {
+    let room = rooms::room_id(&caller.service, "room", &room)?;
+    let work = rooms::banned(&caller.service, &room);
+    accounts(&caller.read("list_room_bans", work).await?, page)
+}
+
+/// Adds an account to a room, with or without a join request, and lifts any ban on it.
+#[utoipa::path(put, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms", security(("token" = ["operate"])),
+    operation_id = "pullIntoRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
+    responses((status = 204, description = "The account is a member."), OrProblem))]
+pub(super) async fn pull(
+    caller: Caller<Operate>,
+    Path((room, account)): Path<(String, String)>,
+    Params(by): Params<By>,
+) -> Result<StatusCode, Problem> {
+    let what = ("pull_into_room", RoomOperation::Pull);
+    ask(&caller, what, (room, Some(account)), by).await
+}
+
+/// Removes a member from a room. The account can rejoin.
+#[utoipa::path(delete, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms", security(("token" = ["operate"])),
+    operation_id = "kickFromRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
+    responses((status = 204, description = "The account is no longer a member."), OrProblem))]
+pub(super) async fn kick(
+    caller: Caller<Operate>,
+    Path((room, account)): Path<(String, String)>,
+    Params(by): Params<By>,
+) -> Result<StatusCode, Problem> {
+    let what = ("kick_from_room", RoomOperation::Kick);
+    ask(&caller, what, (room, Some(account)), by).await
+}
+
+/// Rejects a request to join a private room.
+#[utoipa::path(delete, path = "/api/v1/rooms/{room}/applications/{account}", tag = "rooms", security(("token" = ["operate"])),
+    operation_id = "rejectApplication", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
+    responses((status = 204, description = "The join request was rejected."), OrProblem))]
+pub(super) async fn reject(
+    caller: Caller<Operate>,
+    Path((room, account)): Path<(String, String)>,
+    Params(by): Params<By>,
+) -> Result<StatusCode, Problem> {
+    let what = ("reject_from_room", RoomOperation::Refuse);
+    ask(&caller, what, (room, Some(account)), by).await
+}
+
+/// Removes an account from a room and bans it.
+#[utoipa::path(put, path = "/api/v1/rooms/{room}/banned/{account}", tag = "rooms", security(("token" = ["operate"])),
+    operation_id = "banFromRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
+    responses((status = 204, description = "The account is banned."), OrProblem))]
+pub(super) async fn ban(
+    caller: Caller<Operate>,
+    Path((room, account)): Path<(String, String)>,
+    Params(by): Params<By>,
+) -> Result<StatusCode, Problem> {
+    let what = ("ban_from_room", RoomOperation::Ban);
+    ask(&caller, what, (room, Some(account)), by).await
+}
+
+async fn ask(
+    caller: &Caller<Operate>,
+    (operation, action): (&'static str, RoomOperation),
+    (room, other): (String, Option<String>),
+    by: By,
+) -> Result<StatusCode, Problem> {
+    let id = rooms::room_id(&caller.service, "room", &room)?;
+    let other = other
+        .map(|other| crate::operations::account("account", &other))
+        .transpose()?;
+    let actor = rooms::acting(&caller.service, &id, by.by.as_deref()).await?;
+    let other = other.map(|other| other.as_str().to_owned());
+    let text = by.text;
+    in_room(caller, (operation, action), actor, About { room, other, text }).await
+}
+
+/// Asks in the name of an account.
+pub(super) async fn in_room(
+    caller: &Caller<Operate>,
+    (operation, action): (&'static str, RoomOperation),
+    actor: Principal,
+    about: About,
+) -> Result<StatusCode, Problem> {
+    let concerned = about.concerned(&actor);
+    let work = rooms::room(Arc::clone(&caller.service), actor, action, about);
+    caller.change(operation, concerned, work).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

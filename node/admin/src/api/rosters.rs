@@ -1,0 +1,226 @@
+//! What accounts have to do with others: their friends, whom they have blocked, and the rooms they are in. What is changed
+//! is changed in the name of the account, with the notices that the other side gets of it.
+
+use super::OrProblem;
+use super::blocks::Page;
+use super::body::{Params, Path};
+use super::rooms::{in_room, page_of};
+use crate::access::{Caller, Concerned, Operate, Read};
+use crate::operations;
+use crate::operations::rooms::{self, About, List};
+use crate::problem::Problem;
+use axum::Json;
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use tim_core::conversation::{Operation, RoomOperation};
+use utoipa::{IntoParams, ToSchema};
+
+/// Words that go with a request.
+#[derive(Debug, Deserialize, IntoParams, ToSchema)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Words {
+    /// Short text to include in the notification.
+    text: Option<String>,
+}
+
+/// A page of accounts.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct Roster {
+    /// The IDs on this page.
+    accounts: Vec<String>,
+    /// Cursor for the next page. Omitted on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+}
+
+/// A page of rooms.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct Rooms {
+    /// The IDs on this page.
+    rooms: Vec<String>,
+    /// Cursor for the next page. Omitted on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+}
+
+async fn listed(
+    caller: &Caller<Read>,
+    operation: &'static str,
+    account: &str,
+    (which, page): (List, Page),
+) -> Result<(Vec<String>, Option<String>), Problem> {
+    let account = operations::account("account", account)?;
+    let work = rooms::list(&caller.service, &account, which);
+    page_of(caller.read(operation, work).await?, page)
+}
+
+/// Lists an account's friends.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/roster", tag = "rosters", security(("token" = ["read"])),
+    operation_id = "listRoster", params(("account" = String, Path, description = "Account ID."), Page),
+    responses((status = 200, description = "A page of friends.", body = Roster), OrProblem))]
+pub(super) async fn friends(
+    caller: Caller<Read>,
+    Path(account): Path<String>,
+    Params(page): Params<Page>,
+) -> Result<Json<Roster>, Problem> {
+    let (accounts, next) = listed(&caller, "list_roster", &account, (List::Friends, page)).await?;
+    Ok(Json(Roster { accounts, next }))
+}
+
+/// Lists the accounts that an account has blocked.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/blocked-accounts", tag = "rosters", security(("token" = ["read"])),
+    operation_id = "listBlockedAccounts", params(("account" = String, Path, description = "Account ID."), Page),
+    responses((status = 200, description = "A page of accounts.", body = Roster), OrProblem))]
+pub(super) async fn blocked(
+    caller: Caller<Read>,
+    Path(account): Path<String>,
+    Params(page): Params<Page>,
+) -> Result<Json<Roster>, Problem> {
+    let what = (List::BlockedAccounts, page);
+    let (accounts, next) = listed(&caller, "list_blocked_accounts", &account, what).await?;
+    Ok(Json(Roster { accounts, next }))
+}
+
+/// Lists the rooms that an account belongs to.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms", tag = "rosters", security(("token" = ["read"])),
+    operation_id = "listRoomsOfAccount", params(("account" = String, Path, description = "Account ID."), Page),
+    responses((status = 200, description = "A page of rooms.", body = Rooms), OrProblem))]
+pub(super) async fn rooms_of(
+    caller: Caller<Read>,
+    Path(account): Path<String>,
+    Params(page): Params<Page>,
+) -> Result<Json<Rooms>, Problem> {
+    let (rooms, next) = listed(&caller, "list_rooms", &account, (List::Rooms, page)).await?;
+    Ok(Json(Rooms { rooms, next }))
+}
+
+/// Lists the rooms that an account has blocked.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/blocked-rooms", tag = "rosters", security(("token" = ["read"])),
+    operation_id = "listBlockedRooms", params(("account" = String, Path, description = "Account ID."), Page),
+    responses((status = 200, description = "A page of rooms.", body = Rooms), OrProblem))]
+pub(super) async fn blocked_rooms(
+    caller: Caller<Read>,
+    Path(account): Path<String>,
+    Params(page): Params<Page>,
+) -> Result<Json<Rooms>, Problem> {
+    let what = (List::BlockedRooms, page);
+    let (rooms, next) = listed(&caller, "list_blocked_rooms", &account, what).await?;
+    Ok(Json(Rooms { rooms, next }))
+}
+
+async fn with_peer(
+    caller: &Caller<Operate>,
+    (operation, action): (&'static str, Operation),
+    (account, peer): (String, String),
+    text: Option<String>,
+) -> Result<StatusCode, Problem> {
+    let actor = rooms::actor("account", &account, None)?;
+    operations::account("peer", &peer)?;
+    let concerned = Concerned::from(&actor.account).account(&peer);
+    let work = rooms::roster(Arc::clone(&caller.service), actor, action, (peer, text));
+    caller.change(operation, concerned, work).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Sends or accepts a friend request.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters", security(("token" = ["operate"])),
+    operation_id = "addToRoster", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), Words),
+    responses((status = 204, description = "The friend request was sent or accepted."), OrProblem))]
+pub(super) async fn add(
+    caller: Caller<Operate>,
+    Path(both): Path<(String, String)>,
+    Params(words): Params<Words>,
+) -> Result<StatusCode, Problem> {
+    let what = ("add_to_roster", Operation::AddFriend);
+    with_peer(&caller, what, both, words.text).await
+}
+
+/// Removes a friendship from both rosters.
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters", security(("token" = ["operate"])),
+    operation_id = "removeFromRoster", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
+    responses((status = 204, description = "The accounts are no longer friends."), OrProblem))]
+pub(super) async fn remove(
+    caller: Caller<Operate>,
+    Path(both): Path<(String, String)>,
+) -> Result<StatusCode, Problem> {
+    let what = ("remove_from_roster", Operation::RemoveFriend);
+    with_peer(&caller, what, both, None).await
+}
+
+/// Blocks another account on behalf of an account, and removes any friendship between them.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/blocked-accounts/{peer}", tag = "rosters", security(("token" = ["operate"])),
+    operation_id = "blockPeer", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
+    responses((status = 204, description = "The other account is blocked."), OrProblem))]
+pub(super) async fn block(
+    caller: Caller<Operate>,
+    Path(both): Path<(String, String)>,
+) -> Result<StatusCode, Problem> {
+    let what = ("block_for_account", Operation::BlockAccount);
+    with_peer(&caller, what, both, None).await
+}
+
+/// Unblocks another account on behalf of an account.
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/blocked-accounts/{peer}", tag = "rosters", security(("token" = ["operate"])),
+    operation_id = "unblockPeer", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
+    responses((status = 204, description = "The other account is not blocked."), OrProblem))]
+pub(super) async fn unblock(
+    caller: Caller<Operate>,
+    Path(both): Path<(String, String)>,
+) -> Result<StatusCode, Problem> {
+    // Removing lifts the block as well.
+    let what = ("unblock_for_account", Operation::RemoveFriend);
+    with_peer(&caller, what, both, None).await
+}
+
+async fn with_room(
+    caller: &Caller<Operate>,
+    what: (&'static str, RoomOperation),
+    (account, room): (String, String),
+    text: Option<String>,
+) -> Result<StatusCode, Problem> {
+    let actor = rooms::actor("account", &account, None)?;
+    rooms::room_id(&caller.service, "room", &room)?;
+    let about = About {
+        room,
+        other: None,
+        text,
+    };
+    in_room(caller, what, actor, about).await
+}
+
+/// Joins an open room, or requests to join a private one, on behalf of an account. Also removes the account's
+/// block on the room.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}", tag = "rosters", security(("token" = ["operate"])),
+    operation_id = "joinRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), Words),
+    responses((status = 204, description = "The account joined the room or requested to join."), OrProblem))]
+pub(super) async fn join(
+    caller: Caller<Operate>,
+    Path(both): Path<(String, String)>,
+    Params(words): Params<Words>,
+) -> Result<StatusCode, Problem> {
+    with_room(&caller, ("join_room", RoomOperation::Join), both, words.text).await
+}
+
+/// Leaves a room on behalf of an account.
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/rooms/{room}", tag = "rosters", security(("token" = ["operate"])),
+    operation_id = "leaveRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
+    responses((status = 204, description = "The account has left."), OrProblem))]
+pub(super) async fn leave(
+    caller: Caller<Operate>,
+    Path(both): Path<(String, String)>,
+) -> Result<StatusCode, Problem> {
+    with_room(&caller, ("leave_room", RoomOperation::Leave), both, None).await
+}
+
+/// Leaves and blocks a room on behalf of an account. The account cannot be added again until it joins by
+/// itself.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/blocked-rooms/{room}", tag = "rosters", security(("token" = ["operate"])),
+    operation_id = "blockRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
+    responses((status = 204, description = "The account has left and blocked the room."), OrProblem))]
+pub(super) async fn block_room(
+    caller: Caller<Operate>,
+    Path(both): Path<(String, String)>,
+) -> Result<StatusCode, Problem> {
+    with_room(&caller, ("block_room", RoomOperation::Block), both, None).await
+}

@@ -1,0 +1,155 @@
+//! Who is online, and the end of sessions.
+
+use super::OrProblem;
+use super::blocks::{Page, names};
+use super::body::{Params, Path};
+use crate::access::{Caller, Operate, Read};
+use crate::operations;
+use crate::problem::Problem;
+use axum::Json;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tim_node_service::accounts::online;
+use tim_node_service::accounts::online::Devices;
+use utoipa::ToSchema;
+
+/// An account's online status.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Sessions {
+    /// Whether the account has at least one session.
+    online: bool,
+    /// The account's sessions.
+    sessions: Vec<Session>,
+}
+
+/// A session.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Session {
+    /// Node that holds the connection.
+    node: String,
+    /// Device class (`termtyp`).
+    device_class: i8,
+    /// Login time, in Unix milliseconds. Near-simultaneous logins are given slightly increasing times.
+    logged_in_unix_millis: u64,
+}
+
+/// An online account.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Online {
+    /// Account ID.
+    account: String,
+    /// Device classes (`termtyp`) of the account's sessions, grouped by node.
+    device_classes: BTreeMap<String, Vec<i8>>,
+}
+
+/// A page of online accounts.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct WhoIsOnline {
+    /// Each account appears once, in an unspecified order.
+    accounts: Vec<Online>,
+    /// Cursor for the next page. Omitted on the last page. The next page is empty if all remaining accounts
+    /// have gone offline.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+    /// Nodes that did not respond. Their sessions are not listed.
+    missing_nodes: Vec<String>,
+}
+
+/// Result of a forced logout.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Ended {
+    /// Number of sessions logged out.
+    sessions: u64,
+    /// Nodes that did not respond. Their sessions may still be open.
+    missing_nodes: Vec<String>,
+}
+
+fn shown((account, devices): (tim_core::id::AccountId, Devices)) -> Online {
+    let device_classes = devices.into_iter().map(|(service, devices)| {
+        let classes = devices.iter().map(|device| device.termtyp.unwrap_or_default());
+        (service.as_str().to_owned(), classes.collect())
+    });
+    Online {
+        account: account.as_str().to_owned(),
+        device_classes: device_classes.collect(),
+    }
+}
+
+/// Returns an account's online status and sessions.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/sessions", tag = "sessions", security(("token" = ["read"])),
+    operation_id = "listSessions", params(("account" = String, Path, description = "Account ID.")),
+    responses((status = 200, description = "The account's sessions on all nodes.", body = Sessions), OrProblem))]
+pub(super) async fn of_account(
+    caller: Caller<Read>,
+    Path(account): Path<String>,
+) -> Result<Json<Sessions>, Problem> {
+    let account = operations::account("account", &account)?;
+    let work = operations::sessions(&caller.service, &account);
+    let found = caller.read("look_up_account", work).await?;
+    let sessions: Vec<Session> = found
+        .into_iter()
+        .map(|entry| Session {
+            node: entry.node.as_str().to_owned(),
+            device_class: entry.class.0,
+            logged_in_unix_millis: entry.logged_in_ms,
+        })
+        .collect();
+    Ok(Json(Sessions {
+        online: !sessions.is_empty(),
+        sessions,
+    }))
+}
+
+/// Closes an account's sessions on all nodes.
+///
+/// Clients are instructed not to reconnect automatically (ack 20). The account can still log in.
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/sessions", tag = "sessions", security(("token" = ["operate"])),
+    operation_id = "endSessions", params(("account" = String, Path, description = "Account ID.")),
+    responses((status = 200, description = "The number of sessions closed.", body = Ended), OrProblem))]
+pub(super) async fn end(
+    caller: Caller<Operate>,
+    Path(account): Path<String>,
+) -> Result<Json<Ended>, Problem> {
+    let account = operations::account("account", &account)?;
+    let work = operations::log_out(Arc::clone(&caller.service), account.clone());
+    let ended = caller.change("end_sessions", Some(&account), work).await?;
+    Ok(Json(Ended {
+        sessions: ended.sessions,
+        missing_nodes: names(&ended.missing),
+    }))
+}
+
+/// Lists online accounts across the cluster.
+#[utoipa::path(get, path = "/api/v1/sessions", tag = "sessions", security(("token" = ["read"])), params(Page),
+    operation_id = "listOnline", responses((status = 200, description = "A page of accounts.", body = WhoIsOnline), OrProblem))]
+pub(super) async fn list(
+    caller: Caller<Read>,
+    Params(page): Params<Page>,
+) -> Result<Json<WhoIsOnline>, Problem> {
+    let (limit, after) = page.bounds()?;
+    let after = after
+        .map(|after| operations::account("cursor", &after))
+        .transpose()?;
+    let service = &caller.service;
+    let listed = caller.read("list_online", async {
+        // One more tells whether another page follows.
+        Ok(online::list(&service.runtime, after.as_ref(), limit + 1).await)
+    });
+    let mut page = listed.await?;
+    // Answers of nodes are bounded, so a page may be short and not the last.
+    let more = page.more || page.accounts.len() > limit;
+    page.accounts.truncate(limit);
+    let accounts: Vec<Online> = page.accounts.into_iter().map(shown).collect();
+    let next = accounts.last().filter(|_| more).map(|last| last.account.clone());
+    Ok(Json(WhoIsOnline {
+        accounts,
+        next,
+        missing_nodes: names(&page.missing),
+    }))
+}

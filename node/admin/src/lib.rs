@@ -1,0 +1,30 @@
+//! The admin adapters: the REST API, tim 2.0's HTTP API, and tim 2.1's WebSocket and Thrift APIs.
+
+#![allow(missing_docs, reason = "only the node's own crates use this API")]
+
+mod access;
+mod ack;
+mod api;
+mod limits;
+mod operations;
+mod problem;
+pub mod server_api;
+mod socket;
+mod state;
+mod tim_2_0;
+
+pub use access::{Access, NewToken, new_token};
+pub use api::document as api_document;
+pub use state::AdminState;
+
+use axum::Router;
+use axum::routing::get;
+
+/// Returns the routes of the HTTP and WebSocket APIs.
+pub fn router<S>(state: AdminState) -> Router<S> {
+    Router::new()
+        .route("/tim", get(socket::upgrade))
+        .nest("/api/v1", api::router(state.clone()))
+        .merge(tim_2_0::router(state.clone()))
+        .with_state(state)
+}

@@ -1,0 +1,70 @@
+//! What bounds every call of administrators: how many at once, how long, how large.
+
+use crate::problem::Problem;
+use crate::state::AdminState;
+use axum::body::{Body, Bytes};
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use std::time::Duration;
+use tim_catalogue::{administration as causes, node as node_causes};
+
+/// Serves a request if there is a place for it, and for as long as it may take.
+pub(super) async fn within(State(state): State<AdminState>, request: Request, next: Next) -> Response {
+    let served = in_time(&state, async {
+        let _place = state.access.places.try_acquire().map_err(|_| too_many())?;
+        Ok(next.run(request).await)
+    });
+    served.await.unwrap_or_else(IntoResponse::into_response)
+}
+
+/// The same for backends of tim 2.0, which never ask twice: a request waits for its place. When a node restarts, they ask for tokens
+/// for all its users at once, and who gets none is logged out.
+pub(super) async fn in_turn(state: &AdminState, request: Request, next: Next) -> Result<Response, Problem> {
+    in_time(state, async {
+        let _place = match state.access.places.try_acquire() {
+            Ok(place) => place,
+            Err(_) => {
+                let _waits = state.access.waiting.try_acquire().map_err(|_| too_many())?;
+                state.access.places.acquire().await.map_err(|_| too_many())?
+            }
+        };
+        Ok(next.run(request).await)
+    })
+    .await
+}
+
+async fn in_time(
+    state: &AdminState,
+    serve: impl Future<Output = Result<Response, Problem>>,
+) -> Result<Response, Problem> {
+    let millis = state.access.config().request_timeout_millis;
+    let served = tokio::time::timeout(Duration::from_millis(millis), Box::pin(serve)).await;
+    served.unwrap_or_else(|_| {
+        let observed = format!("the request timed out after {millis} ms");
+        Err(Problem::new(
+            StatusCode::GATEWAY_TIMEOUT,
+            &causes::TIMED_OUT,
+            observed,
+        ))
+    })
+}
+
+fn too_many() -> Problem {
+    let observed = "too many concurrent requests (admin.requests_max)";
+    Problem::new(
+        StatusCode::SERVICE_UNAVAILABLE,
+        &node_causes::OVERLOADED,
+        observed,
+    )
+}
+
+/// The body of a request, if it is not too large.
+pub(super) async fn body(body: Body, state: &AdminState) -> Result<Bytes, Problem> {
+    let most = state.access.config().body_bytes_max as usize;
+    axum::body::to_bytes(body, most).await.map_err(|_| {
+        let observed = format!("the body exceeds {most} bytes or is truncated");
+        Problem::new(StatusCode::PAYLOAD_TOO_LARGE, &causes::BODY_TOO_LARGE, observed)
+    })
+}

@@ -1,0 +1,357 @@
+//! What administrators do, for all their interfaces.
+
+pub(super) mod rooms;
+
+use crate::problem::Problem;
+use axum::body::Bytes;
+use axum::http::StatusCode;
+use futures::StreamExt;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tim_catalogue::{administration as causes, node as node_causes};
+use tim_core::id::{AccountId, NodeName, SessionId, VirtualRoomId};
+use tim_core::presence::SessionEntry;
+use tim_core::stream::{Form, Operation, Outcome};
+use tim_node_runtime::{clock, random};
+use tim_node_service::accounts::blocks::BlockError;
+use tim_node_service::accounts::online::{LoggedOut, SentAs};
+use tim_node_service::accounts::{Asker, Verified, blocks, online, revocation};
+use tim_node_service::{self as service, Body, Error, Principal, Service, profiles, tim};
+use tim_store::Account;
+use tim_wire::{ClientFrame, Command, ConnectionId, LoginToken, Tid, TimAuth, TimMessage, TimUserBean};
+
+/// Maximum recipients of one call.
+pub(super) const TARGETS_MAX: usize = 1_000;
+/// System messages of one call that are in flight together: enough for a group commit.
+const AT_ONCE: usize = 64;
+/// Latest end of a block, in Unix seconds: the last second of the year 9999.
+const BLOCK_UNTIL_MAX: i64 = 253_402_300_799;
+
+/// An account id as a path or a field holds it.
+pub(super) fn account(field: &str, text: &str) -> Result<AccountId, Problem> {
+    AccountId::new(text).map_err(|error| Problem::field(field, &format!("invalid account ID: {error}")))
+}
+
+/// The id that a name and domain have, if they can have one.
+pub(super) fn id_of(service: &Service, name: &str, domain: Option<&str>) -> Option<AccountId> {
+    AccountId::new(service.runtime.ids.account_id(name, domain.unwrap_or_default())).ok()
+}
+
+pub(super) fn credentials(name: String, password: String, domain: Option<String>) -> TimAuth {
+    TimAuth {
+        name: Some(name),
+        pwd: Some(password),
+        domain,
+        ..TimAuth::default()
+    }
+}
+
+pub(super) async fn register(service: Arc<Service>, auth: TimAuth) -> Result<AccountId, Problem> {
+    Ok(Box::pin(service.accounts.create(&auth, Asker::Administrator)).await?)
+}
+
+/// Whose name and password these are.
+pub(super) async fn owner(service: &Service, auth: &TimAuth) -> Result<Option<Verified>, Problem> {
+    Ok(Box::pin(service.accounts.verify(auth, Asker::Administrator)).await?)
+}
+
+pub(super) async fn find(service: &Service, account: &AccountId) -> Result<Account, Problem> {
+    let found = service.runtime.databases.find_account(account).await;
+    let found = found.map_err(Problem::database)?;
+    found.ok_or_else(Problem::no_such_account)
+}
+
+pub(super) async fn set_password(
+    service: Arc<Service>,
+    account: AccountId,
+    new: String,
+) -> Result<(), Problem> {
+    let set = Box::pin(service.accounts.set_password(&account, new)).await?;
+    set.then_some(()).ok_or_else(Problem::no_such_account)
+}
+
+/// Of users of another system who have never been here it is empty, as clients are told.
+pub(super) async fn profile(service: &Service, account: &AccountId) -> Result<TimUserBean, Problem> {
+    let found = service.runtime.databases.find_account(account).await;
+    if let Some(found) = found.map_err(Problem::database)? {
+        return Ok(profiles::profile(&found));
+    }
+    let is_elsewhere = Box::pin(service.accounts.is_elsewhere(account)).await?;
+    is_elsewhere
+        .then(TimUserBean::default)
+        .ok_or_else(Problem::no_such_account)
+}
+
+/// Fields that are given replace those that are there; the profile as it is then. Backends name people when they make them, which
+/// may be in another system and before their first login.
+pub(super) async fn change_profile(
+    service: Arc<Service>,
+    account: AccountId,
+    given: TimUserBean,
+) -> Result<TimUserBean, Problem> {
+    let store = || Box::pin(service.update_profile(&account, &given));
+    let mut stored = store().await;
+    if stored == Err(Error::NoSuchAccount) && Box::pin(service.accounts.introduce(&account)).await? {
+        stored = store().await;
+    }
+    stored?;
+    Box::pin(profile(&service, &account)).await
+}
+
+/// A login token and when it ends, in Unix milliseconds. Its login is in that domain, or in the one that the client says.
+pub(super) async fn make_token(
+    service: Arc<Service>,
+    verified: Verified,
+    domain: Option<String>,
+) -> Result<(LoginToken, i64), Problem> {
+    service.accounts.require(&verified.account).await?;
+    let owner = Tid {
+        domain,
+        ..Tid::of(verified.account.as_str())
+    };
+    Ok(Box::pin(service.accounts.make_token(&verified, owner)).await?)
+}
+
+/// Whether a block may end then, in Unix seconds.
+pub(super) fn block_end(field: &str, until_seconds: i64) -> Result<i64, Problem> {
+    let now = clock::wall_ms() / 1_000;
+    if (now + 1..=BLOCK_UNTIL_MAX).contains(&until_seconds) {
+        return Ok(until_seconds * 1_000);
+    }
+    Err(Problem::field(
+        field,
+        &format!(
+            "the block would expire at {until_seconds} (Unix seconds); must be later than now ({now}) and at most {BLOCK_UNTIL_MAX}"
+        ),
+    ))
+}
+
+/// What a block for so many seconds from now is called and when it ends, in Unix milliseconds; negative ones lift the block.
+pub(super) fn block_for(field: &str, seconds: i64) -> Result<(&'static str, i64), Problem> {
+    if seconds < 0 {
+        return Ok(("unblock_account", 0));
+    }
+    let now = clock::wall_ms() / 1_000;
+    Ok(("block_account", block_end(field, now.saturating_add(seconds))?))
+}
+
+/// Blocks until a time in Unix milliseconds; 0 lifts the block. The nodes that could not be told.
+pub(super) async fn block(
+    service: Arc<Service>,
+    account: AccountId,
+    until_ms: i64,
+) -> Result<Vec<NodeName>, Problem> {
+    let told = Box::pin(blocks::block(&service.accounts, &account, until_ms)).await;
+    told.map_err(|error| match error {
+        BlockError::NoSuchAccount => Problem::no_such_account(),
+        BlockError::Database(report) => Problem::database(report),
+        BlockError::Users(refusal) => refusal.into(),
+    })
+}
+
+/// All blocks: accounts and ends in Unix milliseconds, ordered by account.
+pub(super) async fn blocks(service: &Service) -> Result<Vec<(AccountId, i64)>, Problem> {
+    let listed = Box::pin(blocks::list(&service.runtime))
+        .await
+        .map_err(Problem::database)?;
+    let listed = listed.into_iter().map(|block| (block.account, block.until_ms));
+    Ok(listed.collect())
+}
+
+/// The sessions of an account in the whole cluster; none only when that is certain.
+pub(super) async fn sessions(service: &Service, account: &AccountId) -> Result<Vec<SessionEntry>, Problem> {
+    service.accounts.require(account).await?;
+    let found = service.runtime.look_up(account).await;
+    if found.is_empty() && !service.runtime.is_absent(account).await {
+        let observed =
+            "the service that tracks this account's presence is not responding or is still loading it";
+        let status = StatusCode::SERVICE_UNAVAILABLE;
+        return Err(Problem::new(status, &node_causes::NODE_UNREACHABLE, observed));
+    }
+    Ok(found)
+}
+
+/// Ends the sessions of an account and revokes its login tokens.
+pub(super) async fn log_out(service: Arc<Service>, account: AccountId) -> Result<LoggedOut, Problem> {
+    service.accounts.require(&account).await?;
+    let ended = Box::pin(revocation::log_out(&service.accounts, &account)).await;
+    ended.map_err(Problem::database)
+}
+
+/// Has the sessions of accounts end whose clients are gone.
+pub(super) async fn probe(service: Arc<Service>, accounts: Vec<AccountId>) -> Result<(), Problem> {
+    for accounts in accounts.chunks(TARGETS_MAX) {
+        Box::pin(online::probe(&service.runtime, accounts)).await;
+    }
+    Ok(())
+}
+
+/// The accounts among some names, each once: what can be no account is in nobody's way.
+pub(super) fn accounts_among(names: &[String]) -> Vec<AccountId> {
+    let accounts = names.iter().filter_map(|name| AccountId::new(name).ok());
+    accounts.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// Makes a virtual room for an owner.
+pub(super) async fn create_virtual_room(service: Arc<Service>, owner: AccountId) -> Result<String, Problem> {
+    service.accounts.require(&owner).await?;
+    let id = service.runtime.ids.virtual_room_id(random::bytes());
+    connection_free_stream(&service, virtual_room("room", &id)?, Operation::Create { owner }).await?;
+    Ok(id)
+}
+
+/// Removes a virtual room of an owner. One that is not there, or somebody else's, stays as it is.
+pub(super) async fn remove_virtual_room(
+    service: Arc<Service>,
+    room: VirtualRoomId,
+    owner: AccountId,
+) -> Result<(), Problem> {
+    connection_free_stream(&service, room, Operation::Remove { by: owner }).await
+}
+
+pub(super) fn virtual_room(field: &str, text: &str) -> Result<VirtualRoomId, Problem> {
+    VirtualRoomId::new(text)
+        .map_err(|error| Problem::field(field, &format!("invalid virtual room ID: {error}")))
+}
+
+async fn connection_free_stream(
+    service: &Service,
+    room: VirtualRoomId,
+    operation: Operation,
+) -> Result<(), Problem> {
+    done(
+        service
+            .runtime
+            .streams
+            .ask(random::session_id(), room, operation)
+            .await,
+    )
+}
+
+/// Whether there is a virtual room.
+pub(super) async fn find_virtual_room(service: &Service, room: VirtualRoomId) -> Result<(), Problem> {
+    // Only a subscription shows it.
+    let guest = random::session_id();
+    let outcome = service
+        .runtime
+        .streams
+        .ask(guest, room, Operation::Subscribe(Form::Struct))
+        .await;
+    service.runtime.streams.session_closed(guest);
+    done(outcome)
+}
+
+fn done(outcome: Outcome) -> Result<(), Problem> {
+    let overloaded = |observed: &str| {
+        let status = StatusCode::SERVICE_UNAVAILABLE;
+        Err(Problem::new(status, &node_causes::OVERLOADED, observed))
+    };
+    match outcome {
+        Outcome::Done => Ok(()),
+        Outcome::TooMany => overloaded(
+            "too many virtual rooms (limits.virtual_rooms_max or limits.virtual_rooms_per_owner_max)",
+        ),
+        Outcome::Unavailable => overloaded("no service hosting the virtual room responded"),
+        Outcome::Denied | Outcome::NoSuchRoom => {
+            Err(Problem::field("room", "virtual room not found for this owner"))
+        }
+    }
+}
+
+/// The accounts a system message is for, each once.
+pub(super) fn targets(field: &str, names: &[String]) -> Result<Vec<AccountId>, Problem> {
+    if names.is_empty() || names.len() > TARGETS_MAX {
+        let observed = format!("{} accounts; valid: 1 to {TARGETS_MAX}", names.len());
+        return Err(Problem::field(field, &observed));
+    }
+    let mut accounts: Vec<AccountId> = names
+        .iter()
+        .map(|name| account(field, name))
+        .collect::<Result<_, _>>()?;
+    accounts.sort();
+    accounts.dedup();
+    Ok(accounts)
+}
+
+/// The same for tim's own interfaces, whose backends send their lists as they have them: of any length, with places that name nobody.
+pub(super) fn any_targets(field: &str, names: &[String]) -> Result<Vec<AccountId>, Problem> {
+    let accounts = accounts_among(names);
+    if accounts.is_empty() {
+        return Err(Problem::field(field, "at least one account is required"));
+    }
+    Ok(accounts)
+}
+
+/// Has the system tell accounts something; those that were not told, and why.
+pub(super) async fn tell(
+    service: Arc<Service>,
+    accounts: Vec<AccountId>,
+    body: Body,
+) -> Result<Vec<(AccountId, Problem)>, Problem> {
+    let (service, body) = (&service, &body);
+    let sent = accounts.into_iter().map(|to| async move {
+        let command = service::Command::Notify {
+            to: to.clone(),
+            body: body.clone(),
+        };
+        let error = service.submit(&Principal::system(), command).await.err()?;
+        service.runtime.metrics.rejected_with(error.name());
+        Some((to, error.into()))
+    });
+    let failed: Vec<_> = futures::stream::iter(sent)
+        .buffer_unordered(AT_ONCE)
+        .collect()
+        .await;
+    Ok(failed.into_iter().flatten().collect())
+}
+
+/// A message in the name of a session, as if its client had sent it.
+pub(super) async fn send_as(service: Arc<Service>, session: SessionId, frame: Bytes) -> Result<(), Problem> {
+    match Box::pin(online::send_as(&service.runtime, session, frame)).await {
+        SentAs::Taken => Ok(()),
+        SentAs::NoSuchSession => {
+            let observed = "connection not found on any service";
+            let status = StatusCode::NOT_FOUND;
+            Err(Problem::new(status, &causes::NO_SUCH_CONNECTION, observed))
+        }
+        SentAs::Unknown => {
+            let observed = "a service that may hold the connection is not responding";
+            let status = StatusCode::SERVICE_UNAVAILABLE;
+            Err(Problem::new(status, &node_causes::NODE_UNREACHABLE, observed))
+        }
+    }
+}
+
+/// A message in the name of an account, whether or not it is online.
+pub(super) async fn send_for(
+    service: Arc<Service>,
+    actor: Principal,
+    message: TimMessage,
+) -> Result<(), Problem> {
+    service
+        .submit(&actor, tim::message_command(&service.runtime.ids, message)?)
+        .await?;
+    Ok(())
+}
+
+/// The id of a connection, as its login was told (`n2`), or as the number that this text stands for.
+pub(super) fn connection(field: &str, text: &str) -> Result<SessionId, Problem> {
+    let id: Option<ConnectionId> = text.parse().ok();
+    let observed = "invalid connection ID; use n2 from the login response";
+    id.map(|id| SessionId(id.0))
+        .ok_or_else(|| Problem::field(field, observed))
+}
+
+/// A frame that carries a message.
+pub(super) fn message_frame(field: &str, bytes: Bytes) -> Result<Bytes, Problem> {
+    let command = ClientFrame::parse(bytes.clone())
+        .ok()
+        .and_then(|frame| frame.command());
+    match command {
+        Some(Command::Message | Command::RevokeMessage | Command::BurnMessage) => Ok(bytes),
+        _ => Err(Problem::field(
+            field,
+            "not a message frame; the first byte must be command 90, 92 or 93, plus 128 for JSON",
+        )),
+    }
+}

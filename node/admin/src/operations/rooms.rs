@@ -1,0 +1,270 @@
+//! Rosters, rooms and history: what an account could ask for, asked in its name.
+
+use super::{account, connection_free_stream};
+use crate::access::Concerned;
+use crate::problem::Problem;
+use std::collections::HashSet;
+use std::sync::Arc;
+use tim_core::conversation::{Operation, Room, RoomOperation, Standing};
+use tim_core::id::{AccountId, RoomId, VirtualRoomId};
+use tim_core::stream::Operation as StreamOperation;
+use tim_node_service::history::{Asked as HistoryAsked, Of as HistoryOf};
+use tim_node_service::{Command, Error, Outcome, Principal, Service, tim};
+use tim_wire::{TimMessage, TimRoomBean};
+
+/// A list that an account can ask for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum List {
+    Friends,
+    BlockedAccounts,
+    Rooms,
+    BlockedRooms,
+    /// The accounts banned from a room that it manages.
+    Banned(RoomId),
+}
+
+/// A room's id as a path or a field holds it.
+pub(crate) fn room_id(service: &Service, field: &str, text: &str) -> Result<RoomId, Problem> {
+    tim::room(&service.runtime.ids, Some(text), field, Error::Invalid)
+        .map_err(|_| Problem::field(field, "not a valid room ID for this cluster"))
+}
+
+/// Who asks, by the fields of a call.
+pub(crate) fn actor(field: &str, name: &str, domain: Option<String>) -> Result<Principal, Problem> {
+    Ok(Principal::administered(account(field, name)?, domain))
+}
+
+/// Adds, removes or blocks a contact.
+pub(crate) async fn roster(
+    service: Arc<Service>,
+    actor: Principal,
+    operation: Operation,
+    (peer, text): (String, Option<String>),
+) -> Result<(), Problem> {
+    let (peer, text) = (
+        tim::account(&service.runtime.ids, Some(&peer), "request.node")?,
+        text.unwrap_or_default(),
+    );
+    service
+        .submit(
+            &actor,
+            Command::Roster {
+                peer,
+                operation,
+                text,
+            },
+        )
+        .await?;
+    Ok(())
+}
+
+/// What is asked about a room.
+#[derive(Debug)]
+pub(crate) struct About {
+    pub(crate) room: String,
+    /// Whom it concerns, where it is not who asks.
+    pub(crate) other: Option<String>,
+    /// A few words for whoever is told.
+    pub(crate) text: Option<String>,
+}
+
+impl About {
+    /// What the log tells of it when this account asks.
+    pub(crate) fn concerned(&self, actor: &Principal) -> Concerned {
+        let concerned = Concerned::from(&actor.account).room(&self.room);
+        match &self.other {
+            Some(other) => concerned.account(other),
+            None => concerned,
+        }
+    }
+}
+
+/// Changes a membership.
+pub(crate) async fn room(
+    service: Arc<Service>,
+    actor: Principal,
+    operation: RoomOperation,
+    about: About,
+) -> Result<RoomId, Problem> {
+    let room = tim::room(
+        &service.runtime.ids,
+        Some(&about.room),
+        "request.node",
+        Error::Invalid,
+    )?;
+    let target = about
+        .other
+        .map(|other| tim::account(&service.runtime.ids, Some(&other), "request.node2"));
+    let command = Command::Membership {
+        room: room.clone(),
+        operation,
+        target: target.transpose()?,
+        text: about.text.unwrap_or_default(),
+    };
+    service.submit(&actor, command).await?;
+    Ok(room)
+}
+
+/// A new room of a founder.
+pub(crate) async fn create(
+    service: Arc<Service>,
+    founder: Principal,
+    topic: String,
+    private: bool,
+) -> Result<RoomId, Problem> {
+    match service
+        .submit(&founder, Command::CreateRoom { topic, private })
+        .await?
+    {
+        Outcome::Stored { room: Some(room), .. } => Ok(room),
+        _ => Err(Problem::no_such_room()),
+    }
+}
+
+/// Whether `gtype` of a call says private; what else there is says open.
+pub(crate) fn is_private(gtype: i64) -> bool {
+    gtype == i64::from(tim::PRIVATE_ROOM)
+}
+
+/// Another description, other managers, another founder.
+pub(crate) async fn change(
+    service: Arc<Service>,
+    actor: Principal,
+    room: String,
+    given: TimRoomBean,
+) -> Result<(), Problem> {
+    service
+        .submit(&actor, tim::room_update(&service.runtime.ids, &room, given)?)
+        .await?;
+    Ok(())
+}
+
+/// The same for a program of tim's, which names an account that need not lead the room: an administrator may change everything.
+pub(crate) async fn change_any(
+    service: Arc<Service>,
+    room: String,
+    given: TimRoomBean,
+) -> Result<(), Problem> {
+    let founder = acting(&service, &room_id(&service, "gnode", &room)?, None).await?;
+    change(service, founder, room, given).await
+}
+
+/// A room that has not ended.
+pub(crate) async fn find(service: &Service, room: &RoomId) -> Result<Arc<Room>, Problem> {
+    service.room(room).await?.ok_or_else(Problem::no_such_room)
+}
+
+/// Who acts for a room: the account that the caller names, else the founder.
+pub(crate) async fn acting(service: &Service, room: &RoomId, by: Option<&str>) -> Result<Principal, Problem> {
+    service.accounts.users.refuse_room_changes()?;
+    let founder = find(service, room).await?.founder.clone();
+    match by {
+        Some(by) => actor("by", by, None),
+        None => Ok(Principal::administered(founder, None)),
+    }
+}
+
+/// A list as the account itself would be told it.
+pub(crate) async fn list(service: &Service, of: &AccountId, which: List) -> Result<Vec<String>, Problem> {
+    service.accounts.require(of).await?;
+    let accounts = |ids: Vec<AccountId>| ids.iter().map(|id| id.as_str().to_owned()).collect();
+    let rooms = |ids: Vec<RoomId>| ids.iter().map(|id| id.as_str().to_owned()).collect();
+    Ok(match which {
+        List::Friends => accounts(service.friends(of).await?),
+        List::BlockedAccounts => accounts(service.blocked_accounts(of).await?),
+        List::Rooms => rooms(service.joined_rooms(of).await?),
+        List::BlockedRooms => rooms(service.blocked_rooms(of).await?),
+        List::Banned(room) => accounts(service.banned(&room, Some(of)).await?),
+    })
+}
+
+/// Everybody in a room.
+pub(crate) async fn members(service: &Service, room: &RoomId) -> Result<Vec<AccountId>, Problem> {
+    find(service, room).await?;
+    let members = service
+        .runtime
+        .databases
+        .room_accounts(room, &[Standing::MEMBER])
+        .await;
+    members.map_err(Problem::database)
+}
+
+/// Whom a room keeps out.
+pub(crate) async fn banned(service: &Service, room: &RoomId) -> Result<Vec<AccountId>, Problem> {
+    find(service, room).await?;
+    Ok(service.banned(room, None).await?)
+}
+
+/// A page of history as an account would be told it.
+pub(crate) async fn history(
+    service: Arc<Service>,
+    of: AccountId,
+    with: HistoryOf,
+    asked: HistoryAsked,
+) -> Result<Vec<TimMessage>, Problem> {
+    service.accounts.require(&of).await?;
+    messages(&service, &of, &with, asked).await
+}
+
+/// A page of the history of a room, whoever is in it.
+pub(crate) async fn room_history(
+    service: Arc<Service>,
+    room: RoomId,
+    asked: HistoryAsked,
+) -> Result<Vec<TimMessage>, Problem> {
+    let founder = find(&service, &room).await?.founder.clone();
+    let of = HistoryOf::AnyRoom(room);
+    messages(&service, &founder, &of, asked).await
+}
+
+async fn messages(
+    service: &Service,
+    viewer: &AccountId,
+    of: &HistoryOf,
+    asked: HistoryAsked,
+) -> Result<Vec<TimMessage>, Problem> {
+    let entries = Box::pin(service.history(viewer, of, asked)).await?;
+    let messages = entries.iter().filter(|entry| entry.kind.is_message());
+    Ok(messages
+        .filter_map(|entry| tim::stored_message(entry, viewer, false))
+        .collect())
+}
+
+/// What waits for an account.
+pub(crate) async fn waiting(
+    service: &Service,
+    actor: &Principal,
+    limit: usize,
+) -> Result<Vec<TimMessage>, Problem> {
+    let entries = Box::pin(service.undelivered(actor)).await?;
+    let messages = entries
+        .iter()
+        .filter_map(|entry| tim::stored_message(entry, &actor.account, true));
+    Ok(messages.take(limit).collect())
+}
+
+/// What of that waits no longer.
+pub(crate) async fn confirm(
+    service: Arc<Service>,
+    actor: Principal,
+    ids: HashSet<i64>,
+) -> Result<(), Problem> {
+    Ok(Box::pin(service.confirm(&actor, &ids)).await?)
+}
+
+/// Lets another account push into a virtual room of an owner, or no longer.
+pub(crate) async fn let_push(
+    service: Arc<Service>,
+    room: VirtualRoomId,
+    (owner, other): (AccountId, AccountId),
+    may: bool,
+) -> Result<(), Problem> {
+    let operation = match may {
+        true => StreamOperation::Grant { by: owner, to: other },
+        false => StreamOperation::Withdraw {
+            by: owner,
+            from: other,
+        },
+    };
+    connection_free_stream(&service, room, operation).await
+}

@@ -1,0 +1,352 @@
+//! What the methods do, apart from rosters and rooms, which are in [`super::people`].
+
+use super::{convert, machine, people};
+use crate::access::{Admin, Caller, Concerned};
+use crate::ack::Ack;
+use crate::operations;
+use crate::operations::TARGETS_MAX;
+use crate::problem::Problem;
+use bytes::Bytes;
+use std::sync::Arc;
+use tim_core::id::{AccountId, SessionId};
+use tim_node_service::accounts::password_change::{Change, PasswordChange};
+use tim_node_service::accounts::{Asker, online};
+use tim_node_service::{Principal, Service, tim};
+use tim_wire::frame::client_frame;
+use tim_wire::server_api::{
+    AdmAck, AdmMessage, AdmMessageBroadcast, AdmOnlineUser, AdmPresenceBroadcast, AdmProxyMessage,
+    AdmSysBlockList, AdmSysBlockUser, AdmTidList, AdmToken, AuthBean, Call, Message, ModifyPwd,
+};
+use tim_wire::{Command, Encoding, ErrorCode, WireStruct};
+
+/// `admtype` of a token: the name is a login name, and its password is checked.
+const WITH_PASSWORD: i8 = 0;
+/// The name is a login name.
+const BY_NAME: i8 = 1;
+/// The name is the account's id.
+const BY_NODE: i8 = 2;
+/// `rtype` of [`Call::Vroom`]: makes one.
+const CREATE: i8 = 1;
+/// Accounts that are blocked by one call.
+const BLOCKED_MAX: usize = 1_000;
+/// Devices that [`Call::OnlineUser`] looks through: a caller with more to see uses the pages of `/api/v1/sessions`.
+const ONLINE_MAX: usize = 100_000;
+/// Devices in one answer.
+const ONLINE_PAGE_MAX: usize = 10_000;
+/// Accounts asked of the nodes at once.
+const ASKED_AT_ONCE: usize = 1_000;
+
+/// What is written as the result.
+pub(super) enum Answer {
+    Ack(Ack),
+    Bytes(Bytes),
+}
+
+/// The answer that says no.
+pub(super) fn refused(message: &Message, call: &Call, problem: &Problem) -> Bytes {
+    let (code, text) = problem.wire();
+    machine::refused(message, call, code, &text)
+}
+
+/// A text that is needed.
+pub(super) fn text(field: &str, given: Option<String>) -> Result<String, Problem> {
+    let given = given.filter(|text| !text.is_empty());
+    given.ok_or_else(|| Problem::field(field, "is missing"))
+}
+
+/// An account that is needed.
+pub(super) fn account(field: &str, given: Option<String>) -> Result<AccountId, Problem> {
+    operations::account(field, &text(field, given)?)
+}
+
+/// Does what is asked; the answer.
+pub(super) async fn answer(caller: &Caller<Admin>, message: &Message, call: Call) -> Bytes {
+    let asked = call.clone();
+    match Box::pin(result(caller, message, call)).await {
+        Ok(Answer::Ack(ack)) => message.reply(&AdmAck::from(ack)).to_bytes(),
+        Ok(Answer::Bytes(bytes)) => bytes,
+        Err(problem) => refused(message, &asked, &problem),
+    }
+}
+
+async fn result(caller: &Caller<Admin>, message: &Message, call: Call) -> Result<Answer, Problem> {
+    let ack = match call {
+        // Answered by the connection itself.
+        Call::Ping | Call::Auth(_) => Ack::Done,
+        Call::Token(given) => Box::pin(token(caller, given)).await?,
+        Call::Register(given) => Box::pin(register(caller, given)).await?,
+        Call::ModifyPwd(given) => Box::pin(change_password(caller, given)).await?,
+        Call::ModifyUserInfo(given) => {
+            let whose = account("node", given.node)?;
+            let profile = given.userbean.unwrap_or_default();
+            let work = operations::change_profile(Arc::clone(&caller.service), whose.clone(), profile);
+            caller.change("change_profile", Some(&whose), work).await?;
+            Ack::Done
+        }
+        Call::SysBlockUser(given) => Box::pin(block(caller, given)).await?,
+        Call::SysBlockList => {
+            let listed = caller
+                .read("list_blocks", operations::blocks(&caller.service))
+                .await?;
+            let ends = listed
+                .into_iter()
+                .map(|(account, until_ms)| (account.as_str().to_owned(), until_ms / 1_000));
+            let list = AdmSysBlockList {
+                usermap: Some(ends.collect()),
+            };
+            return Ok(Answer::Bytes(message.reply(&list).to_bytes()));
+        }
+        Call::OnlineUser(given) => {
+            let work = async { Ok(Box::pin(online(&caller.service, &given)).await) };
+            let list = caller.read("list_online", work).await?;
+            return Ok(Answer::Bytes(message.reply(&list).to_bytes()));
+        }
+        Call::Detect(given) => {
+            let accounts = operations::accounts_among(&given.nodes.unwrap_or_default());
+            let concerned = Concerned::from(&accounts[..]);
+            let work = operations::probe(Arc::clone(&caller.service), accounts);
+            caller.change("probe_clients", concerned, work).await?;
+            Ack::Done
+        }
+        Call::TimMessageBroadcast(given) => Box::pin(tell(caller, given)).await?,
+        Call::TimPresenceBroadcast(given) => Box::pin(tell_presence(caller, given)).await?,
+        Call::ProxyMessage(given) => Box::pin(send_as(caller, given)).await?,
+        Call::Vroom(given) => {
+            let owner = account("node", given.node)?;
+            if given.rtype != Some(CREATE) {
+                return Err(Problem::field("rtype", "valid: 1 (create)"));
+            }
+            let work = operations::create_virtual_room(Arc::clone(&caller.service), owner.clone());
+            let made = caller.make("create_virtual_room", &owner, work, |concerned, room| {
+                concerned.room(room)
+            });
+            Ack::named(&made.await?)
+        }
+        call => return Box::pin(people::result(caller, message, call)).await,
+    };
+    Ok(Answer::Ack(ack))
+}
+
+async fn token(caller: &Caller<Admin>, given: AdmToken) -> Result<Ack, Problem> {
+    let service = Arc::clone(&caller.service);
+    let name = text("name", given.name)?;
+    let verified = match given.admtype.unwrap_or(WITH_PASSWORD) {
+        WITH_PASSWORD => {
+            let password = text("password", given.password)?;
+            let auth = operations::credentials(name, password, given.domain.clone());
+            match operations::owner(&service, &auth).await? {
+                Some(verified) => verified,
+                None => return Ok(Ack::WrongPassword),
+            }
+        }
+        BY_NAME => {
+            let id = operations::id_of(&service, &name, given.domain.as_deref());
+            id.ok_or_else(Problem::no_such_account)?.into()
+        }
+        BY_NODE => operations::account("name", &name)?.into(),
+        other => {
+            return Err(Problem::field("admtype", &format!("{other}; valid: 0, 1, 2")));
+        }
+    };
+    let account = verified.account.clone();
+    let work = operations::make_token(service, verified, given.domain);
+    let (token, _) = caller.change("make_login_token", Some(&account), work).await?;
+    Ok(Ack::Token(account, token))
+}
+
+async fn register(caller: &Caller<Admin>, given: AuthBean) -> Result<Ack, Problem> {
+    let service = Arc::clone(&caller.service);
+    let (name, password) = (
+        text("username", given.username)?,
+        text("password", given.password)?,
+    );
+    let id = operations::id_of(&service, &name, given.domain.as_deref());
+    let auth = operations::credentials(name, password, given.domain);
+    let work = operations::register(service, auth);
+    Ok(Ack::named(
+        caller
+            .change("register_account", id.as_ref(), work)
+            .await?
+            .as_str(),
+    ))
+}
+
+/// By position: account, present password, new one, domain. Without the present one it is set for somebody who has forgotten it.
+async fn change_password(caller: &Caller<Admin>, given: ModifyPwd) -> Result<Ack, Problem> {
+    let whose = account("fromnode", given.node)?;
+    let new = text("newpwd", given.newpwd)?;
+    let (service, account) = (Arc::clone(&caller.service), whose.clone());
+    let Some(old) = given.oldpwd.filter(|old| !old.is_empty()) else {
+        let work = operations::set_password(service, account, new);
+        caller.change("set_password", Some(&whose), work).await?;
+        return Ok(Ack::Done);
+    };
+    let domain = given.domain.unwrap_or_default();
+    let work = async move {
+        let change = Change {
+            account: &account,
+            session: None,
+            domain: &domain,
+            old,
+            new,
+        };
+        let changed = service.accounts.change_password(Asker::Administrator, change);
+        Ok(Box::pin(changed).await?)
+    };
+    match caller.change("change_password", Some(&whose), work).await? {
+        PasswordChange::Changed => Ok(Ack::Done),
+        PasswordChange::WrongPassword => {
+            let code = ErrorCode::ModifyPassword;
+            Ok(Ack::Refused(code, code.info().to_owned()))
+        }
+    }
+}
+
+/// For so many seconds; negative ones lift the blocks, and none block nobody and end the sessions, as with the reference.
+async fn block(caller: &Caller<Admin>, given: AdmSysBlockUser) -> Result<Ack, Problem> {
+    let names = given.nodelist.unwrap_or_default();
+    if names.is_empty() || names.len() > BLOCKED_MAX {
+        let observed = format!("{} accounts; valid: 1 to {BLOCKED_MAX}", names.len());
+        return Err(Problem::field("nodelist", &observed));
+    }
+    let (operation, done, ends) = match given.blocktime.unwrap_or_default() {
+        0 => ("end_sessions", "logged out", None),
+        seconds => {
+            let (operation, until_ms) = operations::block_for("blocktime", seconds)?;
+            let done = if until_ms == 0 { "unblocked" } else { "blocked" };
+            (operation, done, Some(until_ms))
+        }
+    };
+    let (count, mut left) = (names.len(), Vec::new());
+    for name in names {
+        // One that is not there, or can be none, is in nobody else's way.
+        if let Err(problem) = block_one(caller, &name, operation, ends).await {
+            left.push((name, problem));
+        }
+    }
+    Ok(Ack::of_each(count, &left, done))
+}
+
+/// Blocks until a time in Unix milliseconds, 0 for a block that is lifted; without one the sessions end.
+async fn block_one(
+    caller: &Caller<Admin>,
+    name: &str,
+    operation: &'static str,
+    ends: Option<i64>,
+) -> Result<(), Problem> {
+    let account = operations::account("nodelist", name)?;
+    let (service, whose) = (Arc::clone(&caller.service), account.clone());
+    let work = async move {
+        match ends {
+            Some(until_ms) => operations::block(service, whose, until_ms).await.map(|_| ()),
+            None => operations::log_out(service, whose).await.map(|_| ()),
+        }
+    };
+    caller.change(operation, Some(&account), work).await
+}
+
+/// One address per device, behind so many others.
+async fn online(service: &Service, given: &AdmOnlineUser) -> AdmTidList {
+    let from = usize::try_from(given.index.unwrap_or_default()).unwrap_or_default();
+    let wanted = usize::try_from(given.limit.unwrap_or_default()).unwrap_or_default();
+    let wanted = if wanted == 0 {
+        ONLINE_PAGE_MAX
+    } else {
+        wanted.min(ONLINE_PAGE_MAX)
+    };
+    let (mut tidlist, mut count, mut after) = (Vec::new(), 0_usize, None);
+    loop {
+        let page = online::list(&service.runtime, after.as_ref(), ASKED_AT_ONCE).await;
+        after = page.accounts.last().map(|(account, _)| account.clone());
+        for (_, devices) in page.accounts {
+            for device in devices.into_values().flatten() {
+                if (from..from.saturating_add(wanted)).contains(&count) {
+                    tidlist.push(online::listed(&device));
+                }
+                count += 1;
+            }
+        }
+        if !page.more || count >= ONLINE_MAX {
+            let size = i64::try_from(count).ok();
+            return AdmTidList {
+                tidlist: Some(tidlist),
+                size,
+            };
+        }
+    }
+}
+
+async fn tell(caller: &Caller<Admin>, given: AdmMessageBroadcast) -> Result<Ack, Problem> {
+    let accounts = operations::any_targets("nodes", &given.nodes.unwrap_or_default())?;
+    let message = convert::message(given.message.unwrap_or_default());
+    let message = tim::system_message(message)?;
+    let (count, concerned) = (accounts.len(), Concerned::from(&accounts[..]));
+    let work = operations::tell(Arc::clone(&caller.service), accounts, message);
+    let untold = caller.change("send_system_message", concerned, work).await?;
+    Ok(Ack::of_untold(count, &untold))
+}
+
+async fn tell_presence(caller: &Caller<Admin>, given: AdmPresenceBroadcast) -> Result<Ack, Problem> {
+    let presence = given.presence.unwrap_or_default();
+    let mut names = given.nodes.unwrap_or_default();
+    names.extend(presence.to_node.clone().filter(|service| !service.is_empty()));
+    names.extend(presence.to_list.clone().unwrap_or_default());
+    let accounts = operations::any_targets("nodes", &names)?;
+    let presence = convert::presence(presence);
+    let mut concerned = Concerned::default();
+    if let Some(from) = &presence.from_tid {
+        operations::account("fromNode", &from.node)?;
+        concerned = concerned.account(&from.node);
+    }
+    let concerned = accounts
+        .iter()
+        .fold(concerned, |all, account| all.account(account.as_str()));
+    let service = Arc::clone(&caller.service);
+    let work = async move {
+        for accounts in accounts.chunks(TARGETS_MAX) {
+            Box::pin(service.broadcast_presence(accounts.to_vec(), &presence)).await?;
+        }
+        Ok(())
+    };
+    caller.change("send_presence", concerned, work).await?;
+    Ok(Ack::Done)
+}
+
+/// A connection is named by the number whose text the answer to its login had as `n2`.
+pub(super) fn connection(number: Option<i64>, field: &str) -> Result<SessionId, Problem> {
+    let number = number.filter(|number| *number != 0);
+    let number = number.ok_or_else(|| Problem::field(field, "is missing"))?;
+    Ok(SessionId(number.cast_unsigned()))
+}
+
+/// Backends of 2.1 say the account alone, which need not be online; a connection says more, where one is named.
+async fn send_as(caller: &Caller<Admin>, given: AdmProxyMessage) -> Result<Ack, Problem> {
+    let message = given.message.unwrap_or_default();
+    if given.connectid.unwrap_or_default() == 0 {
+        return Box::pin(send_for(caller, message)).await;
+    }
+    let session = connection(given.connectid, "connectid")?;
+    let message = convert::message(message);
+    let payload = message.encode_payload(Encoding::Thrift);
+    let frame = client_frame(Command::Message, Encoding::Thrift, &payload);
+    let work = operations::send_as(Arc::clone(&caller.service), session, frame);
+    let concerned = Concerned::default().connection(session);
+    caller.change("send_as_connection", concerned, work).await?;
+    Ok(Ack::Done)
+}
+
+async fn send_for(caller: &Caller<Admin>, mut given: AdmMessage) -> Result<Ack, Problem> {
+    let from = account("message.fromNode", given.from_node.take())?;
+    let actor = Principal::administered(from.clone(), given.domain.take());
+    let message = convert::message(given);
+    let mut concerned = Concerned::from(&from);
+    if let Some(to) = &message.to_tid {
+        concerned = concerned.account(&to.node);
+    }
+    if let Some(room) = &message.room_tid {
+        concerned = concerned.room(&room.node);
+    }
+    let work = operations::send_for(Arc::clone(&caller.service), actor, message);
+    caller.change("send_as_account", concerned, work).await?;
+    Ok(Ack::Done)
+}

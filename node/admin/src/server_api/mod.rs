@@ -1,0 +1,177 @@
+//! The server API of tim 2.1: thrift calls over TCP by console users (section 19.2 of the wire protocol).
+//!
+//! A connection is a [`machine`] that knows the protocol, driven here by what its socket brings: one call at a time, so a
+//! caller that does not read its answers is not read either. Sizes, times and numbers of connections and calls are
+//! limited; what is done goes through the operations of the other interfaces, under the same audit and the same rates.
+
+mod convert;
+mod machine;
+mod methods;
+mod people;
+
+use crate::access::{Access, Caller, Credential, Interface, Observed};
+use crate::problem::Problem;
+use machine::{Machine, Step};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::administration::TIMED_OUT;
+use tim_catalogue::node::OVERLOADED;
+use tim_config::ListenerName;
+use tim_node_runtime::listener::{BoundListener, Proxies, TlsSource};
+use tim_node_service::Service;
+use tim_wire::server_api::{AuthBean, Call, Message};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::sync::Semaphore;
+use tokio_rustls::TlsAcceptor;
+
+/// Bytes that are read at once.
+const READ_BYTES: usize = 8 << 10;
+/// How long a TLS handshake may take, and an answer to be taken.
+const IO_LIMIT: Duration = Duration::from_secs(10);
+
+/// What the listener works with.
+#[derive(Clone)]
+pub struct Door {
+    pub access: Arc<Access>,
+    pub service: Arc<Service>,
+    pub tls: Option<Arc<dyn TlsSource>>,
+}
+
+/// Accepts and serves until it is cut off.
+pub async fn serve(bound: BoundListener, door: Door) {
+    let most = door.service.runtime.config.listeners.server_api.connections_max as usize;
+    let places = Arc::new(Semaphore::new(most));
+    let proxies = Proxies::of(&door.service.runtime.config.listeners, ListenerName::ServerApi);
+    loop {
+        let (mut socket, peer) = bound.accept().await;
+        let Ok(place) = Arc::clone(&places).try_acquire_owned() else {
+            door.service
+                .runtime
+                .metrics
+                .limit_reached("listeners.server_api.connections_max");
+            continue;
+        };
+        let (door, proxies) = (door.clone(), Arc::clone(&proxies));
+        tokio::spawn(async move {
+            if let Some(remote) = proxies.source(&mut socket, peer).await {
+                Box::pin(connection(socket, remote, &door)).await;
+            }
+            drop(place);
+        });
+    }
+}
+
+async fn connection(socket: tokio::net::TcpStream, remote: SocketAddr, door: &Door) {
+    let Some(tls) = &door.tls else {
+        return Box::pin(talk(socket, remote.ip(), door)).await;
+    };
+    let Some(config) = tls.server_config() else { return };
+    let handshake = TlsAcceptor::from(config).accept(socket);
+    if let Ok(Ok(stream)) = tokio::time::timeout(IO_LIMIT, handshake).await {
+        Box::pin(talk(stream, remote.ip(), door)).await;
+    }
+}
+
+async fn talk(mut stream: impl AsyncRead + AsyncWrite + Unpin, from: IpAddr, door: &Door) {
+    let idle = Duration::from_millis(
+        door.service
+            .runtime
+            .config
+            .listeners
+            .server_api
+            .idle_timeout_millis,
+    );
+    let mut machine = Machine::new(door.access.config().body_bytes_max as usize);
+    let mut buffer = vec![0; READ_BYTES];
+    let mut credential: Option<Credential> = None;
+    loop {
+        if credential
+            .as_ref()
+            .is_some_and(|used| !door.access.is_current(used))
+        {
+            tracing::info!("closing a server API connection whose credential was removed or changed");
+            return;
+        }
+        let (answer, ends) = match machine.step() {
+            Step::Wait => {
+                match tokio::time::timeout(idle, stream.read(&mut buffer)).await {
+                    Ok(Ok(read @ 1..)) => machine.received(buffer.get(..read).unwrap_or_default()),
+                    _ => return,
+                }
+                continue;
+            }
+            Step::Write(answer) => (answer, false),
+            Step::WriteAndClose(answer) => (answer, true),
+            Step::Close(error) => {
+                tracing::debug!(%error, "a connection of the server API is closed");
+                return;
+            }
+            Step::Authenticate(message, bean) => {
+                let outcome = Box::pin(authenticate(door, bean, from)).await;
+                let outcome = match outcome {
+                    Ok((name, used)) => {
+                        credential = Some(used);
+                        Ok(name)
+                    }
+                    Err(problem) => Err(problem.wire()),
+                };
+                (
+                    machine.authenticated(
+                        &message,
+                        outcome,
+                        tim_node_runtime::server_mark(&door.service.runtime.name),
+                    ),
+                    false,
+                )
+            }
+            Step::Do(message, call) => {
+                let caller = machine.caller().unwrap_or_default().to_owned();
+                (Box::pin(done(door, caller, message, *call)).await, false)
+            }
+        };
+        let written = tokio::time::timeout(IO_LIMIT, stream.write_all(&answer)).await;
+        if !matches!(written, Ok(Ok(()))) || ends {
+            // What was written is to arrive before the end does.
+            let _ = tokio::time::timeout(IO_LIMIT, stream.shutdown()).await;
+            return;
+        }
+    }
+}
+
+async fn authenticate(door: &Door, bean: AuthBean, from: IpAddr) -> Result<(String, Credential), Problem> {
+    let (name, password) = (
+        bean.username.unwrap_or_default(),
+        bean.password.unwrap_or_default(),
+    );
+    let fits = door.access.by_password(&door.service, (&name, &password), from);
+    match Box::pin(fits).await {
+        Ok(credential) => Ok((name, credential)),
+        Err(problem) => {
+            Observed::refused(Interface::ServerApi, &door.service, (None, from), problem.name());
+            Err(problem)
+        }
+    }
+}
+
+/// Does what is asked, if there is a place for it, and for as long as it may take.
+async fn done(door: &Door, caller: String, message: Message, call: Call) -> bytes::Bytes {
+    let Ok(_place) = door.access.places.try_acquire() else {
+        let observed = "too many concurrent requests (admin.requests_max)";
+        let status = axum::http::StatusCode::SERVICE_UNAVAILABLE;
+        let problem = Problem::new(status, &OVERLOADED, observed);
+        return methods::refused(&message, &call, &problem);
+    };
+    let caller = Caller::console_user(&caller, Arc::clone(&door.service), Interface::ServerApi);
+    let millis = door.access.config().request_timeout_millis;
+    let asked = call.clone();
+    let answered = tokio::time::timeout(
+        Duration::from_millis(millis),
+        Box::pin(methods::answer(&caller, &message, call)),
+    );
+    answered.await.unwrap_or_else(|_| {
+        let observed = format!("the call timed out after {millis} ms");
+        let status = axum::http::StatusCode::GATEWAY_TIMEOUT;
+        methods::refused(&message, &asked, &Problem::new(status, &TIMED_OUT, observed))
+    })
+}

@@ -1,0 +1,158 @@
+//! Command 21: older messages of a conversation, newest first.
+
+use super::pieces;
+use crate::connection::Connection;
+use crate::refusal::Refusal;
+use crate::session::frames;
+use bytes::Bytes;
+use std::collections::VecDeque;
+use tim_core::conversation::Entry;
+use tim_core::id::AccountId;
+use tim_node_service::history::{Asked, Of};
+use tim_node_service::{Error, tim};
+use tim_wire::frame::server_frame;
+use tim_wire::{Command, ErrorCode, TimReq, message_list_payload};
+
+/// What a frame has around its messages, at most.
+const AROUND_BYTES: usize = 16;
+/// The history of a chat of two accounts.
+const DIRECT: i32 = 1;
+/// The history of a room, for its members.
+const ROOM: i32 = 2;
+
+/// Takes a request.
+pub(super) fn begin(connection: &mut Connection, request: &TimReq) {
+    let refuse = |connection: &mut Connection, refusal: Refusal| {
+        refusal.answer(connection, Command::PullMessages.tim_type());
+    };
+    let (Some(newest), Some(limit)) = (request.req_int, request.req_int2) else {
+        let detail = "request.reqInt, request.reqInt2: both are required (0 is allowed)".to_owned();
+        return refuse(connection, Refusal::field(ErrorCode::Parameters, detail));
+    };
+    let node = request.node.as_deref();
+    let of = match request.rtype {
+        Some(DIRECT) => tim::account(&connection.edge.runtime.ids, node, "request.node").map(Of::Peer),
+        Some(ROOM) => {
+            tim::room(&connection.edge.runtime.ids, node, "request.node", Error::Invalid).map(Of::Room)
+        }
+        _ => {
+            let detail = "request.rtype: valid: 1 (direct messages), 2 (room messages)".to_owned();
+            Err(Error::Invalid(detail))
+        }
+    };
+    let of = match of {
+        Ok(of) => of,
+        // Unlike elsewhere, an id that is none is a wrong parameter here.
+        Err(error) => return refuse(connection, Refusal::from(error).with_code(ErrorCode::Parameters)),
+    };
+    let Some(live) = &connection.live else { return };
+    let (account, form) = (live.account.clone(), live.form());
+    // Nanoseconds since 1970 as text, a refinement of the later generation of clients.
+    let not_after_ns = request.node2.as_deref().and_then(|text| text.parse().ok());
+    let asked = Asked::new(newest, not_after_ns, limit);
+    connection.call(
+        |service, principal| async move { service.history(&principal.account, &of, asked).await },
+        move |connection, page| match page {
+            Err(error) => refuse(connection, error.into()),
+            Ok(entries) => {
+                let frames = answer(written(&entries, &account, form), form);
+                pieces::send(connection, frames, Box::new(|_| {}));
+            }
+        },
+    );
+}
+
+/// The messages among entries as they stand in history. What cannot be read is left out: it must not hold up the rest.
+fn written(entries: &[Entry], account: &AccountId, form: frames::Form) -> Vec<Bytes> {
+    let messages = entries.iter().filter(|entry| entry.kind.is_message());
+    messages
+        .filter_map(|entry| {
+            frames::listed(entry, account, false, form)
+                .inspect_err(|error| {
+                    tracing::warn!(seq = entry.seq.0, %error, "omitting an unreadable stored message from history");
+                })
+                .ok()
+        })
+        .collect()
+}
+
+/// A page as it is sent: one frame, as timgo hands what comes to the application in any order, and an application may take a short page
+/// for the beginning of the chat. To who takes only small frames it may be several: each but the last tells by its id how many follow.
+fn answer(messages: Vec<Bytes>, form: frames::Form) -> VecDeque<Bytes> {
+    let encoding = form.encoding;
+    let mut runs = pieces::runs(messages, form.frame_bytes_max - AROUND_BYTES, Bytes::len);
+    if runs.is_empty() {
+        // Who asks is answered, also when there is nothing.
+        runs.push(Vec::new());
+    }
+    let mut frames = VecDeque::with_capacity(runs.len());
+    for (run, following) in runs.iter().rev().zip(0_i64..) {
+        let id = (following > 0).then_some(following);
+        let payload = message_list_payload(id, run, encoding);
+        frames.push_front(server_frame(Command::PullMessages, None, &payload));
+    }
+    frames
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tim_wire::{Encoding, ServerFrame, TimMessage, TimMessageList, WireStruct};
+
+    const KIB: usize = 1 << 10;
+
+    /// Messages of so many bytes of text, as a page; per frame its bytes, its id, and the lengths of its texts.
+    fn sent(
+        lengths: &[usize],
+        encoding: Encoding,
+        frame_bytes_max: usize,
+    ) -> Vec<(usize, Option<i64>, Vec<usize>)> {
+        let form = frames::Form {
+            encoding,
+            frame_bytes_max,
+            field_bytes_max: usize::MAX,
+        };
+        let written = |length: &usize| {
+            let message = TimMessage {
+                data_string: Some("x".repeat(*length)),
+                ..TimMessage::direct("b", 1)
+            };
+            message.encode_payload(encoding)
+        };
+        let frames = answer(lengths.iter().map(written).collect(), form);
+        let read = |frame: Bytes| {
+            let bytes = frame.len();
+            let payload = ServerFrame::parse(frame).unwrap().payload;
+            let list = TimMessageList::decode_payload(&payload, encoding).unwrap();
+            let messages = list.message_list.unwrap().into_iter();
+            let texts = messages.map(|message| message.data_string.unwrap().len());
+            (bytes, list.id, texts.collect::<Vec<usize>>())
+        };
+        frames.into_iter().map(read).collect()
+    }
+
+    #[test]
+    fn a_page_comes_in_small_frames_to_who_takes_no_others() {
+        let lengths = [vec![80; 100], vec![20 * KIB, 1, 7 * KIB, 2 * KIB]].concat();
+        let frames = sent(&lengths, Encoding::Thrift, 8 * KIB);
+        let texts: Vec<usize> = frames.iter().flat_map(|(_, _, texts)| texts.clone()).collect();
+        assert_eq!(texts, lengths, "in their order");
+        assert!(
+            frames
+                .iter()
+                .all(|(bytes, _, texts)| *bytes <= 8 * KIB || texts.len() == 1)
+        );
+        let ids: Vec<Option<i64>> = frames.iter().map(|(_, id, _)| *id).collect();
+        assert_eq!(ids, [Some(4), Some(3), Some(2), Some(1), None]);
+    }
+
+    #[test]
+    fn a_page_is_one_frame_to_all_others_and_where_it_is_empty() {
+        for encoding in Encoding::ALL {
+            let frames = sent(&[20 * KIB, 20 * KIB], encoding, usize::MAX);
+            assert!(matches!(&frames[..], [(_, None, texts)] if texts.len() == 2));
+            let frames = sent(&[], encoding, 8 * KIB);
+            assert!(matches!(&frames[..], [(_, None, texts)] if texts.is_empty()));
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Command 42, questions: profiles of accounts, and what is told about rooms. Clients ask for everybody in a room at once, so the
+//! answer comes in as many frames as it takes, each of a size that all clients read.
+
+use super::pieces;
+use crate::connection::{Connection, Continuation};
+use crate::refusal::Refusal;
+use crate::session::frames;
+use futures::future::BoxFuture;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tim_node_service::{Error, Service};
+use tim_wire::{Command, Encoding, ErrorCode, TimNodes, WireStruct};
+
+/// How many are read at once: each may have 64 KiB.
+const READ_AT_ONCE: usize = 64;
+/// What a frame has around each, at most.
+const AROUND_BYTES: usize = 32;
+
+/// What is known under an id.
+pub(super) struct Found<B> {
+    pub(super) id: String,
+    /// As clients are told it.
+    pub(super) bean: B,
+    /// About as much as it takes in a frame.
+    pub(super) bytes: usize,
+}
+
+/// Something that may be asked for by ids.
+pub(super) trait Subject: 'static {
+    /// What names one.
+    type Id: Ord + Send + 'static;
+    /// What is told of one.
+    type Bean: WireStruct + Send + 'static;
+
+    /// Leave out a field each that may be large, what is missed least first.
+    const EXPENDABLE: &'static [fn(&mut Self::Bean)];
+
+    /// What is no id names nothing.
+    fn id(text: String) -> Option<Self::Id>;
+
+    /// Those that are there.
+    fn read(
+        service: Arc<Service>,
+        ids: Vec<Self::Id>,
+    ) -> BoxFuture<'static, Result<Vec<Found<Self::Bean>>, Error>>;
+
+    /// One frame of the answer.
+    fn answer(found: BTreeMap<String, Self::Bean>) -> TimNodes;
+}
+
+/// Takes a question.
+pub(super) fn ask<S: Subject>(connection: &mut Connection, nodes: TimNodes) -> Result<(), Refusal> {
+    let asked = nodes.nodelist.unwrap_or_default();
+    if asked.is_empty() {
+        let detail = "nodes.nodelist: empty; at least one ID is required".to_owned();
+        return Err(Refusal::field(ErrorCode::Parameters, detail));
+    }
+    let mut ids: Vec<S::Id> = asked.into_iter().filter_map(S::id).collect();
+    ids.sort();
+    ids.dedup();
+    answer_next::<S>(connection, ids, false);
+    Ok(())
+}
+
+/// Takes a query without a type. It is about `First` if one of its leading IDs names such an object, and about `Second` otherwise.
+pub(super) fn ask_either<First: Subject, Second: Subject>(connection: &mut Connection, nodes: TimNodes) {
+    let leading = nodes.nodelist.iter().flatten().take(READ_AT_ONCE).cloned();
+    let found = First::read(
+        Arc::clone(&connection.edge.service),
+        leading.filter_map(First::id).collect(),
+    );
+    connection.wait(found, |connection, found| {
+        let asked = found
+            .map_err(Refusal::from)
+            .and_then(|found| match found.is_empty() {
+                false => ask::<First>(connection, nodes),
+                true => ask::<Second>(connection, nodes),
+            });
+        if let Err(refusal) = asked {
+            refusal.answer(connection, Command::Nodes.tim_type());
+        }
+    });
+}
+
+/// Leaves out fields until what is told of one fits into a frame of the client.
+fn shorten<S: Subject>(found: &mut Found<S::Bean>, frame_bytes_max: usize) {
+    let mut expendable = S::EXPENDABLE.iter();
+    while found.id.len() + found.bytes + AROUND_BYTES > frame_bytes_max
+        && let Some(leave_out) = expendable.next()
+    {
+        leave_out(&mut found.bean);
+        found.bytes = found.bean.encode_payload(Encoding::Thrift).len();
+    }
+}
+
+/// Reads some of the ids and answers with those, then with the rest.
+fn answer_next<S: Subject>(connection: &mut Connection, mut ids: Vec<S::Id>, is_answered: bool) {
+    let encoding = connection.encoding(Encoding::Thrift);
+    let service = Arc::clone(&connection.edge.service);
+    // From the end, so that the rest stays where it is.
+    let some = ids.split_off(ids.len().saturating_sub(READ_AT_ONCE));
+    connection.begin_when_read(Box::pin(async move {
+        let found = S::read(service, some).await;
+        let continuation: Continuation = Box::new(move |connection| match found {
+            Err(error) => Refusal::from(error).answer(connection, Command::Nodes.tim_type()),
+            Ok(mut found) => {
+                let frame_bytes_max = connection.live.as_ref().map_or(usize::MAX, |live| {
+                    live.frame_bytes_max.min(live.form().field_bytes_max)
+                });
+                for found in &mut found {
+                    shorten::<S>(found, frame_bytes_max);
+                }
+                let bytes_of = |found: &Found<S::Bean>| found.id.len() + found.bytes + AROUND_BYTES;
+                let mut runs = pieces::runs(found, pieces::frame_bytes(encoding), bytes_of);
+                if runs.is_empty() && ids.is_empty() && !is_answered {
+                    // Who asks is answered, also when there is nothing.
+                    runs.push(Vec::new());
+                }
+                let is_answered = is_answered || !runs.is_empty();
+                let frame = |run: Vec<Found<S::Bean>>| {
+                    let found = run.into_iter().map(|found| (found.id, found.bean));
+                    frames::nodes(&S::answer(found.collect()), encoding)
+                };
+                let frames = runs.into_iter().map(frame).collect();
+                let then: Continuation = Box::new(move |connection| {
+                    if !ids.is_empty() {
+                        answer_next::<S>(connection, ids, is_answered);
+                    }
+                });
+                pieces::send(connection, frames, then);
+            }
+        });
+        continuation
+    }));
+}

@@ -1,0 +1,151 @@
+//! Command 16: log in on this socket. Later frames wait until it is decided.
+//!
+//! Clients in the field take an answer that says no for the last word: they log out, or end. A connection that is closed they
+//! open again by themselves. So only what the user can change is answered; what passes by itself ends the connection.
+
+use crate::connection::Connection;
+use crate::refusal::Refusal;
+use crate::session::{Live, frames};
+use std::sync::Arc;
+use std::time::Instant;
+use tim_core::presence::{Registration, SessionEntry};
+use tim_node_runtime::server_mark;
+use tim_node_runtime::session::{CloseReason, Sender};
+use tim_node_service::Error;
+use tim_node_service::accounts::login;
+use tim_node_service::accounts::login::LoggedIn;
+use tim_telemetry::{attribute, names};
+use tim_wire::{ClientFrame, Command, ConnectionId, Encoding, ErrorCode, Tid, TimAck, TimAuth, WireStruct};
+
+/// Starts a login.
+pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
+    let encoding = frame.encoding;
+    let begun = Instant::now();
+    if !connection.edge.runtime.takes_logins() {
+        return elsewhere(connection, begun);
+    }
+    let auth = match TimAuth::decode_payload(&frame.payload, encoding) {
+        Ok(auth) => auth,
+        Err(error) => {
+            let refusal = Refusal::field(
+                ErrorCode::Parameters,
+                format!("cannot decode the login request: {error}"),
+            );
+            return refused(connection, refusal, encoding, begun);
+        }
+    };
+    let frame = frame.clone();
+    let (accounts, from) = (Arc::clone(&connection.edge.service.accounts), connection.address);
+    connection.wait(
+        async move { (login::log_in(&accounts, &auth, from).await, auth) },
+        move |connection, (outcome, auth)| match outcome {
+            Ok(logged_in) => {
+                accepted(connection, logged_in, auth, encoding, begun);
+                if let Some(live) = &mut connection.live {
+                    live.learn(&connection.edge, &frame);
+                    if connection.is_tomcat && encoding == Encoding::Thrift {
+                        live.use_atim_limits(&connection.edge);
+                    }
+                }
+            }
+            Err(error) => refused(connection, error.into(), encoding, begun),
+        },
+    );
+}
+
+fn record(connection: &Connection, outcome: &'static str, begun: Instant) {
+    connection.edge.runtime.metrics.login_duration.record(
+        begun.elapsed().as_secs_f64(),
+        &[attribute(&names::LOGIN_OUTCOME, outcome)],
+    );
+}
+
+/// This node leaves: the client finds another one, or this one when it is back.
+fn elsewhere(connection: &mut Connection, begun: Instant) {
+    record(connection, "busy", begun);
+    connection.out.close(CloseReason::Restart);
+}
+
+/// An answer goes out in the frame's own encoding: there is no login that fixed one.
+fn refused(connection: &mut Connection, refusal: Refusal, encoding: Encoding, begun: Instant) {
+    let outcome = match refusal.code {
+        ErrorCode::Overload => "busy",
+        ErrorCode::Database => "failed",
+        _ => "refused",
+    };
+    record(connection, outcome, begun);
+    if refusal.passes() {
+        return connection.turn_away(refusal.text());
+    }
+    let answer = refusal.ack(Command::Auth.tim_type());
+    connection.out.push(frames::ack(&answer, encoding));
+}
+
+fn accepted(
+    connection: &mut Connection,
+    logged_in: LoggedIn,
+    auth: TimAuth,
+    encoding: Encoding,
+    begun: Instant,
+) {
+    let edge = Arc::clone(&connection.edge);
+    let id = logged_in.grant.session();
+    let account = logged_in.account;
+    let sender = Sender::new(Tid {
+        domain: logged_in.domain,
+        resource: auth.resource,
+        termtyp: auth.termtyp,
+        extend: logged_in.extend,
+        ..Tid::of(account.as_str())
+    });
+    let live = Live::new(&edge, id, account.clone(), sender, encoding);
+    let registration = Registration {
+        account: account.clone(),
+        entry: SessionEntry {
+            session: id,
+            node: edge.runtime.name.clone(),
+            class: live.class,
+            generation: edge.runtime.engine.next_generation(),
+            logged_in_ms: logged_in.logged_in_ms,
+        },
+    };
+    edge.runtime.sessions.insert(id, Arc::clone(&connection.mailbox));
+    // Only now: a node that leaves finds the session, or is seen to leave here.
+    if !edge.runtime.takes_logins() {
+        live.forget(&edge);
+        return elsewhere(connection, begun);
+    }
+    // Likewise: whoever blocks the account sees the session, or is seen here.
+    if let Some(until_ms) = edge.service.accounts.block_news.until(&account, begun) {
+        live.forget(&edge);
+        return refused(connection, Error::Banned { until_ms }.into(), encoding, begun);
+    }
+    // Likewise for a revocation. The credential may still be valid, which the client's next attempt shows.
+    let checked = logged_in.stamp_read.unwrap_or(begun);
+    if edge.service.accounts.grants.was_revoked_since(&account, checked) {
+        live.forget(&edge);
+        let refusal = Refusal::overloaded("the account was logged out during this login; log in again");
+        return refused(connection, refusal, encoding, begun);
+    }
+    let answer = TimAck {
+        t: Some(i64::from(server_mark(&edge.runtime.name))),
+        n: Some(account.as_str().to_owned()),
+        n2: Some(ConnectionId(id.0).to_string()),
+        ..TimAck::success(Command::Auth)
+    };
+    connection.out.push(frames::ack(&answer, encoding));
+    connection.live = Some(Box::new(live));
+    connection.grant = Some(logged_in.grant);
+    connection.logged_in();
+    let entry = &registration.entry;
+    edge.comings
+        .logged_in(&account, (entry.logged_in_ms, entry.session));
+    edge.runtime.engine.session_opened(registration);
+    let outcome = if logged_in.is_resumed {
+        "resumed"
+    } else {
+        "accepted"
+    };
+    record(connection, outcome, begun);
+    tracing::debug!(tim.session.id = id.0, "session opened");
+}

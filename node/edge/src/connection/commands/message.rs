@@ -1,0 +1,150 @@
+//! Commands 90, 92 and 93, and the path that all commands take into the session's send queue.
+
+use crate::connection::Connection;
+use crate::edge::Edge;
+use crate::refusal::Refusal;
+use crate::session::Pending;
+use std::sync::Arc;
+use std::time::Instant;
+use tim_core::conversation::Operation;
+use tim_node_runtime::clock;
+use tim_node_service::{self as service, Draft, Error, Prepared, Relay, tim};
+use tim_telemetry::{Kind, Span, attribute, names};
+use tim_wire::{Command, TimMessage};
+
+/// Takes a message.
+pub(super) fn begin(connection: &mut Connection, frame: Command, message: TimMessage) {
+    let id = client_id(&message);
+    let command = tim::message_command(&connection.edge.runtime.ids, message);
+    send(connection, (frame, id), command);
+}
+
+/// Submits a message; an error names it by its frame type and client ID.
+pub(super) fn send(
+    connection: &mut Connection,
+    (frame, id): (Command, Option<i64>),
+    command: Result<service::Command, Error>,
+) {
+    submit(connection, frame, command, move |connection, error| {
+        refuse(connection, frame.tim_type(), id, error.into())
+    });
+}
+
+/// Authorises a command and queues or relays it. Later frames wait only if that needs a lookup.
+pub(super) fn submit(
+    connection: &mut Connection,
+    frame: Command,
+    command: Result<service::Command, Error>,
+    fail: impl FnOnce(&mut Connection, Error) + Send + 'static,
+) {
+    let command = match command {
+        Ok(command) => command,
+        Err(error) => return fail(connection, error),
+    };
+    connection.call(
+        |service, principal| async move { service.prepare(&principal, command).await },
+        move |connection, prepared| match prepared {
+            Ok(Prepared::Store(draft)) => enqueue(connection, frame, draft),
+            Ok(Prepared::Relay(transient)) => relay(connection, transient, fail),
+            Err(error) => fail(connection, error),
+        },
+    );
+}
+
+/// Relays along the session's cached route, or finds one first.
+fn relay(
+    connection: &mut Connection,
+    relay: Relay,
+    fail: impl FnOnce(&mut Connection, Error) + Send + 'static,
+) {
+    let Some(live) = &connection.live else { return };
+    let cached = live.routes.get(&relay.to, clock::now());
+    if let Some(route) = cached.filter(|route| route.vouched == relay.vouched) {
+        return connection.edge.service.relay(&live.principal(), relay, &route);
+    }
+    connection.call(
+        |service, principal| async move { Ok((service.route(&principal, &relay).await?, relay)) },
+        |connection, routed| match (routed, &mut connection.live) {
+            (Ok((route, relay)), Some(live)) => {
+                let route = Arc::new(route);
+                live.routes.remember(relay.to.clone(), Arc::clone(&route));
+                connection.edge.service.relay(&live.principal(), relay, &route);
+            }
+            (Ok(_), None) => {}
+            (Err(error), _) => fail(connection, error),
+        },
+    );
+}
+
+/// The id that the client gave a message; 0 is none.
+pub(super) fn client_id(message: &TimMessage) -> Option<i64> {
+    message.id.filter(|id| *id != 0)
+}
+
+/// Says no to a message, naming it by the id of its client.
+pub(super) fn refuse(connection: &mut Connection, tim_type: i8, id: Option<i64>, refusal: Refusal) {
+    connection.edge.runtime.metrics.rejected_with(refusal.error_type);
+    refusal.of_message(id).answer(connection, tim_type);
+}
+
+/// As much waits for the databases as may.
+pub(super) fn no_room(edge: &Edge) -> Refusal {
+    const KEY: &str = "limits.submitted_bytes_per_node_max";
+    edge.runtime.metrics.limit_reached(KEY);
+    let most = edge.runtime.config.limits.submitted_bytes_per_node_max;
+    Refusal::overloaded(&format!("{KEY} is {most}, and the write queue is full"))
+}
+
+/// The root of a message's trace, if it is sampled.
+fn span(frame: Command, operation: Operation) -> Span {
+    if matches!(frame, Command::Business | Command::Nodes) {
+        return Span::none();
+    }
+    let mut span = Span::root(&names::FRAME_MESSAGE, Kind::Server);
+    if span.is_recording() {
+        let destination = if matches!(operation, Operation::Room(_)) {
+            "room"
+        } else {
+            "direct"
+        };
+        span.set(attribute(&names::NETWORK_PROTOCOL_NAME, "websocket"));
+        span.set(attribute(&names::FRAME_TYPE, i64::from(frame.number())));
+        span.set(attribute(&names::MESSAGING_SYSTEM, "tim"));
+        span.set(attribute(&names::MESSAGING_DESTINATION_TEMPLATE, destination));
+    }
+    span
+}
+
+/// Adds a draft to the session's lane and remembers what to answer.
+fn enqueue(connection: &mut Connection, frame: Command, draft: Draft) {
+    let Some(live) = &mut connection.live else { return };
+    let (fits, Draft { submission, room }) = (draft.check_size(), draft);
+    let (tim_type, client_id, operation) = (frame.tim_type(), submission.client_id, submission.operation);
+    let mut span = span(frame, operation);
+    if let Err(error) = fits {
+        span.fail(error.name());
+        return refuse(connection, tim_type, client_id, error.into());
+    }
+    if span.is_recording() {
+        let bytes = i64::try_from(submission.body.len()).unwrap_or(i64::MAX);
+        span.set(attribute(&names::MESSAGING_BODY_SIZE, bytes));
+    }
+    let trace = span.context();
+    let pending = Pending {
+        key: submission.key,
+        tim_type,
+        client_id,
+        operation,
+        peer: submission.peer.clone(),
+        room,
+        bytes: submission.body.len(),
+        since: Instant::now(),
+        span,
+    };
+    if let Some(mut pending) = live.pending.push(pending) {
+        let refusal = no_room(&connection.edge);
+        pending.span.fail(refusal.error_type);
+        return refuse(connection, tim_type, client_id, refusal);
+    }
+    connection.edge.runtime.engine.submit(live.id, submission, trace);
+}

@@ -1,0 +1,222 @@
+//! What each frame of a client does. One file per command; what is not offered is answered, never passed over.
+
+mod big_data;
+mod business;
+mod history;
+mod information;
+mod lists;
+mod login;
+mod message;
+mod outcome;
+mod password;
+mod pieces;
+mod presence;
+mod profiles;
+mod room_info;
+mod rooms;
+mod stream;
+mod throttle;
+mod virtual_room;
+
+pub(crate) use big_data::{
+    assembled as big_data_assembled, given_up as big_data_given_up, piece as big_data_piece,
+};
+pub(crate) use outcome::outcome;
+
+use crate::connection::Connection;
+use crate::refusal::Refusal;
+use crate::session::frames;
+use bytes::Bytes;
+use std::sync::Arc;
+use std::time::Duration;
+use throttle::Verdict;
+use tim_core::session::Event;
+use tim_node_runtime::clock;
+use tim_node_runtime::session::CloseReason;
+use tim_node_service::tim;
+use tim_wire::structs::message_kind;
+use tim_wire::{ClientFrame, ClientRequest, Command, TimAck};
+
+/// Handles one frame; frames of a connection come one after the other. `whole` is the frame with its first byte.
+pub(crate) fn handle(connection: &mut Connection, frame: &ClientFrame, whole: Bytes) {
+    if connection.live.is_none() {
+        return before_login(connection, frame);
+    }
+    seen(connection);
+    in_turn(connection, frame, whole, 0);
+}
+
+/// Goes on with a frame that has waited for so many milliseconds, if it is its turn.
+fn in_turn(connection: &mut Connection, frame: &ClientFrame, whole: Bytes, waited_ms: u64) {
+    let (is_question, frame_bytes) = (throttle::is_question(frame), whole.len());
+    match throttle::judge(connection, frame, &whole, waited_ms) {
+        Verdict::Passes => {}
+        Verdict::Refused => return,
+        Verdict::Waits(wait_ms) => {
+            let frame = frame.clone();
+            connection.wait(
+                tokio::time::sleep(Duration::from_millis(wait_ms)),
+                move |connection, ()| {
+                    in_turn(connection, &frame, whole, waited_ms + wait_ms);
+                },
+            );
+            return connection.note_waiting(frame_bytes, is_question);
+        }
+    }
+    take(connection, frame, whole);
+    connection.note_waiting(frame_bytes, is_question);
+}
+
+/// Does what a frame says, or begins to.
+fn take(connection: &mut Connection, frame: &ClientFrame, whole: Bytes) {
+    match frame.command() {
+        Some(Command::BigBinaryStream) => return big_data::begin(connection, whole),
+        Some(command) if command.is_big_data() => {
+            return after_outcomes(connection, |connection| big_data::begin(connection, whole));
+        }
+        _ => {}
+    }
+    // Whatever is in them.
+    match frame.command() {
+        Some(Command::Auth) => return logged_in_already(connection),
+        Some(Command::Register | Command::Token) => {
+            return Refusal::not_supported(frame.number).answer(connection, frame.tim_type());
+        }
+        _ => {}
+    }
+    match frame.request() {
+        Ok(request) => {
+            learn(connection, frame, &request);
+            if !sees_what_was_done(&request) {
+                return after_login(connection, frame, request);
+            }
+            let frame = frame.clone();
+            after_outcomes(connection, move |connection| {
+                after_login(connection, &frame, request)
+            });
+        }
+        Err(error) => {
+            let refusal = Refusal::field(error.wire_code(), format!("cannot decode the payload: {error}"));
+            refusal.answer(connection, frame.tim_type());
+        }
+    }
+}
+
+/// Whether an answer, or a right, may depend on what the client did just before. Messages that are stored keep their order by
+/// themselves.
+fn sees_what_was_done(request: &ClientRequest) -> bool {
+    match request {
+        ClientRequest::Message { message, .. } => {
+            tim::is_relayed(message)
+                || (message.ms_type == message_kind::DIRECT && message.room_tid.is_some())
+        }
+        ClientRequest::Confirm { .. }
+        | ClientRequest::Ping
+        | ClientRequest::OfflineMessages
+        | ClientRequest::Stream(_) => false,
+        _ => true,
+    }
+}
+
+/// Longest wait of a request for the messages before it. A database that fails keeps theirs back, while others go on.
+const OUTCOMES_LIMIT: Duration = Duration::from_secs(2);
+
+/// Goes on once everything has its outcome that the client has sent before; later frames wait as long.
+fn after_outcomes(connection: &mut Connection, go_on: impl FnOnce(&mut Connection) + Send + 'static) {
+    let settled = connection
+        .live
+        .as_mut()
+        .and_then(|live| live.pending.until_settled());
+    let Some(settled) = settled else {
+        return go_on(connection);
+    };
+    connection.wait(tokio::time::timeout(OUTCOMES_LIMIT, settled), |connection, _| {
+        go_on(connection)
+    });
+}
+
+fn logged_in_already(connection: &mut Connection) {
+    if let Some(live) = &connection.live {
+        let ack = frames::ack(&TimAck::success(Command::Auth), live.encoding);
+        connection.out.push(ack);
+    }
+}
+
+/// What the client itself asks for shows how large a frame it takes. Messages are left out: they are many, and are not answered by long
+/// lists.
+fn learn(connection: &mut Connection, frame: &ClientFrame, request: &ClientRequest) {
+    use ClientRequest::{Business, Nodes, PullMessages, VirtualRoom};
+    if let (Business(_) | Nodes(_) | PullMessages(_) | VirtualRoom(_), Some(live)) =
+        (request, &mut connection.live)
+    {
+        live.learn(&connection.edge, frame);
+    }
+}
+
+/// Handles a message, or a subscription, that an administrator asks for in the name of a session: under its rates and
+/// rights, but it is no sign of life of the client, so it confirms nothing.
+pub(crate) fn send_as(connection: &mut Connection, frame: &ClientFrame, whole: &Bytes) {
+    let passes = |connection: &mut Connection| {
+        // Whoever asks for it is not the client, whose frames must not wait for it.
+        matches!(
+            throttle::judge(connection, frame, whole, u64::MAX / 2),
+            Verdict::Passes
+        )
+    };
+    if connection.live.is_none() || !passes(connection) {
+        return;
+    }
+    match frame.request() {
+        Ok(request @ (ClientRequest::Message { .. } | ClientRequest::VirtualRoom(_))) => {
+            after_login(connection, frame, request);
+        }
+        Ok(_) => Refusal::not_supported(frame.number).answer(connection, frame.tim_type()),
+        Err(error) => {
+            let refusal = Refusal::field(error.wire_code(), format!("cannot decode the payload: {error}"));
+            refusal.answer(connection, frame.tim_type());
+        }
+    }
+}
+
+/// Before login a client may log in or ping, which is not answered; anything else ends the connection, as with the
+/// reference.
+fn before_login(connection: &mut Connection, frame: &ClientFrame) {
+    match frame.command() {
+        Some(Command::Auth) => login::begin(connection, frame),
+        Some(Command::Ping) => {}
+        _ => connection.out.close(CloseReason::Unauthenticated),
+    }
+}
+
+/// Any frame confirms the answers to the client's own messages before it.
+pub(crate) fn seen(connection: &mut Connection) {
+    let edge = Arc::clone(&connection.edge);
+    if let Some(live) = &mut connection.live {
+        live.handle(&edge, &connection.mailbox, Event::Frame, &mut connection.out);
+    }
+}
+
+fn after_login(connection: &mut Connection, frame: &ClientFrame, request: ClientRequest) {
+    let edge = Arc::clone(&connection.edge);
+    let Some(live) = &mut connection.live else { return };
+    let (mailbox, out) = (&connection.mailbox, &mut connection.out);
+    match request {
+        ClientRequest::Confirm { sync_id } => live.confirmed(&edge, mailbox, sync_id.cast_unsigned(), out),
+        ClientRequest::Ping => {
+            live.last_ping = clock::now();
+            out.push(frames::ping());
+        }
+        ClientRequest::OfflineMessages => live.handle(&edge, mailbox, Event::OfflineRequested, out),
+        ClientRequest::BroadcastPresence(presence) => {
+            presence::begin(connection, Command::BroadcastPresence, presence);
+        }
+        ClientRequest::Presence(presence) => presence::begin(connection, Command::Presence, presence),
+        ClientRequest::Nodes(nodes) => profiles::begin(connection, nodes),
+        ClientRequest::PullMessages(request) => history::begin(connection, &request),
+        ClientRequest::Business(request) => business::begin(connection, request),
+        ClientRequest::VirtualRoom(request) => virtual_room::begin(connection, &request),
+        ClientRequest::Stream(stream) => stream::push_struct(connection, stream),
+        ClientRequest::Message { command, message } => message::begin(connection, command, message),
+        _ => Refusal::not_supported(frame.number).answer(connection, frame.tim_type()),
+    }
+}

@@ -1,0 +1,57 @@
+//! Command 41, operation 21: another password.
+
+use crate::connection::Connection;
+use crate::refusal::Refusal;
+use tim_node_service::Error;
+use tim_node_service::accounts::Asker;
+use tim_node_service::accounts::password_change::{Change, PasswordChange};
+use tim_wire::structs::business;
+use tim_wire::{Command, ErrorCode, TimAck, TimReq};
+
+/// Takes the old and the new one.
+pub(super) fn change(connection: &mut Connection, request: TimReq) {
+    let Some(live) = &connection.live else { return };
+    let (account, session) = (live.account.clone(), live.id);
+    let domain = live.sender.tid.domain.clone().unwrap_or_default();
+    let (Some(old), Some(new)) = (request.req_str, request.req_str2) else {
+        return unchanged(connection);
+    };
+    let asker = Asker::client(connection.address);
+    connection.call(
+        |service, principal| async move {
+            let change = Change {
+                account: &principal.account,
+                session: Some(session),
+                domain: &domain,
+                old,
+                new,
+            };
+            service.accounts.change_password(asker, change).await
+        },
+        move |connection, changed| match changed {
+            Ok(PasswordChange::Changed) => {
+                let answer = TimAck {
+                    t: Some(i64::from(business::MODIFY_AUTH)),
+                    // The reference names nobody here, and yet clients in the field read a name in every yes to this command.
+                    n: Some(account.as_str().to_owned()),
+                    ..TimAck::success(Command::Business)
+                };
+                connection.acknowledge(&answer);
+            }
+            // Two answers, as clients of the reference get them.
+            Ok(PasswordChange::WrongPassword) => {
+                Refusal::from(Error::WrongPassword).answer(connection, Command::Business.tim_type());
+                unchanged(connection);
+            }
+            Err(error) => Refusal::from(error)
+                .within(business::MODIFY_AUTH)
+                .answer(connection, Command::Business.tim_type()),
+        },
+    );
+}
+
+fn unchanged(connection: &mut Connection) {
+    Refusal::plain(ErrorCode::ModifyPassword, "password_unchanged")
+        .within(business::MODIFY_AUTH)
+        .answer(connection, Command::Business.tim_type());
+}

@@ -1,0 +1,148 @@
+//! Command 42: profiles; what is told about rooms is in [`super::room_info`].
+
+use super::information::{self, Found, Subject};
+use super::room_info;
+use crate::connection::Connection;
+use crate::refusal::Refusal;
+use futures::future::BoxFuture;
+use futures::{StreamExt as _, TryStreamExt as _};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tim_core::id::AccountId;
+use tim_node_service::profiles::profile;
+use tim_node_service::{Error, Service};
+use tim_store::AccountRow;
+use tim_wire::structs::node_kind;
+use tim_wire::{Command, ErrorCode, TimAck, TimNodes, TimUserBean};
+
+/// Accounts without a row that another system is asked for at once.
+const ASKED_AT_ONCE: usize = 8;
+
+/// Takes a query or a change.
+pub(super) fn begin(connection: &mut Connection, nodes: TimNodes) {
+    let begun = match nodes.ntype {
+        node_kind::USER_INFO => information::ask::<Profiles>(connection, nodes),
+        node_kind::ROOM_INFO => information::ask::<room_info::Rooms>(connection, nodes),
+        node_kind::MODIFY_USER => change(connection, nodes),
+        node_kind::MODIFY_ROOM => return room_info::change(connection, nodes),
+        // atim never sets the type.
+        0 if nodes.usermap.is_some() => change(connection, nodes),
+        0 if nodes.roommap.is_some() => return room_info::change(connection, nodes),
+        0 if nodes.nodelist.is_some() => {
+            information::ask_either::<room_info::Rooms, Profiles>(connection, nodes);
+            Ok(())
+        }
+        other => Err(Refusal::field(
+            ErrorCode::Parameters,
+            format!("nodes.ntype: {other}; valid: 4, 5, 6, 7"),
+        )),
+    };
+    if let Err(refusal) = begun {
+        refusal.answer(connection, Command::Nodes.tim_type());
+    }
+}
+
+/// Profiles of accounts; anybody may ask.
+struct Profiles;
+
+impl Subject for Profiles {
+    type Id = AccountId;
+    type Bean = TimUserBean;
+
+    const EXPENDABLE: &'static [fn(&mut TimUserBean)] = &[
+        |profile| profile.extra = None,
+        |profile| profile.extend = None,
+        |profile| profile.photo_tid_album = None,
+        |profile| profile.cover = None,
+        |profile| profile.area = None,
+        |profile| profile.birthday = None,
+        |profile| profile.nick_name = None,
+        |profile| profile.name = None,
+    ];
+
+    fn id(text: String) -> Option<AccountId> {
+        AccountId::new(text).ok()
+    }
+
+    fn read(
+        service: Arc<Service>,
+        ids: Vec<AccountId>,
+    ) -> BoxFuture<'static, Result<Vec<Found<TimUserBean>>, Error>> {
+        Box::pin(async move {
+            let found = service.runtime.databases.find_accounts(&ids).await?;
+            let (mut told, mut missing) = (Vec::new(), Vec::new());
+            for (id, row) in ids.into_iter().zip(found) {
+                match row {
+                    AccountRow::There(account) => told.push(Found {
+                        id: id.as_str().to_owned(),
+                        bean: profile(&account),
+                        bytes: account.profile.len(),
+                    }),
+                    AccountRow::Deleted => told.push(without_profile(&id)),
+                    AccountRow::Missing => missing.push(id),
+                }
+            }
+            if service.accounts.users.are_elsewhere() {
+                told.extend(users_elsewhere(&service, missing).await?);
+            }
+            Ok(told)
+        })
+    }
+
+    fn answer(found: BTreeMap<String, TimUserBean>) -> TimNodes {
+        TimNodes {
+            ntype: node_kind::USER_INFO,
+            usermap: Some(found),
+            ..TimNodes::default()
+        }
+    }
+}
+
+/// An account that others may still see, though it has no profile: who was deleted, and users of another system who have never been
+/// here. webtim shows nothing of a page of messages until it has the profiles of all who wrote them, and asks twice a second until
+/// then.
+fn without_profile(id: &AccountId) -> Found<TimUserBean> {
+    Found {
+        id: id.as_str().to_owned(),
+        bean: TimUserBean::default(),
+        bytes: 0,
+    }
+}
+
+/// Those of some accounts that another system has.
+async fn users_elsewhere(service: &Service, ids: Vec<AccountId>) -> Result<Vec<Found<TimUserBean>>, Error> {
+    let ids = ids
+        .into_iter()
+        .filter(|id| service.runtime.ids.is_valid(id.as_str()));
+    let asked = ids.map(|id| async move {
+        let exists = service.accounts.exists(&id).await?;
+        Ok::<_, Error>(exists.then(|| without_profile(&id)))
+    });
+    let found: Vec<_> = futures::stream::iter(asked)
+        .buffer_unordered(ASKED_AT_ONCE)
+        .try_collect()
+        .await?;
+    Ok(found.into_iter().flatten().collect())
+}
+
+fn change(connection: &mut Connection, nodes: TimNodes) -> Result<(), Refusal> {
+    let mut given = nodes.usermap.unwrap_or_default().into_values();
+    let (Some(given), None) = (given.next(), given.next()) else {
+        let detail = "nodes.usermap: must contain exactly one profile, the caller's own".to_owned();
+        return Err(Refusal::field(ErrorCode::Parameters, detail));
+    };
+    connection.call(
+        |service, principal| async move { service.update_profile(&principal.account, &given).await },
+        |connection, changed| match changed {
+            Err(error) => Refusal::from(error).answer(connection, Command::Nodes.tim_type()),
+            Ok(()) => {
+                let answer = TimAck {
+                    t: Some(i64::from(node_kind::MODIFY_USER)),
+                    ..TimAck::success(Command::Nodes)
+                };
+                connection.acknowledge(&answer);
+            }
+        },
+    );
+    Ok(())
+}

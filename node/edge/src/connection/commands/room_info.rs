@@ -1,0 +1,97 @@
+//! Command 42, what is told about rooms: anybody may ask, founder and managers change it.
+
+use super::information::{Found, Subject};
+use super::message;
+use crate::connection::Connection;
+use crate::refusal::Refusal;
+use futures::future::BoxFuture;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tim_core::conversation::Room;
+use tim_core::id::RoomId;
+use tim_node_service::{Error, Service, tim};
+use tim_wire::structs::node_kind;
+use tim_wire::{Command, Encoding, TimNodes, TimRoomBean, WireStruct};
+
+/// The rooms among the asked ones that are there and have not ended.
+pub(super) struct Rooms;
+
+impl Subject for Rooms {
+    type Id = RoomId;
+    type Bean = TimRoomBean;
+
+    const EXPENDABLE: &'static [fn(&mut TimRoomBean)] = &[
+        |room| room.extra = None,
+        |room| room.extend = None,
+        |room| room.cover = None,
+        |room| room.managers = None,
+        |room| room.label = None,
+        |room| room.topic = None,
+    ];
+
+    fn id(text: String) -> Option<RoomId> {
+        RoomId::new(text).ok()
+    }
+
+    fn read(
+        service: Arc<Service>,
+        ids: Vec<RoomId>,
+    ) -> BoxFuture<'static, Result<Vec<Found<TimRoomBean>>, Error>> {
+        Box::pin(async move {
+            let found = service.rooms(ids).await?;
+            let told = found.iter().map(|room| {
+                let bean = bean(room);
+                Found {
+                    id: room.id.as_str().to_owned(),
+                    bytes: bean.encode_payload(Encoding::Thrift).len(),
+                    bean,
+                }
+            });
+            Ok(told.collect())
+        })
+    }
+
+    fn answer(found: BTreeMap<String, TimRoomBean>) -> TimNodes {
+        TimNodes {
+            ntype: node_kind::ROOM_INFO,
+            roommap: Some(found),
+            ..TimNodes::default()
+        }
+    }
+}
+
+/// A room, as clients are told of it.
+fn bean(room: &Room) -> TimRoomBean {
+    let profile = room.profile.clone();
+    let managers = room.managers.iter().map(|manager| manager.as_str().to_owned());
+    TimRoomBean {
+        founder: room.founder().map(|founder| founder.as_str().to_owned()),
+        managers: (!room.managers.is_empty()).then(|| managers.collect()),
+        cover: profile.cover,
+        topic: profile.topic,
+        label: profile.label,
+        gtype: Some(if room.private {
+            tim::PRIVATE_ROOM
+        } else {
+            tim::OPEN_ROOM
+        }),
+        kind: profile.kind,
+        create_time: Some(room.created_ns),
+        extend: profile.extend,
+        extra: profile.extra,
+    }
+}
+
+/// Takes a change; the room's home judges it.
+pub(super) fn change(connection: &mut Connection, nodes: TimNodes) {
+    let mut given = nodes.roommap.unwrap_or_default().into_iter();
+    let command = match (given.next(), given.next()) {
+        (Some((room, given)), None) => tim::room_update(&connection.edge.runtime.ids, &room, given),
+        _ => Err(Error::Invalid(
+            "nodes.roommap: must contain exactly one room, keyed by its ID".to_owned(),
+        )),
+    };
+    message::submit(connection, Command::Nodes, command, |connection, error| {
+        Refusal::from(error).answer(connection, Command::Nodes.tim_type());
+    });
+}

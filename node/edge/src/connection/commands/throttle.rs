@@ -1,0 +1,113 @@
+//! What is refused before anybody looks into it: commands that are switched off, and requests that come too fast.
+
+use super::{big_data, message};
+use crate::connection::Connection;
+use crate::refusal::Refusal;
+use bytes::Bytes;
+use tim_core::rate::TooFast;
+use tim_node_runtime::clock;
+use tim_node_service::Error;
+use tim_wire::{ClientFrame, ClientRequest, Command};
+
+/// How long a question may wait for its turn, in milliseconds.
+const TURN_LIMIT_MS: u64 = 2_000;
+
+/// What costs nothing, or ends a cost: confirmations, pings, and the login of who is logged in.
+fn is_free(frame: &ClientFrame) -> bool {
+    matches!(
+        frame.command(),
+        Some(Command::Ack | Command::Ping | Command::Auth)
+    )
+}
+
+/// What a client asks for and may never ask for again: webtim wants the history of all friends at once, and a chat whose answer is
+/// a refusal stays empty. Messages are refused at once, since their senders try again.
+pub(super) fn is_question(frame: &ClientFrame) -> bool {
+    use Command::{BroadcastPresence, Business, Nodes, OfflineMessages, Presence, PullMessages, VirtualRoom};
+    matches!(
+        frame.command(),
+        Some(BroadcastPresence | Business | Nodes | OfflineMessages | Presence | PullMessages | VirtualRoom)
+    )
+}
+
+/// How a frame of a session goes on.
+pub(super) enum Verdict {
+    Passes,
+    /// After so many milliseconds it is looked at again; later frames of its connection wait as long.
+    Waits(u64),
+    /// It is answered.
+    Refused,
+}
+
+/// Judges a frame that has waited for so many milliseconds; answers it if it is refused.
+pub(super) fn judge(
+    connection: &mut Connection,
+    frame: &ClientFrame,
+    whole: &Bytes,
+    waited_ms: u64,
+) -> Verdict {
+    let refused = if connection.edge.throttle.is_off(frame.number) {
+        connection
+            .edge
+            .runtime
+            .metrics
+            .limit_reached("sessions.commands_off");
+        Some(Refusal::switched_off(frame.number))
+    } else if is_free(frame) {
+        None
+    } else {
+        match too_fast(connection) {
+            Some((too_fast, _)) if is_question(frame) && waited_ms + too_fast.wait_ms <= TURN_LIMIT_MS => {
+                return Verdict::Waits(too_fast.wait_ms);
+            }
+            Some((_, refusal)) => Some(refusal),
+            None => no_room(connection, frame, whole),
+        }
+    };
+    match refused {
+        None => Verdict::Passes,
+        Some(refusal) => {
+            answer(connection, frame, whole, refusal);
+            Verdict::Refused
+        }
+    }
+}
+
+/// A large message may have to wait until something has been asked about it, and then takes memory like what waits for the databases.
+/// Live streams never do, and questions count elsewhere.
+fn no_room(connection: &Connection, frame: &ClientFrame, whole: &Bytes) -> Option<Refusal> {
+    let live = connection.live.as_ref()?;
+    let is_live = matches!(frame.command(), Some(Command::Stream | Command::BigBinaryStream));
+    let has_room = is_live || is_question(frame) || live.pending.has_room(whole.len());
+    (!has_room).then(|| message::no_room(&connection.edge))
+}
+
+fn too_fast(connection: &mut Connection) -> Option<(TooFast, Refusal)> {
+    let live = connection.live.as_mut()?;
+    let mut account = live.account_meter.lock();
+    let now = clock::now();
+    let (limit, too_fast) = connection
+        .edge
+        .throttle
+        .take(&mut live.meter, &mut account, now)
+        .err()?;
+    connection.edge.runtime.metrics.limit_reached(limit.key);
+    let (limit, wait_ms) = (*limit, too_fast.wait_ms);
+    Some((too_fast, Error::RateLimited { limit, wait_ms }.into()))
+}
+
+/// A message is named by its client's id, and of a big-data frame the rest is passed over.
+fn answer(connection: &mut Connection, frame: &ClientFrame, whole: &Bytes, refusal: Refusal) {
+    let tim_type = frame.tim_type();
+    if frame.command().is_some_and(Command::is_big_data) {
+        big_data::pass_over(connection, whole.clone());
+        return refusal.answer(connection, tim_type);
+    }
+    match frame.request() {
+        Ok(ClientRequest::Message { message, .. }) => {
+            let id = message::client_id(&message);
+            message::refuse(connection, tim_type, id, refusal);
+        }
+        _ => refusal.answer(connection, tim_type),
+    }
+}

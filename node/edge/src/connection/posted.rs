@@ -1,0 +1,114 @@
+//! What others post to a connection: outcomes, deliveries, questions of other nodes, and the wheel when a time has come.
+
+use super::{Connection, commands};
+use crate::edge::Edge;
+use crate::session::frames;
+use bytes::Bytes;
+use std::sync::Arc;
+use tim_node_runtime::clock;
+use tim_node_runtime::session::{CloseReason, Input};
+use tim_wire::ClientFrame;
+use tokio::sync::oneshot;
+
+impl Connection {
+    /// Takes what was posted; nothing where a time has come.
+    pub(super) fn inputs(&mut self, inputs: Vec<Input>) {
+        let edge = Arc::clone(&self.edge);
+        let Some(live) = &mut self.live else {
+            return self.inputs_before_login(&inputs);
+        };
+        if inputs.is_empty() {
+            live.timer(&edge, &self.mailbox, &mut self.out);
+            self.give_up_unfinished();
+            self.judge_silence();
+        }
+        for input in inputs {
+            self.input(&edge, input);
+        }
+    }
+
+    fn inputs_before_login(&mut self, inputs: &[Input]) {
+        if inputs.iter().any(|input| matches!(input, Input::Close(_))) {
+            self.out.close(CloseReason::Restart);
+        }
+        let now = clock::now();
+        if let Some(turned_away) = &self.turned_away {
+            if now >= turned_away.closes_at {
+                self.out.close(CloseReason::TryLater);
+            }
+            return;
+        }
+        let limit_ms = self.edge.runtime.config.sessions.login_timeout_millis;
+        if self.operations.is_empty() && now.since_ms(self.opened) >= limit_ms {
+            self.out.close(CloseReason::Unauthenticated);
+        }
+    }
+
+    fn input(&mut self, edge: &Edge, input: Input) {
+        match input {
+            Input::Outcome {
+                key,
+                conversation,
+                outcome,
+            } => commands::outcome(self, key, conversation, outcome),
+            Input::SendAs { frame, taken } => self.send_as(frame, taken),
+            Input::Probe { answer_limit_ms } => {
+                if self.probe.begin(clock::now(), answer_limit_ms) {
+                    self.flow.forget_progress();
+                }
+                // As the reference does; clients take it for the answer to one of theirs.
+                self.out.push(frames::ping());
+            }
+            other => {
+                if let Some(live) = &mut self.live {
+                    live.input(edge, &self.mailbox, other, &mut self.out);
+                }
+            }
+        }
+    }
+
+    /// Closes when the client has not answered a probe in time. Its answer is not read while the node itself is busy, and comes late
+    /// over a slow line; but one over which nothing more goes out is dead.
+    fn judge_silence(&mut self) {
+        let now = clock::now();
+        if !self.probe.is_over(now) {
+            return;
+        }
+        let is_line_behind = self.unflushed || self.out.is_behind();
+        let may_answer = match is_line_behind {
+            true => self.flow.has_progressed(),
+            false => self.is_deaf(),
+        };
+        match may_answer {
+            true => {
+                self.probe.go_on(now);
+                self.flow.forget_progress();
+            }
+            false => self.out.close(CloseReason::Silent),
+        }
+    }
+
+    /// A frame of an administrator in this session's name: behind what is under way, as a frame of its client.
+    fn send_as(&mut self, bytes: Bytes, taken: oneshot::Sender<()>) {
+        self.wait(std::future::ready(()), move |connection, ()| {
+            if let Ok(frame) = ClientFrame::parse(bytes.clone()) {
+                connection.note_send_as();
+                commands::send_as(connection, &frame, &bytes);
+            }
+            // The administrator may have given up.
+            let _ = taken.send(());
+        });
+    }
+
+    /// The administrator's node knows the connection and not whose it is.
+    fn note_send_as(&self) {
+        if let Some(live) = &self.live {
+            let account_hash = tim_core::placement::hash(live.account.as_bytes());
+            tracing::info!(
+                connection = format!("{:x}", live.id.0),
+                account_hash = format!("{account_hash:016x}"),
+                "an administrator sends in the name of a connection"
+            );
+        }
+    }
+}

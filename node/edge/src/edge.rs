@@ -1,0 +1,78 @@
+//! The state that all client connections share.
+
+use crate::pool::Pool;
+use crate::small_readers::SmallReaders;
+use crate::throttle::Throttle;
+use crate::wheel::Wheel;
+use std::sync::Arc;
+use tim_config::NodeConfig;
+use tim_core::session;
+use tim_node_runtime::Runtime;
+use tim_node_runtime::backlog::Backlog;
+use tim_node_runtime::listener::Admission;
+use tim_node_service::Service;
+use tim_node_service::comings::Comings;
+
+/// The client port's limits, timers and handles.
+#[derive(Debug)]
+pub struct Edge {
+    pub(crate) runtime: Arc<Runtime>,
+    pub(crate) service: Arc<Service>,
+    pub(crate) comings: Arc<Comings>,
+    /// Counts connections against their limits.
+    pub admission: Arc<Admission>,
+    pub(crate) session_config: Arc<session::Config>,
+    pub(crate) wheel: Arc<Wheel>,
+    /// Bodies of messages that have no outcome yet.
+    pub(crate) submitted: Arc<Backlog>,
+    /// Incomplete frames from clients.
+    pub(crate) inbound: Arc<Pool>,
+    /// Frames that clients have not read yet.
+    pub(crate) outbound: Arc<Pool>,
+    pub(crate) throttle: Throttle,
+    pub(crate) small_readers: SmallReaders,
+}
+
+impl Edge {
+    /// Creates the state from the runtime's configuration.
+    pub fn new(service: Arc<Service>, comings: Arc<Comings>) -> Self {
+        let runtime = Arc::clone(&service.runtime);
+        let (config, limits) = (&runtime.config, &runtime.config.limits);
+        Self {
+            admission: Arc::new(Admission::new(limits)),
+            session_config: Arc::new(session_config(config)),
+            wheel: Arc::default(),
+            submitted: Arc::new(Backlog::new(limits.submitted_bytes_per_node_max as usize)),
+            inbound: Pool::new(limits.inbound_bytes_per_node_max as usize),
+            outbound: Pool::new(limits.outbound_bytes_per_node_max as usize),
+            throttle: Throttle::new(config),
+            small_readers: SmallReaders::default(),
+            runtime,
+            service,
+            comings,
+        }
+    }
+
+    /// Fires the connections' timers until the process ends.
+    pub async fn run_timers(self: Arc<Self>) {
+        Arc::clone(&self.wheel).turn().await;
+    }
+}
+
+/// What sessions keep to.
+fn session_config(config: &NodeConfig) -> session::Config {
+    let sessions = &config.sessions;
+    // So many may be answered before the session knows where it begins.
+    let max_owed_echoes = config.limits.submissions_per_session_max as usize;
+    session::Config {
+        max_owed_echoes,
+        max_unconfirmed: sessions.unconfirmed_max as usize,
+        max_unconfirmed_bytes: config.limits.outbound_bytes_max as usize / 2,
+        offline_batch: sessions.offline_batch_messages as usize,
+        confirm_timeout_ms: sessions.confirm_timeout_millis,
+        max_sends: sessions.confirm_attempts,
+        offline_wait_ms: sessions.offline_grace_millis,
+        check_ms: sessions.undelivered_check_seconds * 1_000,
+        ..session::Config::default()
+    }
+}

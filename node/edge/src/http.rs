@@ -1,0 +1,156 @@
+//! The routes of the client port: the WebSocket on `/tim` and `/`, register and token on `/tim2`, a page for
+//! people, and the chat page.
+
+use crate::connection::{Connection, LOGIN_FRAME_BYTES_MAX};
+use crate::edge::Edge;
+use crate::refusal::Refusal;
+use crate::upgrade::Upgrade;
+use crate::{chat_page, pages, registration};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Method, StatusCode, Uri, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{any, get};
+use axum::{Extension, Router};
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_catalogue::node::OVERLOADED;
+use tim_catalogue::protocol::{FRAME_TOO_LARGE, REQUEST_TOO_SLOW};
+use tim_node_runtime::listener::Arrival;
+use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
+use tower_http::cors::{Any, CorsLayer};
+
+/// Read buffer of one WebSocket, which every idle client has: with 1 KiB it was a fifth of what one costs. Most frames fit; a
+/// larger one is read in several parts.
+const READ_BUFFER_BYTES: usize = 256;
+/// Frames smaller than this are gathered before they are written.
+const WRITE_BUFFER_BYTES: usize = 8 * 1_024;
+
+/// What more clients than that are told.
+const FULL: &str = "this node has reached its connection limit (limits.connections_max)";
+
+/// How long the body of a request may take.
+const BODY_LIMIT: Duration = Duration::from_secs(10);
+
+/// The routes.
+pub fn router(edge: Arc<Edge>) -> Router {
+    let routes = Router::new()
+        .route("/tim", get(upgrade_only))
+        .route("/", get(upgrade_or_page))
+        .route("/tim2", any(request).layer(pages_of_others()))
+        .fallback(not_found);
+    let routes = if edge.runtime.config.listeners.chat_page {
+        routes.merge(chat_page::router())
+    } else {
+        routes
+    };
+    routes.with_state(edge)
+}
+
+/// Pages of any origin register and ask for tokens, as they may connect: nothing is taken from cookies, so nobody's browser says
+/// more than its page knows.
+fn pages_of_others() -> CorsLayer {
+    CorsLayer::new()
+        .allow_origin(Any)
+        .allow_methods([Method::POST])
+        .allow_headers(Any)
+}
+
+async fn upgrade_only(
+    State(edge): State<Arc<Edge>>,
+    Extension(arrival): Extension<Arrival>,
+    upgrade: Option<Upgrade>,
+) -> Response {
+    match upgrade {
+        Some(upgrade) => websocket(edge, &arrival, upgrade),
+        None => (
+            StatusCode::UPGRADE_REQUIRED,
+            [(header::UPGRADE, "websocket")],
+            "This is the WebSocket endpoint of a tim server: connect with ws://, not http://.\n",
+        )
+            .into_response(),
+    }
+}
+
+async fn upgrade_or_page(
+    State(edge): State<Arc<Edge>>,
+    Extension(arrival): Extension<Arrival>,
+    upgrade: Option<Upgrade>,
+) -> Response {
+    match upgrade {
+        // A client that forgets the path is served all the same.
+        Some(upgrade) => websocket(edge, &arrival, upgrade),
+        None => pages::client(&edge, "/").into_response(),
+    }
+}
+
+fn websocket(edge: Arc<Edge>, arrival: &Arrival, upgrade: Upgrade) -> Response {
+    let place = edge.admission.connection();
+    let is_full = place.is_none();
+    if is_full {
+        edge.runtime.metrics.limit_reached("limits.connections_max");
+    }
+    // timgo never comes back after an upgrade that was refused. After a close it does.
+    let Some(place) = place.or_else(|| edge.admission.turned_away()) else {
+        let told = format!(
+            "{}\n",
+            Report::new(&OVERLOADED, FULL).with_remedy("connect to another node")
+        );
+        return (StatusCode::SERVICE_UNAVAILABLE, told).into_response();
+    };
+    let frame_bytes_max = edge.runtime.config.limits.frame_bytes_max as usize;
+    // Below the WebSocket: there the limit can be lifted when somebody logs in.
+    let login_bytes_max = edge.runtime.config.limits.login_frame_bytes_max as usize;
+    arrival.flow.begin_frames(frame_bytes_max, login_bytes_max);
+    let mut connection = Box::new(Connection::new(edge, arrival, place));
+    connection.is_tomcat = upgrade.is_tomcat;
+    if is_full {
+        connection.turn_away(Refusal::overloaded(FULL).text());
+    }
+    let config = WebSocketConfig::default()
+        .read_buffer_size(READ_BUFFER_BYTES)
+        .write_buffer_size(WRITE_BUFFER_BYTES)
+        .max_frame_size(Some(frame_bytes_max))
+        .max_message_size(Some(frame_bytes_max));
+    let (granted, socket) = upgrade.accept(config);
+    tokio::spawn(async move {
+        if let Some(socket) = socket.await {
+            // A task of its own: this one is several times as large, and ends here.
+            tokio::spawn(connection.run(Box::new(socket)));
+        }
+    });
+    granted
+}
+
+/// `/tim2`: one frame in the body, one ack back. Whatever cannot be answered is an empty 200, as with the reference.
+async fn request(
+    State(edge): State<Arc<Edge>>,
+    Extension(arrival): Extension<Arrival>,
+    body: Body,
+) -> Response {
+    let bytes_max = edge.runtime.config.limits.login_frame_bytes_max as usize;
+    let read = axum::body::to_bytes(body, bytes_max);
+    let body = match tokio::time::timeout(BODY_LIMIT, read).await {
+        Ok(Ok(body)) => body,
+        Ok(Err(_)) => {
+            edge.runtime.metrics.limit_reached(LOGIN_FRAME_BYTES_MAX);
+            let observed =
+                format!("{LOGIN_FRAME_BYTES_MAX} is {bytes_max}; the request exceeds it or is truncated");
+            let large = Report::new(&FRAME_TOO_LARGE, observed);
+            return (StatusCode::PAYLOAD_TOO_LARGE, format!("{large}\n")).into_response();
+        }
+        Err(_) => {
+            let observed = format!("the request was not received within {} s", BODY_LIMIT.as_secs());
+            let slow = Report::new(&REQUEST_TOO_SLOW, observed);
+            return (StatusCode::REQUEST_TIMEOUT, format!("{slow}\n")).into_response();
+        }
+    };
+    let _busy = arrival.busy();
+    let answer = Box::pin(registration::http_request(&edge, body, arrival.remote.ip())).await;
+    ([(header::CONTENT_TYPE, "application/octet-stream")], answer).into_response()
+}
+
+async fn not_found(State(edge): State<Arc<Edge>>, uri: Uri) -> Response {
+    (StatusCode::NOT_FOUND, pages::client(&edge, uri.path())).into_response()
+}

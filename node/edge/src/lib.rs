@@ -1,0 +1,26 @@
+//! The adapter for the tim client protocol: WebSocket connections, their sessions, and the HTTP routes of the client port.
+
+mod arriving;
+mod asking;
+mod chat_page;
+mod connection;
+mod edge;
+mod http;
+mod outbox;
+mod pages;
+mod pool;
+mod probe;
+mod receipt;
+mod refusal;
+mod registration;
+mod session;
+mod small_readers;
+mod throttle;
+mod unread;
+mod unstored;
+mod upgrade;
+mod wheel;
+
+pub use edge::Edge;
+pub use http::router;
+pub use pages::page;

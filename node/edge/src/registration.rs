@@ -1,0 +1,67 @@
+//! What is asked by a single request, without a session: registrations and login tokens.
+
+use crate::edge::Edge;
+use crate::refusal::Refusal;
+use bytes::Bytes;
+use std::net::IpAddr;
+use tim_node_service::Error;
+use tim_node_service::accounts::{Accounts, Asker};
+use tim_wire::{ClientFrame, ClientRequest, Command, Encoding, ErrorCode, Tid, TimAck, TimAuth, WireStruct};
+
+/// Answers `/tim2`: register and token; everything else is empty, as with the reference.
+pub(crate) async fn http_request(edge: &Edge, body: Bytes, from: IpAddr) -> Bytes {
+    let Ok(frame) = ClientFrame::parse(body) else {
+        return Bytes::new();
+    };
+    let command = match frame.command() {
+        Some(command @ (Command::Register | Command::Token)) => command,
+        _ => return Bytes::new(),
+    };
+    let outcome = match frame.request() {
+        _ if edge.throttle.is_off(frame.number) => {
+            edge.runtime.metrics.limit_reached("sessions.commands_off");
+            Err(Refusal::switched_off(frame.number))
+        }
+        Ok(ClientRequest::Register(auth)) => {
+            let registered = edge
+                .service
+                .accounts
+                .register(&auth, from)
+                .await
+                .map_err(Refusal::from);
+            registered.map(|account| TimAck {
+                n: Some(account.as_str().to_owned()),
+                ..TimAck::success(command)
+            })
+        }
+        Ok(ClientRequest::Token(auth)) => token(&edge.service.accounts, &auth, from).await,
+        Ok(_) => return Bytes::new(),
+        Err(error) => Err(Error::Invalid(format!("cannot decode the request: {error}")).into()),
+    };
+    let ack = outcome.unwrap_or_else(|refusal| refusal.ack(command.tim_type()));
+    encode(&ack, frame.encoding)
+}
+
+async fn token(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<TimAck, Refusal> {
+    let verified = Box::pin(accounts.verify(auth, Asker::client(from)));
+    let Some(verified) = verified.await? else {
+        return Err(Refusal::plain(ErrorCode::NoPass, Error::WrongPassword.name()));
+    };
+    let owner = Tid {
+        domain: auth.domain.clone(),
+        extend: auth.extend.clone(),
+        ..Tid::of(verified.account.as_str())
+    };
+    let (token, _) = Box::pin(accounts.make_token(&verified, owner)).await?;
+    // Both forms: clients of either generation find theirs.
+    Ok(TimAck {
+        t: Some(token.number()),
+        n: Some(token.text()),
+        ..TimAck::success(Command::Token)
+    })
+}
+
+/// The leading byte never says JSON; the encoding is the request's.
+fn encode(ack: &TimAck, encoding: Encoding) -> Bytes {
+    tim_wire::frame::server_frame(Command::Ack, None, &ack.encode_payload(encoding))
+}

@@ -1,0 +1,105 @@
+//! How long deliveries take, for metrics and traces: from the frame that went out to its confirmation.
+
+use crate::edge::Edge;
+use std::collections::VecDeque;
+use std::time::{Instant, SystemTime};
+use tim_core::id::MessageKey;
+use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
+
+/// A delivery that waits for its confirmation.
+#[derive(Debug)]
+struct InFlight {
+    sync_id: u32,
+    key: MessageKey,
+    since: Instant,
+    span: Span,
+}
+
+/// The deliveries of one session that are under way. An idle session has none, and nearly all are idle: then it is a pointer.
+#[derive(Debug, Default)]
+pub(super) struct Deliveries(Option<Box<UnderWay>>);
+
+#[derive(Debug, Default)]
+struct UnderWay {
+    in_flight: VecDeque<InFlight>,
+    /// Traces whose messages have come and are not written yet.
+    traces: Vec<(MessageKey, TraceContext, SystemTime)>,
+}
+
+impl Deliveries {
+    /// A message that belongs to a trace has come for the session. Bounded: one whose entry is never handed on must not stay for
+    /// ever.
+    pub(super) fn arrived(&mut self, edge: &Edge, key: MessageKey, context: TraceContext) {
+        let traces = &mut self.0.get_or_insert_default().traces;
+        if traces.len() < edge.session_config.max_unconfirmed {
+            traces.push((key, context, SystemTime::now()));
+        }
+    }
+
+    /// A frame goes out under a sync id.
+    pub(super) fn sent(&mut self, edge: &Edge, sync_id: u32, key: MessageKey) {
+        let UnderWay { in_flight, traces } = &mut **self.0.get_or_insert_default();
+        let span = match traces.iter().position(|(traced, ..)| *traced == key) {
+            None => Span::none(),
+            Some(place) => {
+                let (_, context, arrived) = traces.swap_remove(place);
+                Span::child_since(&names::DELIVER, Kind::Internal, Some(context), arrived)
+            }
+        };
+        let late = in_flight.front().is_some_and(|oldest| {
+            oldest.since.elapsed().as_millis()
+                >= u128::from(edge.runtime.config.sessions.confirm_timeout_millis)
+        });
+        if late {
+            let before = in_flight.len();
+            in_flight.retain(|delivery| delivery.key != key);
+            if in_flight.len() < before {
+                edge.runtime.metrics.redelivered.add(1, &[]);
+            }
+        }
+        if in_flight.len() >= edge.session_config.max_unconfirmed {
+            in_flight.pop_front();
+        }
+        in_flight.push_back(InFlight {
+            sync_id,
+            key,
+            since: Instant::now(),
+            span,
+        });
+    }
+
+    /// The client confirmed a sync id.
+    pub(super) fn confirmed(&mut self, edge: &Edge, sync_id: u32) {
+        let Some(under_way) = &mut self.0 else { return };
+        let mut in_flight = under_way.in_flight.iter();
+        if let Some(place) = in_flight.position(|delivery| delivery.sync_id == sync_id)
+            && let Some(mut delivery) = under_way.in_flight.remove(place)
+        {
+            edge.runtime.metrics.delivered.add(1, &[]);
+            edge.runtime
+                .metrics
+                .delivery_duration
+                .record(delivery.since.elapsed().as_secs_f64(), &[]);
+            end(&mut delivery.span, "confirmed");
+        }
+        if under_way.in_flight.is_empty() && under_way.traces.is_empty() {
+            self.0 = None;
+        }
+    }
+}
+
+impl Drop for Deliveries {
+    fn drop(&mut self) {
+        if let Some(under_way) = &mut self.0 {
+            for delivery in &mut under_way.in_flight {
+                end(&mut delivery.span, "gone");
+            }
+        }
+    }
+}
+
+fn end(span: &mut Span, outcome: &'static str) {
+    if span.is_recording() {
+        span.set(attribute(&names::DELIVER_OUTCOME, outcome));
+    }
+}

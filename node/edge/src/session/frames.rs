@@ -1,0 +1,219 @@
+//! Frames to a client, in the form that it takes.
+
+use super::truncate;
+use bytes::Bytes;
+use std::sync::Arc;
+use tim_core::conversation::Entry;
+use tim_core::id::{AccountId, ConversationId};
+use tim_node_runtime::random;
+use tim_peer::envelope::{Envelope, EnvelopeError};
+use tim_wire::frame::server_frame;
+use tim_wire::{Command, Encoding, TimAck, TimNodes, WireStruct, message_list_payload};
+
+const PING: &[u8] = &[Command::Ping.number()];
+const OFFLINE_END: &[u8] = &[Command::OfflineEnd.number()];
+
+/// What a client takes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Form {
+    /// As its login chose.
+    pub(crate) encoding: Encoding,
+    /// Largest frame that it takes.
+    pub(crate) frame_bytes_max: usize,
+    /// Largest text or binary field that it decodes.
+    pub(crate) field_bytes_max: usize,
+}
+
+/// An answer to an operation.
+pub(crate) fn ack(ack: &TimAck, encoding: Encoding) -> Bytes {
+    server_frame(Command::Ack, None, &ack.encode_payload(encoding))
+}
+
+/// The answer to a ping, which is a ping.
+pub(crate) fn ping() -> Bytes {
+    Bytes::from_static(PING)
+}
+
+/// "No more offline messages".
+pub(crate) fn offline_end() -> Bytes {
+    Bytes::from_static(OFFLINE_END)
+}
+
+/// One entry; `None` for one without anything to show.
+pub(crate) fn entry(
+    entry: &Entry,
+    to: &AccountId,
+    sync_id: Option<u32>,
+    form: Form,
+) -> Result<Option<Bytes>, EnvelopeError> {
+    if !entry.kind.has_content() {
+        return Ok(None);
+    }
+    let payload = Envelope::open(&entry.body)?.payload(entry, to, form.encoding)?;
+    Ok(Some(server_frame(
+        Command::Message,
+        sync_id.map(u32::cast_signed),
+        &truncate::message(payload, form),
+    )))
+}
+
+/// A message as it stands in a batch of offline messages or in a page of history.
+pub(crate) fn listed(
+    entry: &Entry,
+    to: &AccountId,
+    offline: bool,
+    form: Form,
+) -> Result<Bytes, EnvelopeError> {
+    let (body, stamp) = Envelope::open(&entry.body)?.listed(entry, to, offline)?;
+    Ok(truncate::message(body.payload(&stamp, form.encoding)?, form))
+}
+
+/// A batch of offline messages. What cannot be read is left out: it must not hold up the rest.
+pub(crate) fn offline_batch(
+    entries: &[(ConversationId, Arc<Entry>)],
+    to: &AccountId,
+    sync_id: u32,
+    form: Form,
+) -> Bytes {
+    let messages: Vec<_> = entries
+        .iter()
+        .filter(|(_, entry)| entry.kind.has_content())
+        .filter_map(|(conversation, entry)| {
+            listed(entry, to, true, form)
+                .inspect_err(|error| {
+                    tracing::warn!(%conversation, seq = entry.seq.0, %error, "skipping an unreadable stored message");
+                })
+                .ok()
+        })
+        .collect();
+    let id = i64::try_from(random::number() >> 1).unwrap_or(1);
+    let payload = message_list_payload(Some(id), &messages, form.encoding);
+    server_frame(Command::OfflineMessages, Some(sync_id.cast_signed()), &payload)
+}
+
+/// An answer to a query of lists, profiles or rooms.
+pub(crate) fn nodes(nodes: &TimNodes, encoding: Encoding) -> Bytes {
+    server_frame(Command::Nodes, None, &nodes.encode_payload(encoding))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tim_core::conversation::EntryKind;
+    use tim_core::id::{DeviceClass, MessageKey, Seq};
+    use tim_core::session::offline_frame_bytes;
+    use tim_wire::frame::SMALL_FRAME_BYTES;
+    use tim_wire::{ServerFrame, Tid, TimMessage, TimMessageList};
+
+    fn form(encoding: Encoding) -> Form {
+        Form {
+            encoding,
+            frame_bytes_max: usize::MAX,
+            field_bytes_max: usize::MAX,
+        }
+    }
+
+    /// An entry of which every number is as long as it can be.
+    fn longest(kind: EntryKind, message: TimMessage, to: Option<Tid>) -> Arc<Entry> {
+        let (body, _) = Envelope::seal(message, &Tid::of("a"), to, None);
+        Arc::new(Entry {
+            seq: Seq(1 << 62),
+            kind,
+            key: MessageKey([0xff; 16]),
+            sender: AccountId::new("a").unwrap(),
+            sender_class: DeviceClass(1),
+            client_id: Some(i64::MIN),
+            timestamp_ns: i64::MIN,
+            audience: Vec::new(),
+            body,
+        })
+    }
+
+    #[test]
+    fn an_offline_batch_is_no_larger_than_the_session_reckons() {
+        let to = AccountId::new("b".repeat(64)).unwrap();
+        let entries = [
+            longest(EntryKind::Message, TimMessage::direct("b", 1), Some(Tid::of("b"))),
+            longest(EntryKind::FriendRequest, TimMessage::direct("b", 4), None),
+            longest(EntryKind::RoomApplied, TimMessage::direct("b", 4), None),
+        ];
+        for entry in entries {
+            for count in [1, 10, 100] {
+                let entries = vec![(ConversationId([1; 16]), Arc::clone(&entry)); count];
+                let frame = offline_batch(&entries, &to, u32::MAX, form(Encoding::Thrift));
+                let reckoned = offline_frame_bytes(entries.iter().map(|(_, entry)| &**entry));
+                assert!(frame.len() <= reckoned, "{} of {reckoned}", frame.len());
+            }
+        }
+    }
+
+    #[test]
+    fn a_damaged_message_is_left_out_of_a_batch_and_the_others_are_in_it() {
+        let saying = |text: &str| {
+            let message = TimMessage {
+                data_string: Some(text.to_owned()),
+                ..TimMessage::direct("b", 1)
+            };
+            longest(EntryKind::Message, message, None)
+        };
+        let whole = saying("damaged");
+        let begin = whole
+            .body
+            .windows(7)
+            .position(|bytes| bytes == b"damaged")
+            .unwrap();
+        let mut body = whole.body.to_vec();
+        body[begin..begin + 7].fill(0xff);
+        let damaged = Arc::new(Entry {
+            body: body.into(),
+            ..Entry::clone(&whole)
+        });
+        let entries = [damaged, saying("good")].map(|entry| (ConversationId([1; 16]), entry));
+        let frame = offline_batch(&entries, &AccountId::new("b").unwrap(), 1, form(Encoding::Json));
+        let payload = ServerFrame::parse(frame).unwrap().payload;
+        let list = TimMessageList::decode_payload(&payload, Encoding::Json).unwrap();
+        let [message] = &list.message_list.unwrap()[..] else {
+            panic!("one message is left");
+        };
+        assert_eq!(message.data_string.as_deref(), Some("good"));
+    }
+
+    #[test]
+    fn who_takes_only_small_frames_gets_a_large_message_truncated() {
+        let to = AccountId::new("b".repeat(64)).unwrap();
+        let large = |bytes: usize| TimMessage {
+            data_string: Some("x".repeat(bytes)),
+            extend: Some([("k".to_owned(), "v".repeat(100))].into()),
+            ..TimMessage::direct("b", 1)
+        };
+        let small = Form {
+            encoding: Encoding::Thrift,
+            frame_bytes_max: SMALL_FRAME_BYTES,
+            field_bytes_max: usize::MAX,
+        };
+        let mut shortened = Vec::new();
+        for bytes in 7_900..8_300 {
+            let written = longest(EntryKind::Message, large(bytes), Some(Tid::of("b")));
+            let live = entry(&written, &to, Some(u32::MAX), small).unwrap().unwrap();
+            let entries = [(ConversationId([1; 16]), Arc::clone(&written))];
+            let batch = offline_batch(&entries, &to, u32::MAX, small);
+            assert!(live.len() <= SMALL_FRAME_BYTES && batch.len() <= SMALL_FRAME_BYTES);
+            let payload = ServerFrame::parse(live).unwrap().payload;
+            let message = TimMessage::decode_payload(&payload, Encoding::Thrift).unwrap();
+            assert!(message.mid.is_some() && message.from_tid.is_some() && message.extend.is_some());
+            shortened.push(message.data_string.unwrap().ends_with(truncate::MARKER));
+        }
+        assert!(shortened.is_sorted() && !shortened[0] && shortened[399]);
+        let wide = TimMessage {
+            extend: Some([("k".to_owned(), "v".repeat(9_000))].into()),
+            ..large(1)
+        };
+        let written = longest(EntryKind::Message, wide, None);
+        let live = entry(&written, &to, None, small).unwrap().unwrap();
+        assert!(live.len() <= SMALL_FRAME_BYTES);
+        let whole = entry(&written, &to, None, form(Encoding::Thrift))
+            .unwrap()
+            .unwrap();
+        assert!(whole.len() > SMALL_FRAME_BYTES, "others get all of it");
+    }
+}

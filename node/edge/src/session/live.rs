@@ -1,0 +1,406 @@
+//! The part of a connection that exists only after login.
+
+use super::deliveries::Deliveries;
+use super::{PendingQueue, frames, truncate};
+use crate::edge::Edge;
+use crate::outbox::Outbox;
+use crate::refusal::Refusal;
+use bytes::Bytes;
+use std::sync::Arc;
+use tim_core::conversation::Entry;
+use tim_core::id::{AccountId, ConversationId, DeviceClass, SessionId};
+use tim_core::rate::Meter;
+use tim_core::session::{Effect, Event, Session};
+use tim_core::time::Moment;
+use tim_node_runtime::clock;
+use tim_node_runtime::session::{
+    CloseReason, Envelope, Input, Mailbox, Relayed, Routes, Sender, SharedMeter, Traces,
+};
+use tim_node_service::Principal;
+use tim_wire::{ClientFrame, Command, Encoding, TimAck};
+use tokio::sync::oneshot;
+
+/// A logged-in session; lives in its connection's task.
+#[derive(Debug)]
+pub(crate) struct Live {
+    pub(crate) id: SessionId,
+    pub(crate) account: AccountId,
+    pub(crate) class: DeviceClass,
+    /// The class under which it is kept what was delivered.
+    cursor_class: DeviceClass,
+    pub(crate) sender: Sender,
+    pub(crate) encoding: Encoding,
+    /// Largest frame that its client takes, as far as its requests have shown that.
+    pub(crate) frame_bytes_max: usize,
+    /// Largest text or binary field that its client decodes.
+    field_bytes_max: usize,
+    /// It has closed over a large frame lately, and has not shown yet what it is.
+    may_be_atim: bool,
+    pub(crate) pending: PendingQueue,
+    pub(crate) last_ping: Moment,
+    pub(crate) routes: Routes,
+    /// Of this session's requests.
+    pub(crate) meter: Meter,
+    /// Of the requests of all its account's sessions on this node.
+    pub(crate) account_meter: SharedMeter,
+    core: Session,
+    deliveries: Deliveries,
+    settled: Option<oneshot::Sender<()>>,
+}
+
+impl Live {
+    pub(crate) fn new(
+        edge: &Edge,
+        id: SessionId,
+        account: AccountId,
+        sender: Sender,
+        encoding: Encoding,
+    ) -> Self {
+        let class = DeviceClass(sender.tid.termtyp.unwrap_or(0));
+        let cursor_class = edge.runtime.session_cursors.of(class);
+        let may_be_atim = edge.small_readers.include(&account, class);
+        let frame_bytes_max = match may_be_atim {
+            true => edge.runtime.config.limits.atim_frame_bytes_max as usize,
+            false => usize::MAX,
+        };
+        let now = clock::now();
+        Self {
+            id,
+            core: Session::new(Arc::clone(&edge.session_config), account.clone(), now),
+            class,
+            cursor_class,
+            account_meter: edge.runtime.local_accounts.join(&account, id, &sender.tid),
+            sender,
+            encoding,
+            frame_bytes_max,
+            field_bytes_max: usize::MAX,
+            may_be_atim,
+            pending: PendingQueue::new(Arc::clone(&edge.submitted)),
+            last_ping: now,
+            routes: Routes::default(),
+            meter: Meter::default(),
+            deliveries: Deliveries::default(),
+            settled: None,
+            account,
+        }
+    }
+
+    pub(crate) fn principal(&self) -> Principal {
+        Principal::user(self.account.clone(), &self.sender, self.class)
+    }
+
+    /// When the delivery machine, or the wait for a ping, is due.
+    pub(crate) fn deadline(&self, edge: &Edge) -> Moment {
+        let silent = self
+            .last_ping
+            .plus_ms(edge.runtime.config.sessions.ping_timeout_seconds * 1_000);
+        self.core
+            .deadline()
+            .map_or(silent, |deadline| deadline.min(silent))
+    }
+
+    /// A timer has rung, perhaps for nothing.
+    pub(crate) fn timer(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, out: &mut Outbox) {
+        let now = clock::now();
+        self.routes.tidy(now);
+        if now.since_ms(self.last_ping) >= edge.runtime.config.sessions.ping_timeout_seconds * 1_000 {
+            out.close(CloseReason::Silent);
+        } else if self.core.deadline().is_some_and(|deadline| deadline <= now) {
+            if let Some(sync_id) = out.first_unwritten() {
+                self.handle(edge, mailbox, Event::Unwritten(sync_id), out);
+            }
+            self.handle(edge, mailbox, Event::Timer, out);
+        }
+    }
+
+    /// Takes what others posted, except outcomes.
+    pub(crate) fn input(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, input: Input, out: &mut Outbox) {
+        match input {
+            Input::Pushed {
+                conversation,
+                entries,
+                cursor,
+                traces,
+            } => self.pushed(edge, mailbox, (conversation, entries, traces), cursor, out),
+            Input::Core(event) => self.handle(edge, mailbox, *event, out),
+            Input::Relayed(relayed) => self.relayed(edge, &relayed, out),
+            Input::Settle(settled) => {
+                self.settled = Some(settled);
+                self.handle(edge, mailbox, Event::StopDelivery, out);
+            }
+            Input::Resume => {
+                self.settled = None;
+                self.handle(edge, mailbox, Event::ResumeDelivery, out);
+            }
+            Input::LogOut => {
+                edge.runtime.metrics.sessions_ended.add(1, &[]);
+                out.push(frames::ack(&TimAck::success(Command::Logout), self.encoding));
+                out.close(CloseReason::LoggedOut);
+            }
+            Input::Stream { frame, form } => {
+                let is_decodable = frame.field_bytes(form) <= self.field_bytes_max;
+                let (room, frame) = (frame.room().as_str(), frame.bytes(form, self.encoding));
+                if !is_decodable || !self.takes(&frame) {
+                    let notice = truncate::dropped(Command::Stream, Some(room), frame.len(), self.form());
+                    edge.runtime
+                        .metrics
+                        .frames_dropped
+                        .add(1 + out.push_stream(notice), &[]);
+                    return;
+                }
+                let dropped = out.push_stream(frame);
+                edge.runtime.metrics.frames_delivered.add(1, &[]);
+                if dropped > 0 {
+                    edge.runtime.metrics.frames_dropped.add(dropped, &[]);
+                }
+            }
+            Input::PushRefused(room) => {
+                let refusal = Refusal::not_the_owner("not_a_pusher");
+                edge.runtime.metrics.rejected_with(refusal.error_type);
+                let ack = TimAck {
+                    n: Some(room.as_str().to_owned()),
+                    ..refusal.ack(Command::Stream.tim_type())
+                };
+                out.push(frames::ack(&ack, self.encoding));
+            }
+            Input::Close(reason) => out.close(reason),
+            // The connection takes these.
+            Input::Outcome { .. } | Input::SendAs { .. } | Input::Probe { .. } => {}
+        }
+    }
+
+    fn pushed(
+        &mut self,
+        edge: &Edge,
+        mailbox: &Arc<Mailbox>,
+        (conversation, entries, traces): (ConversationId, Vec<Arc<Entry>>, Traces),
+        cursor: Option<tim_core::id::Seq>,
+        out: &mut Outbox,
+    ) {
+        for (key, context) in traces {
+            self.deliveries.arrived(edge, key, context);
+        }
+        let event = Event::Pushed {
+            conversation,
+            entries,
+            cursor,
+        };
+        self.handle(edge, mailbox, event, out);
+    }
+
+    /// The handshake has identified atim: keeps frames and fields small for the whole session.
+    pub(crate) fn use_atim_limits(&mut self, edge: &Edge) {
+        self.field_bytes_max = edge.runtime.config.limits.atim_field_bytes_max as usize;
+        self.use_small_frames(edge);
+    }
+
+    fn use_small_frames(&mut self, edge: &Edge) {
+        self.frame_bytes_max = edge.runtime.config.limits.atim_frame_bytes_max as usize;
+        self.may_be_atim = false;
+    }
+
+    /// A request came in. Those of atim show that it is one, and every request for a list does so before that is answered.
+    pub(crate) fn learn(&mut self, edge: &Edge, frame: &ClientFrame) {
+        if frame.has_rest() {
+            self.use_small_frames(edge);
+        } else if self.may_be_atim && frame.command() != Some(Command::Auth) {
+            // A login that shows nothing proves nothing.
+            self.frame_bytes_max = usize::MAX;
+            self.may_be_atim = false;
+        }
+    }
+
+    /// What its client takes.
+    pub(crate) fn form(&self) -> frames::Form {
+        frames::Form {
+            encoding: self.encoding,
+            frame_bytes_max: self.frame_bytes_max,
+            field_bytes_max: self.field_bytes_max,
+        }
+    }
+
+    /// Whether the client takes a frame of that size.
+    fn takes(&self, frame: &Bytes) -> bool {
+        frame.len() <= self.frame_bytes_max
+    }
+
+    fn relayed(&mut self, edge: &Edge, relayed: &Relayed, out: &mut Outbox) {
+        match relayed.frame(self.encoding) {
+            Ok(frame) => {
+                let bytes = frame.len();
+                let frame = truncate::relayed(relayed, frame, self.form());
+                let dropped = u64::from(frame.len() != bytes) + out.push_relayed(frame);
+                if dropped > 0 {
+                    edge.runtime.metrics.frames_dropped.add(dropped, &[]);
+                }
+            }
+            Err(error) => tracing::debug!(%error, "a relayed message is dropped"),
+        }
+    }
+
+    /// Gives an event to the delivery machine and does what it says.
+    pub(crate) fn handle(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, event: Event, out: &mut Outbox) {
+        // What follows from an effect has its turn after the others: it may write more, and they come before that.
+        let mut following = Vec::new();
+        let mut next = Some(event);
+        let oldest = self.core.oldest_unconfirmed();
+        while let Some(event) = next {
+            let mut effects = Vec::new();
+            self.core.handle(clock::now(), event, &mut effects);
+            for effect in effects {
+                self.effect(edge, mailbox, effect, &mut following, out);
+            }
+            next = following.pop();
+        }
+        if self.core.oldest_unconfirmed() != oldest {
+            edge.runtime
+                .metrics
+                .unconfirmed
+                .set(self.id, self.core.oldest_unconfirmed());
+        }
+        if self.settled.is_some()
+            && self.core.is_settled()
+            && let Some(settled) = self.settled.take()
+        {
+            // Whoever drains may have given up waiting.
+            let _ = settled.send(());
+        }
+    }
+
+    fn effect(
+        &mut self,
+        edge: &Edge,
+        mailbox: &Arc<Mailbox>,
+        effect: Effect,
+        following: &mut Vec<Event>,
+        out: &mut Outbox,
+    ) {
+        match effect {
+            Effect::SendEntry {
+                sync_id,
+                conversation,
+                entry,
+            } => self.send_entry(edge, sync_id, (conversation, &entry), following, out),
+            Effect::SendCopy {
+                sync_id,
+                conversation,
+                entry,
+            } => {
+                self.send_entry(edge, None, (conversation, &entry), following, out);
+                out.ask_receipt(sync_id);
+            }
+            Effect::SendOffline { sync_id, entries } => {
+                out.push(frames::offline_batch(
+                    &entries,
+                    &self.account,
+                    sync_id,
+                    self.form(),
+                ));
+            }
+            Effect::SendOfflineEnd => out.push(frames::offline_end()),
+            Effect::FetchEntries {
+                conversation,
+                after,
+                limit,
+            } => edge.runtime.databases.fetch_entries(
+                mailbox,
+                self.account.clone(),
+                self.cursor_class,
+                conversation,
+                after,
+                limit,
+            ),
+            Effect::MoveCursor {
+                conversation,
+                from,
+                to,
+            } => edge.runtime.databases.move_cursor(
+                mailbox,
+                self.account.clone(),
+                self.cursor_class,
+                conversation,
+                (from, to),
+                false,
+            ),
+            Effect::FetchUndelivered { all } => {
+                edge.runtime.databases.fetch_undelivered(
+                    mailbox,
+                    self.account.clone(),
+                    self.cursor_class,
+                    all,
+                );
+            }
+        }
+    }
+
+    fn send_entry(
+        &mut self,
+        edge: &Edge,
+        sync_id: Option<u32>,
+        (conversation, entry): (ConversationId, &Arc<Entry>),
+        following: &mut Vec<Event>,
+        out: &mut Outbox,
+    ) {
+        let frame = frames::entry(entry, &self.account, sync_id, self.form()).unwrap_or_else(|error| {
+            tracing::warn!(%conversation, seq = entry.seq.0, %error, "a stored message cannot be delivered");
+            None
+        });
+        match (frame, sync_id) {
+            (Some(frame), sync_id) => {
+                out.push(frame);
+                if let Some(sync_id) = sync_id {
+                    self.deliveries.sent(edge, sync_id, entry.key);
+                }
+            }
+            // No client confirms what it is not sent: it would hold up everything behind it.
+            (None, Some(sync_id)) => following.push(Event::Confirmed(sync_id)),
+            (None, None) => {}
+        }
+        if let Some(seq) = Envelope::target_of(entry) {
+            following.push(Event::Erased { conversation, seq });
+        }
+    }
+
+    /// Takes the session out of the tables of this node.
+    pub(crate) fn forget(&self, edge: &Edge) {
+        edge.runtime.sessions.remove(self.id);
+        edge.runtime.metrics.unconfirmed.set(self.id, None);
+        edge.runtime.local_accounts.leave(&self.account, self.id);
+    }
+
+    /// The client has closed its connection over a frame that is larger than it takes. At its next login it is given smaller ones.
+    /// Where it has done so again, the message is passed over: it stays in history and comes to devices of other classes.
+    pub(crate) fn sent_too_large(&mut self, edge: &Edge) {
+        tracing::debug!(
+            tim.session.id = self.id.0,
+            "a client takes no frame as large as it was sent"
+        );
+        if !edge.small_readers.include(&self.account, self.class) {
+            edge.small_readers.remember(&self.account, self.class);
+            return;
+        }
+        // Nobody is left to be written to, and cursors are saved with the end of the session.
+        let mut effects = Vec::new();
+        self.core.handle(clock::now(), Event::TooLarge, &mut effects);
+    }
+
+    /// The session ends: what the client has confirmed is kept, so that it is not given that again.
+    pub(crate) fn save(&self, edge: &Edge, mailbox: &Arc<Mailbox>) {
+        for (conversation, from, to) in self.core.unsaved() {
+            edge.runtime.databases.move_cursor(
+                mailbox,
+                self.account.clone(),
+                self.cursor_class,
+                conversation,
+                (from, to),
+                true,
+            );
+        }
+    }
+
+    /// The client confirmed a sync id.
+    pub(crate) fn confirmed(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, sync_id: u32, out: &mut Outbox) {
+        self.deliveries.confirmed(edge, sync_id);
+        self.handle(edge, mailbox, Event::Confirmed(sync_id), out);
+    }
+}

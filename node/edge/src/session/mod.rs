@@ -1,0 +1,10 @@
+//! A logged-in connection: drives the delivery state machine (`tim_core::session`) and tracks the session's own pending messages.
+
+mod deliveries;
+pub(crate) mod frames;
+mod live;
+mod pending;
+mod truncate;
+
+pub(crate) use live::Live;
+pub(crate) use pending::{Pending, PendingQueue};

@@ -1,0 +1,191 @@
+//! The messages of one session that have no outcome yet: what to answer when it comes, and how long it took.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Instant;
+use tim_core::conversation::Operation;
+use tim_core::id::{AccountId, MessageKey, RoomId};
+use tim_node_runtime::backlog::Backlog;
+use tim_telemetry::Span;
+use tokio::sync::oneshot;
+
+/// A message between its frame and its outcome.
+#[derive(Debug)]
+pub(crate) struct Pending {
+    /// Its identity.
+    pub(crate) key: MessageKey,
+    /// The command that an error answer names.
+    pub(crate) tim_type: i8,
+    /// The id that the client gave it, which a refusal names.
+    pub(crate) client_id: Option<i64>,
+    /// What was asked.
+    pub(crate) operation: Operation,
+    /// Whom it is for, or whom it concerns.
+    pub(crate) peer: AccountId,
+    /// The room that it is for.
+    pub(crate) room: Option<RoomId>,
+    /// Of its body.
+    pub(crate) bytes: usize,
+    /// When the frame was read.
+    pub(crate) since: Instant,
+    /// The trace's root, ended by the answer.
+    pub(crate) span: Span,
+}
+
+/// Bodies of one session without an outcome, in bytes, behind which nothing more is read from its client.
+const BYTES_MAX: usize = 1 << 20;
+
+/// Frames up to this size cost no more than the connection that sends them.
+const SMALL_BYTES: usize = 4 << 10;
+
+/// In the order of their frames; bounded by `limits.submissions_per_session_max` and in bytes.
+#[derive(Debug)]
+pub(crate) struct PendingQueue {
+    waiting: VecDeque<Pending>,
+    bytes: usize,
+    /// The frame at hand, while something has to be asked before it can be submitted.
+    asked_about_bytes: usize,
+    /// The same of all sessions of the node.
+    of_node: Arc<Backlog>,
+    /// Whoever waits until all have their outcome, while somebody does.
+    settled: Option<oneshot::Sender<()>>,
+}
+
+impl PendingQueue {
+    /// Nothing waits.
+    pub(crate) fn new(of_node: Arc<Backlog>) -> Self {
+        Self {
+            waiting: VecDeque::new(),
+            bytes: 0,
+            asked_about_bytes: 0,
+            of_node,
+            settled: None,
+        }
+    }
+
+    /// Ends when everything that waits now has its outcome; nothing where nothing waits.
+    pub(crate) fn until_settled(&mut self) -> Option<oneshot::Receiver<()>> {
+        if self.waiting.is_empty() {
+            return None;
+        }
+        let (settled, is_settled) = oneshot::channel();
+        self.settled = Some(settled);
+        Some(is_settled)
+    }
+
+    /// Adds the newest; gives it back when the node has no room for its body.
+    pub(crate) fn push(&mut self, pending: Pending) -> Option<Pending> {
+        if !self.of_node.take(pending.bytes) {
+            return Some(pending);
+        }
+        self.bytes += pending.bytes;
+        self.waiting.push_back(pending);
+        None
+    }
+
+    /// Takes the one with the key; nearly always the oldest.
+    pub(crate) fn take(&mut self, key: MessageKey) -> Option<Pending> {
+        let place = self.waiting.iter().position(|pending| pending.key == key)?;
+        let pending = self.waiting.remove(place)?;
+        self.give_back(pending.bytes);
+        if self.waiting.is_empty() {
+            // An idle session keeps no buffer. Whoever waits hears of the sender's end.
+            self.waiting = VecDeque::new();
+            self.settled = None;
+        }
+        Some(pending)
+    }
+
+    fn give_back(&mut self, bytes: usize) {
+        self.bytes -= bytes;
+        self.of_node.give_back(bytes);
+    }
+
+    /// Whether the node has room for a frame of that size that may have to wait.
+    pub(crate) fn has_room(&self, frame_bytes: usize) -> bool {
+        frame_bytes <= SMALL_BYTES || self.of_node.has_room(frame_bytes)
+    }
+
+    /// The frame at hand waits for an answer.
+    pub(crate) fn begin_asking(&mut self, frame_bytes: usize) {
+        if frame_bytes > SMALL_BYTES && self.asked_about_bytes == 0 {
+            self.asked_about_bytes = frame_bytes;
+            self.of_node.note(frame_bytes);
+        }
+    }
+
+    /// It does not any more; its size.
+    pub(crate) fn end_asking(&mut self) -> usize {
+        let frame_bytes = std::mem::take(&mut self.asked_about_bytes);
+        self.of_node.give_back(frame_bytes);
+        frame_bytes
+    }
+
+    /// How many wait.
+    pub(crate) fn length(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// Whether it has to wait for outcomes before more is taken.
+    pub(crate) fn is_full(&self, length_max: usize) -> bool {
+        self.length() >= length_max || self.bytes >= BYTES_MAX
+    }
+}
+
+impl Drop for PendingQueue {
+    fn drop(&mut self) {
+        self.end_asking();
+        self.give_back(self.bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pending(number: u8, bytes: usize) -> Pending {
+        Pending {
+            key: MessageKey([number; 16]),
+            tim_type: 90,
+            client_id: None,
+            operation: Operation::Message,
+            peer: AccountId::new("peer").unwrap(),
+            room: None,
+            bytes,
+            since: Instant::now(),
+            span: Span::none(),
+        }
+    }
+
+    #[test]
+    fn whoever_waits_goes_on_after_the_last_outcome() {
+        let mut queue = PendingQueue::new(Arc::new(Backlog::new(BYTES_MAX)));
+        assert!(queue.until_settled().is_none());
+        for number in [1, 2] {
+            assert!(queue.push(pending(number, 1)).is_none());
+        }
+        let mut settled = queue.until_settled().unwrap();
+        assert!(queue.take(MessageKey([2; 16])).is_some());
+        assert_eq!(settled.try_recv(), Err(oneshot::error::TryRecvError::Empty));
+        assert!(queue.take(MessageKey([1; 16])).is_some());
+        assert_eq!(settled.try_recv(), Err(oneshot::error::TryRecvError::Closed));
+    }
+
+    #[test]
+    fn bodies_are_bounded_for_a_session_and_for_all_of_them() {
+        let of_node = Arc::new(Backlog::new(3 * BYTES_MAX));
+        let [mut one, mut other] = [(); 2].map(|()| PendingQueue::new(Arc::clone(&of_node)));
+        assert!(one.push(pending(1, BYTES_MAX - 1)).is_none());
+        assert!(!one.is_full(10) && one.is_full(1));
+        assert!(one.push(pending(2, BYTES_MAX)).is_none());
+        assert!(one.is_full(10));
+        assert!(
+            other.push(pending(3, 2 * BYTES_MAX)).is_some(),
+            "no room in the node"
+        );
+        assert!(one.take(MessageKey([2; 16])).is_some());
+        assert!(!one.is_full(10));
+        drop(one);
+        assert!(other.push(pending(3, 3 * BYTES_MAX)).is_none());
+    }
+}

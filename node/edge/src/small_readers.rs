@@ -1,0 +1,33 @@
+//! Clients that take no large frames, and have shown it only by closing their connection over one.
+//!
+//! atim is normally recognised by its handshake or by the padding of its login (see `Live::learn`). Both can fail
+//! behind a proxy that rewrites headers. When such a client reconnects to this node, it gets small frames until a request identifies it.
+
+use moka::sync::Cache;
+use std::time::Duration;
+use tim_core::id::{AccountId, DeviceClass};
+
+/// So many are remembered, and so long: clients come back within seconds.
+const REMEMBERED_MAX: u64 = 10_000;
+const REMEMBERED_FOR: Duration = Duration::from_mins(10);
+
+/// Accounts and classes of devices whose clients have closed over a large frame.
+#[derive(Debug)]
+pub(crate) struct SmallReaders(Cache<(AccountId, DeviceClass), ()>);
+
+impl Default for SmallReaders {
+    fn default() -> Self {
+        let cache = Cache::builder().max_capacity(REMEMBERED_MAX);
+        Self(cache.time_to_live(REMEMBERED_FOR).build())
+    }
+}
+
+impl SmallReaders {
+    pub(super) fn remember(&self, account: &AccountId, class: DeviceClass) {
+        self.0.insert((account.clone(), class), ());
+    }
+
+    pub(super) fn include(&self, account: &AccountId, class: DeviceClass) -> bool {
+        self.0.contains_key(&(account.clone(), class))
+    }
+}

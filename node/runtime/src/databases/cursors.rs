@@ -1,0 +1,183 @@
+//! Moving delivered cursors: everything that was confirmed within a moment in one transaction per database.
+
+use super::Databases;
+use super::reads::{commits_lost, tell};
+use crate::session::Mailbox;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq};
+use tim_core::session::Event;
+use tim_store::{Advanced, CursorAdvance, PositionQuery};
+
+/// How long confirmations are gathered. Until then a device that breaks off is given its last messages again, which it
+/// knows by their ids; in return a transaction carries the confirmations of many.
+const GATHER: Duration = Duration::from_millis(50);
+/// Most cursors in one transaction.
+const CURSORS_PER_TRANSACTION: usize = 2_000;
+/// For this long after a failed transaction, cursors are checked against their conversation's head. The failure may have been a
+/// failover that lost the confirmed entries, and a cursor beyond the head would hide the next messages.
+const CHECK_HEADS_FOR: Duration = Duration::from_mins(1);
+
+/// When a cursor transaction on one database last failed.
+#[derive(Debug, Default)]
+pub(super) struct LastFailure(parking_lot::Mutex<Option<Instant>>);
+
+impl LastFailure {
+    fn record(&self) {
+        *self.0.lock() = Some(Instant::now());
+    }
+
+    fn is_recent(&self) -> bool {
+        self.0.lock().is_some_and(|at| at.elapsed() < CHECK_HEADS_FOR)
+    }
+}
+
+/// A cursor to be moved.
+#[derive(Debug)]
+pub(super) struct MoveJob {
+    mailbox: Arc<Mailbox>,
+    account: AccountId,
+    class: DeviceClass,
+    conversation: ConversationId,
+    epoch: Epoch,
+    from: Seq,
+    to: Seq,
+    /// The session has ended: what stood elsewhere by an earlier move of it is moved on from there.
+    last: bool,
+}
+
+impl Databases {
+    /// Moves a cursor, if it still is where the session saw it; the answer is posted.
+    pub fn move_cursor(
+        self: &Arc<Self>,
+        mailbox: &Arc<Mailbox>,
+        account: AccountId,
+        class: DeviceClass,
+        conversation: ConversationId,
+        (from, to): (Seq, Seq),
+        last: bool,
+    ) {
+        let (name, epoch) = self.place(&conversation.0);
+        let job = MoveJob {
+            mailbox: Arc::clone(mailbox),
+            account,
+            class,
+            conversation,
+            epoch,
+            from,
+            to,
+            last,
+        };
+        let databases = Arc::clone(self);
+        let queue = Arc::clone(&self.queues(&name).cursors);
+        queue.add(job, GATHER, CURSORS_PER_TRANSACTION, move |jobs| {
+            let (databases, name) = (Arc::clone(&databases), name.clone());
+            async move {
+                Box::pin(databases.move_cursors(&name, jobs)).await;
+                // The next transaction takes what is confirmed until then.
+                tokio::time::sleep(GATHER).await;
+            }
+        });
+    }
+
+    /// Returns the jobs whose entries exist in the database, and answers the others.
+    async fn within_heads(&self, name: &DatabaseName, jobs: Vec<MoveJob>) -> Vec<MoveJob> {
+        let query = |job: &MoveJob| PositionQuery {
+            conversation: job.conversation,
+            epoch: job.epoch,
+            account: job.account.clone(),
+        };
+        let queries: Vec<PositionQuery> = jobs.iter().map(query).collect();
+        let positions = self.positions(name, &queries).await;
+        if positions.is_none() {
+            self.queues(name).cursor_failure.record();
+        }
+        let mut positions = positions.into_iter().flatten();
+        let is_within = |job: &MoveJob| {
+            let event = match positions.next() {
+                Some(Ok(position)) if job.to > position.head => commits_lost(name, job.conversation),
+                // A fence that rejects the read rejects the move too.
+                Some(_) => return true,
+                None => Event::CursorFailed(job.conversation),
+            };
+            tell(&job.mailbox, event);
+            false
+        };
+        jobs.into_iter().filter(is_within).collect()
+    }
+
+    async fn move_cursors(self: &Arc<Self>, name: &DatabaseName, mut jobs: Vec<MoveJob>) {
+        if self.queues(name).cursor_failure.is_recent() {
+            jobs = Box::pin(self.within_heads(name, jobs)).await;
+            if jobs.is_empty() {
+                return;
+            }
+        }
+        let advances: Vec<CursorAdvance> = jobs
+            .iter()
+            .map(|job| CursorAdvance {
+                conversation: job.conversation,
+                epoch: job.epoch,
+                account: job.account.clone(),
+                class: job.class,
+                from: job.from,
+                to: job.to,
+            })
+            .collect();
+        let answers = match self.store.database(name) {
+            Ok(database) => {
+                let result = database.advance_cursors(&advances).await;
+                self.note(name, &result, true);
+                result.ok()
+            }
+            Err(_) => None,
+        };
+        if answers.is_none() {
+            self.queues(name).cursor_failure.record();
+        }
+        let mut answers = answers.into_iter().flatten();
+        for job in jobs {
+            let answer = answers.next();
+            if let (true, Some(Ok(Advanced::Elsewhere(cursor)))) = (job.last, &answer)
+                && *cursor > job.from
+            {
+                self.move_on(job, *cursor);
+                continue;
+            }
+            let event = match answer {
+                Some(Ok(Advanced::Moved)) => Event::CursorMoved {
+                    conversation: job.conversation,
+                    cursor: job.to,
+                },
+                // Cursors only move forward.
+                Some(Ok(Advanced::Elsewhere(cursor))) if cursor < job.from => {
+                    commits_lost(name, job.conversation)
+                }
+                Some(Ok(Advanced::Elsewhere(cursor))) => Event::CursorMoved {
+                    conversation: job.conversation,
+                    cursor,
+                },
+                Some(Err(_)) => {
+                    self.need_map.notify_one();
+                    Event::CursorFailed(job.conversation)
+                }
+                None => Event::CursorFailed(job.conversation),
+            };
+            tell(&job.mailbox, event);
+        }
+    }
+
+    /// The last move of a session, once more from where the cursor stands now.
+    fn move_on(self: &Arc<Self>, job: MoveJob, cursor: Seq) {
+        if cursor < job.to {
+            self.move_cursor(
+                &job.mailbox,
+                job.account,
+                job.class,
+                job.conversation,
+                (cursor, job.to),
+                true,
+            );
+        }
+    }
+}

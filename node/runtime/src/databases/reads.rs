@@ -1,0 +1,155 @@
+//! What sessions ask to be given: entries of conversations, and pages of history.
+
+use super::Databases;
+use super::shown::{Next, Reader};
+use crate::session::{Input, Mailbox};
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_core::conversation::Entry;
+use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq};
+use tim_core::session::{self, Event};
+use tim_store::{HistoryQuery, PositionQuery};
+
+/// Fetches that run at once per database.
+pub(super) const FETCH_WORKERS: usize = 4;
+/// Fetches that one worker takes: each is a query of its own.
+const FETCHES_AT_ONCE: usize = 8;
+/// Messages on a page of history, in bytes: what waits for one connection, and what JSON clients get in one frame.
+const HISTORY_BYTES_MAX: usize = 1 << 20;
+
+/// A session that fetches entries.
+#[derive(Debug)]
+pub(super) struct FetchJob {
+    mailbox: Arc<Mailbox>,
+    pub(super) account: AccountId,
+    pub(super) class: DeviceClass,
+    pub(super) conversation: ConversationId,
+    pub(super) epoch: Epoch,
+    after: Option<Seq>,
+    limit: u32,
+}
+
+/// Tells a session; it may have ended.
+pub(super) fn tell(mailbox: &Mailbox, event: Event) {
+    let _ = mailbox.post(Input::Core(Box::new(event)));
+}
+
+/// Logs that a database no longer has what a session has seen, and returns the event that resets the session.
+pub(super) fn commits_lost(database: &DatabaseName, conversation: ConversationId) -> Event {
+    tracing::warn!(%database, %conversation, "the database has lost commits; delivery resumes at its cursor");
+    Event::CommitsLost(conversation)
+}
+
+impl Databases {
+    /// Reads entries of a conversation in order; the answer is posted.
+    pub fn fetch_entries(
+        self: &Arc<Self>,
+        mailbox: &Arc<Mailbox>,
+        account: AccountId,
+        class: DeviceClass,
+        conversation: ConversationId,
+        after: Option<Seq>,
+        limit: u32,
+    ) {
+        let (name, epoch) = self.place(&conversation.0);
+        let job = FetchJob {
+            mailbox: Arc::clone(mailbox),
+            account,
+            class,
+            conversation,
+            epoch,
+            after,
+            limit,
+        };
+        let databases = Arc::clone(self);
+        let queue = Arc::clone(&self.queues(&name).fetches);
+        queue.add(job, Duration::ZERO, FETCHES_AT_ONCE, move |jobs| {
+            let (databases, name) = (Arc::clone(&databases), name.clone());
+            async move {
+                for job in jobs {
+                    let event = Box::pin(databases.fetch(&name, &job)).await;
+                    tell(
+                        &job.mailbox,
+                        event.unwrap_or(Event::FetchFailed(job.conversation)),
+                    );
+                }
+            }
+        });
+    }
+
+    async fn fetch(&self, name: &DatabaseName, job: &FetchJob) -> Option<Event> {
+        if self.troubles.refuses_reads(name, crate::clock::now()) {
+            return None;
+        }
+        let database = self.store.database(name).ok()?;
+        let query = PositionQuery {
+            conversation: job.conversation,
+            epoch: job.epoch,
+            account: job.account.clone(),
+        };
+        let result = database.positions(&[query]).await;
+        self.note(name, &result, false);
+        let Some(Ok(position)) = result.ok()?.into_iter().next() else {
+            self.need_map.notify_one();
+            return None;
+        };
+        // In a room, the head is the last entry that the account sees, which a session may have passed.
+        if position.windows.is_none() && job.after.is_some_and(|after| after > position.head) {
+            return Some(commits_lost(name, job.conversation));
+        }
+        let cursor = match job.after {
+            Some(_) => position.cursor(&job.account, job.class),
+            None => Box::pin(self.begins_at(name, job, &position)).await?,
+        };
+        let from = job.after.unwrap_or(cursor);
+        let reader = Reader {
+            conversation: &job.conversation,
+            epoch: job.epoch,
+            account: &job.account,
+            position: &position,
+        };
+        let result = reader.read(&database, from, job.limit).await;
+        self.note(name, &result, false);
+        let Next {
+            nothing_until,
+            entries,
+        } = result.ok()?;
+        tracing::trace!(after = ?job.after, entries = entries.len(), ?position, "fetched entries");
+        // What was stored between the two queries is there already.
+        let newest = entries.last().map_or(Seq(0), |entry| entry.seq);
+        Some(Event::Fetched {
+            position: session::Position {
+                conversation: job.conversation,
+                cursor,
+                head: position.head.max(newest),
+                settled: position.settled(&job.account, job.class),
+            },
+            entries: entries.into_iter().map(Arc::new).collect(),
+            skip: (nothing_until > from).then_some((from, nothing_until)),
+        })
+    }
+
+    /// A page of history, newest first.
+    pub async fn history(
+        &self,
+        conversation: &ConversationId,
+        up_to: Option<Seq>,
+        not_after_ns: Option<i64>,
+        limit: u32,
+    ) -> Result<Vec<Entry>, Report> {
+        let (name, epoch) = self.place(&conversation.0);
+        let database = self.database(&name)?;
+        let query = HistoryQuery {
+            conversation: *conversation,
+            epoch,
+            up_to,
+            not_after_ns,
+            limit,
+            max_bytes: HISTORY_BYTES_MAX,
+        };
+        let result = database.history(query).await;
+        self.note(&name, &result, false);
+        result.map_err(|error| error.report())
+    }
+}

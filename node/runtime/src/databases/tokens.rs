@@ -1,0 +1,85 @@
+//! Login tokens, cluster-wide: made on one node, taken on any other, once.
+
+use super::Databases;
+use super::token_record::TokenRecord;
+use tim_catalogue::Report;
+use tim_core::id::DatabaseName;
+use tim_store::TokenRow;
+use tim_store::token::TokenChange;
+use tim_wire::LoginToken;
+
+impl Databases {
+    /// Stores an unused token.
+    pub async fn put_token(
+        &self,
+        token: LoginToken,
+        record: &TokenRecord,
+        expires_ms: i64,
+    ) -> Result<(), Report> {
+        let bytes = token.number().to_be_bytes();
+        let owner = &record.encode();
+        self.at(&bytes, true, move |database, epoch| async move {
+            database.put_token(epoch, &bytes, owner, expires_ms).await
+        })
+        .await
+    }
+
+    /// Whose a token is that can be taken; it stays as it is.
+    pub async fn find_token(&self, token: LoginToken) -> Result<Option<TokenRecord>, Report> {
+        let bytes = token.number().to_be_bytes();
+        let found = self.at(&bytes, false, move |database, epoch| async move {
+            database.find_token(epoch, &bytes, crate::clock::wall_ms()).await
+        });
+        // One that this version cannot read is nobody's: it lives for a moment, and the client asks for another.
+        Ok(found.await?.and_then(|owner| TokenRecord::decode(&owner)))
+    }
+
+    /// Returns the record of a used token that has not expired.
+    pub async fn find_used_token(&self, token: LoginToken) -> Result<Option<TokenRecord>, Report> {
+        let bytes = token.number().to_be_bytes();
+        let found = self.at(&bytes, false, move |database, epoch| async move {
+            database
+                .find_used_token(epoch, &bytes, crate::clock::wall_ms())
+                .await
+        });
+        Ok(found.await?.and_then(|owner| TokenRecord::decode(&owner)))
+    }
+
+    /// Changes distinct tokens under their locks and returns each row as it is afterwards.
+    pub async fn change_tokens(
+        &self,
+        tokens: &[LoginToken],
+        change: &TokenChange<'_>,
+    ) -> Result<Vec<Option<TokenRow>>, Report> {
+        let keys: Vec<Vec<u8>> = tokens
+            .iter()
+            .map(|token| token.number().to_be_bytes().to_vec())
+            .collect();
+        self.of_each(&keys, Vec::as_slice, |database, asked| async move {
+            database.change_tokens(&asked, change).await
+        })
+        .await
+    }
+
+    /// Takes a token; whether this login is the first with it, and in time.
+    pub async fn take_token(&self, token: LoginToken) -> Result<bool, Report> {
+        let bytes = token.number().to_be_bytes();
+        self.at(&bytes, true, move |database, epoch| async move {
+            database.take_token(epoch, &bytes, crate::clock::wall_ms()).await
+        })
+        .await
+    }
+
+    /// Removes tokens and blocks of a database that have expired. It makes no difference to anybody, so a failure is
+    /// passed over.
+    pub async fn sweep_expired(&self, name: &DatabaseName) {
+        if self.trouble_at(name).is_some() {
+            return;
+        }
+        if let Ok(database) = self.store.database(name)
+            && let Err(error) = database.sweep_expired(crate::clock::wall_ms()).await
+        {
+            tracing::debug!(database = %name, %error, "expired tokens and blocks are swept later");
+        }
+    }
+}

@@ -1,0 +1,259 @@
+//! Which messages sessions miss: lists, then where each listed conversation stands. Many sessions per query.
+//!
+//! A database that is away costs only what it holds: the others' answers are told, and the session asks again.
+
+use super::reads::tell;
+use super::{Databases, SESSIONS_PER_QUERY_MAX};
+use crate::session::Mailbox;
+use futures::future::join_all;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::id::{AccountId, DatabaseName, DeviceClass, Epoch, Seq};
+use tim_core::placement;
+use tim_core::session::{Event, Position};
+use tim_store::{Admitted, ClassEntry, CursorAdvance, PositionQuery};
+
+/// Searches that run at once per database.
+pub(super) const UNDELIVERED_WORKERS: usize = 2;
+/// Wait for more logins before lists are read.
+const GATHER: Duration = Duration::from_millis(2);
+/// The same for sessions that only look once more, as each does every minute and after a change of view: of 15,000 that are idle
+/// each would be a query of its own otherwise.
+const GATHER_CHECKS: Duration = Duration::from_millis(200);
+/// A database that says nothing for so long is left out: clients wait for the end of their offline messages.
+const POSITIONS_LIMIT: Duration = Duration::from_secs(3);
+
+/// A session that looks for undelivered messages.
+#[derive(Debug)]
+pub(super) struct UndeliveredJob {
+    mailbox: Arc<Mailbox>,
+    account: AccountId,
+    class: DeviceClass,
+    epoch: Epoch,
+    all: bool,
+}
+
+/// What is known of one session's search.
+struct Search {
+    job: UndeliveredJob,
+    /// Its class of devices has never logged in.
+    is_new: bool,
+    positions: Vec<Position>,
+    complete: bool,
+}
+
+/// What became of one conversation of a search.
+struct Stand {
+    /// Of which search.
+    search: usize,
+    position: Option<Position>,
+    /// It was read, and its class has a cursor there if it needs one.
+    done: bool,
+}
+
+impl Databases {
+    /// Looks for messages that an account's class of devices has not confirmed; the answer is posted.
+    pub fn fetch_undelivered(
+        self: &Arc<Self>,
+        mailbox: &Arc<Mailbox>,
+        account: AccountId,
+        class: DeviceClass,
+        all: bool,
+    ) {
+        let (name, epoch) = self.place(account.as_bytes());
+        let job = UndeliveredJob {
+            mailbox: Arc::clone(mailbox),
+            account,
+            class,
+            epoch,
+            all,
+        };
+        let databases = Arc::clone(self);
+        let queues = self.queues(&name);
+        let (queue, gather) = match all {
+            true => (&queues.undelivered, GATHER),
+            false => (&queues.checks, GATHER_CHECKS),
+        };
+        let queue = Arc::clone(queue);
+        queue.add(job, gather, SESSIONS_PER_QUERY_MAX, move |jobs| {
+            let (databases, name) = (Arc::clone(&databases), name.clone());
+            async move { Box::pin(databases.undelivered(&name, jobs)).await }
+        });
+    }
+
+    async fn undelivered(&self, name: &DatabaseName, jobs: Vec<UndeliveredJob>) {
+        let accounts: Vec<(AccountId, Epoch)> =
+            jobs.iter().map(|job| (job.account.clone(), job.epoch)).collect();
+        let lists = match self.store.database(name) {
+            Ok(database) => {
+                let result = database.lists_of(&accounts).await;
+                self.note(name, &result, false);
+                result.ok()
+            }
+            Err(_) => None,
+        };
+        let Some(lists) = lists else {
+            return jobs
+                .iter()
+                .for_each(|job| tell(&job.mailbox, Event::UndeliveredFailed));
+        };
+        let mut searches = Vec::with_capacity(jobs.len());
+        // One query per database that holds any of the conversations, whoever they are of.
+        let mut queries: HashMap<DatabaseName, Vec<(usize, PositionQuery)>> = HashMap::new();
+        for (job, list) in jobs.into_iter().zip(lists) {
+            let Ok(list) = list else {
+                self.need_map.notify_one();
+                tell(&job.mailbox, Event::UndeliveredFailed);
+                continue;
+            };
+            let listed = list.conversations.iter().map(|listed| listed.conversation);
+            // Everybody has one with the system, so no list needs to name it.
+            for conversation in listed.chain([placement::system_conversation(&job.account)]) {
+                let (database, epoch) = self.place(&conversation.0);
+                let query = PositionQuery {
+                    conversation,
+                    epoch,
+                    account: job.account.clone(),
+                };
+                queries.entry(database).or_default().push((searches.len(), query));
+            }
+            searches.push(Search {
+                is_new: !list.classes.contains(&job.class),
+                job,
+                positions: Vec::new(),
+                complete: true,
+            });
+        }
+        let stands = queries
+            .into_iter()
+            .map(|(database, queries)| Box::pin(self.stands(database, &searches, queries)));
+        let stands = join_all(stands).await;
+        for stand in stands.into_iter().flatten() {
+            let search = &mut searches[stand.search];
+            search.complete &= stand.done;
+            search.positions.extend(stand.position);
+        }
+        self.list_newcomers(name, &mut searches).await;
+        for search in searches {
+            tracing::trace!(
+                all = search.job.all,
+                complete = search.complete,
+                positions = ?search.positions,
+                "looked for undelivered messages"
+            );
+            let event = Event::Undelivered {
+                positions: search.positions,
+                complete: search.complete,
+            };
+            tell(&search.job.mailbox, event);
+        }
+    }
+
+    /// Where conversations of one database stand for those who search.
+    async fn stands(
+        &self,
+        name: DatabaseName,
+        searches: &[Search],
+        queries: Vec<(usize, PositionQuery)>,
+    ) -> Vec<Stand> {
+        let (places, queries): (Vec<usize>, Vec<PositionQuery>) = queries.into_iter().unzip();
+        let unread = |search: usize| Stand {
+            search,
+            position: None,
+            done: false,
+        };
+        let Some(answers) = self.positions(&name, &queries).await else {
+            return places.into_iter().map(unread).collect();
+        };
+        let mut stands = Vec::with_capacity(places.len());
+        let mut begun = Vec::new();
+        for ((place, query), answer) in places.into_iter().zip(queries).zip(answers) {
+            let Search { job, is_new, .. } = &searches[place];
+            let Ok(position) = answer else {
+                self.need_map.notify_one();
+                stands.push(unread(place));
+                continue;
+            };
+            let mut cursor = position.cursor(&job.account, job.class);
+            // Where nothing was ever said nobody has confirmed anything.
+            if *is_new && position.head > Seq(0) && !position.has_cursor(job.class) {
+                cursor = position.newcomers_cursor(&job.account, job.class);
+                let begins = CursorAdvance {
+                    conversation: query.conversation,
+                    epoch: query.epoch,
+                    account: query.account.clone(),
+                    class: job.class,
+                    from: cursor,
+                    to: cursor,
+                };
+                begun.push((stands.len(), begins));
+            }
+            stands.push(Stand {
+                search: place,
+                position: Some(Position {
+                    conversation: query.conversation,
+                    cursor,
+                    head: position.head,
+                    settled: position.settled(&job.account, job.class),
+                }),
+                done: true,
+            });
+        }
+        let (places, begun): (Vec<usize>, Vec<CursorAdvance>) = begun.into_iter().unzip();
+        let cursors = self.begin_newcomers(&name, &begun).await;
+        for (place, cursor) in places.into_iter().zip(cursors) {
+            let stand = &mut stands[place];
+            stand.done = cursor.is_some();
+            if let (Some(position), Some(cursor)) = (&mut stand.position, cursor) {
+                position.cursor = cursor;
+            }
+        }
+        for stand in &mut stands {
+            let all = searches[stand.search].job.all;
+            // One that never had an entry costs the session nothing: its first one is found like any other.
+            stand.position = stand
+                .position
+                .take()
+                .filter(|position| (all && position.head > Seq(0)) || position.cursor < position.head);
+        }
+        stands
+    }
+
+    pub(super) async fn positions(
+        &self,
+        name: &DatabaseName,
+        queries: &[PositionQuery],
+    ) -> Option<Vec<Admitted<tim_store::Position>>> {
+        if self.troubles.refuses_reads(name, crate::clock::now()) {
+            return None;
+        }
+        let database = self.store.database(name).ok()?;
+        // That it is silent is told by who looks after it.
+        let result = tokio::time::timeout(POSITIONS_LIMIT, database.positions(queries));
+        let result = result.await.ok()?;
+        self.note(name, &result, false);
+        result.ok()
+    }
+
+    /// Lists the classes that have logged in for the first time, now that they have their cursors.
+    async fn list_newcomers(&self, name: &DatabaseName, searches: &mut [Search]) {
+        let newcomers = searches
+            .iter_mut()
+            .filter(|search| search.is_new && search.complete);
+        let (entries, newcomers): (Vec<ClassEntry>, Vec<&mut Search>) = newcomers
+            .map(|search| {
+                let entry = ClassEntry {
+                    account: search.job.account.clone(),
+                    epoch: search.job.epoch,
+                    class: search.job.class,
+                };
+                (entry, search)
+            })
+            .unzip();
+        let listed = self.list_classes(name, &entries).await;
+        for (search, listed) in newcomers.into_iter().zip(listed) {
+            search.complete = listed;
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! What an account's class of devices has not confirmed, for whoever asks without a session: an administrator's program.
+
+use super::Databases;
+use super::shown::Reader;
+use std::sync::Arc;
+use tim_catalogue::Report;
+use tim_core::conversation::Entry;
+use tim_core::id::{AccountId, ConversationId, DeviceClass, Seq};
+use tim_core::placement;
+use tim_store::{CursorAdvance, Position, PositionQuery};
+
+/// What waits in one conversation, oldest first, and some of what the account is not shown before and among it.
+#[derive(Debug)]
+pub struct Waiting {
+    pub conversation: ConversationId,
+    /// The last entry that was confirmed.
+    pub cursor: Seq,
+    pub entries: Vec<Arc<Entry>>,
+}
+
+impl Databases {
+    /// What waits, of each conversation at most so many entries that the account is shown.
+    pub async fn waiting(
+        &self,
+        account: &AccountId,
+        class: DeviceClass,
+        limit: u32,
+    ) -> Result<Vec<Waiting>, Report> {
+        let list = self.list_of(account).await?;
+        let is_new = !list.classes.contains(&class);
+        let listed = list.conversations.into_iter();
+        let mut conversations: Vec<ConversationId> = listed.map(|listed| listed.conversation).collect();
+        // Everybody has one with the system, so no list needs to name it.
+        conversations.push(placement::system_conversation(account));
+        let positions = self
+            .of_each(
+                &conversations,
+                |conversation| &conversation.0[..],
+                |database, asked| async move {
+                    let queries: Vec<PositionQuery> = asked
+                        .into_iter()
+                        .map(|(conversation, epoch)| PositionQuery {
+                            conversation,
+                            epoch,
+                            account: account.clone(),
+                        })
+                        .collect();
+                    database.positions(&queries).await
+                },
+            )
+            .await?;
+        let mut waiting = Vec::new();
+        for (conversation, position) in conversations.into_iter().zip(positions) {
+            let cursor = match is_new {
+                true => position.newcomers_cursor(account, class),
+                false => position.cursor(account, class),
+            };
+            if cursor < position.head {
+                let settled = position.settled(account, class);
+                let mut entries = self
+                    .behind(&conversation, account, &position, (cursor, limit))
+                    .await?;
+                for entry in entries.iter_mut().filter(|entry| settled.covers(account, entry)) {
+                    *entry = entry.erased();
+                }
+                waiting.push(Waiting {
+                    conversation,
+                    cursor,
+                    entries: entries.into_iter().map(Arc::new).collect(),
+                });
+            }
+        }
+        Ok(waiting)
+    }
+
+    async fn behind(
+        &self,
+        conversation: &ConversationId,
+        account: &AccountId,
+        position: &Position,
+        (cursor, limit): (Seq, u32),
+    ) -> Result<Vec<Entry>, Report> {
+        let next = self
+            .at(&conversation.0, false, |database, epoch| async move {
+                let reader = Reader {
+                    conversation,
+                    epoch,
+                    account,
+                    position,
+                };
+                reader.read(&database, cursor, limit).await
+            })
+            .await?;
+        Ok(next.entries)
+    }
+
+    /// Moves a cursor, if it is still where it was seen.
+    pub async fn confirm(
+        &self,
+        account: &AccountId,
+        class: DeviceClass,
+        conversation: &ConversationId,
+        (from, to): (Seq, Seq),
+    ) -> Result<(), Report> {
+        self.of_each(
+            std::slice::from_ref(conversation),
+            |conversation| &conversation.0[..],
+            |database, asked| async move {
+                let advances: Vec<CursorAdvance> = asked
+                    .into_iter()
+                    .map(|(conversation, epoch)| CursorAdvance {
+                        conversation,
+                        epoch,
+                        account: account.clone(),
+                        class,
+                        from,
+                        to,
+                    })
+                    .collect();
+                database.advance_cursors(&advances).await
+            },
+        )
+        .await?;
+        Ok(())
+    }
+}

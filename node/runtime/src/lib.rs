@@ -1,0 +1,21 @@
+//! Connects the pure state machines of `tim_core` to clocks, databases, peers and sockets.
+
+#![allow(missing_docs, reason = "only the node's own crates use this API")]
+
+pub mod backlog;
+pub mod board;
+pub mod clock;
+pub mod databases;
+pub mod engine;
+pub mod listener;
+pub mod log_limit;
+pub mod metrics;
+pub mod peers;
+pub mod random;
+pub mod recent;
+mod runtime;
+pub mod session;
+pub mod streams;
+pub mod supervisor;
+
+pub use runtime::{Addresses, Handles, Runtime, server_mark};

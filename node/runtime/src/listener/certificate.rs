@@ -1,0 +1,189 @@
+//! TLS of the listeners for clients and people: with a certificate that others have issued, from files that are followed
+//! while the node runs, or else with the node's own.
+//!
+//! What was shown last stays until there is something better: a file that is missing, half written or out of date takes
+//! nothing away. Connections that stand are not touched.
+
+use super::TlsSource;
+use crate::board::{Board, Effect, Place};
+use crate::clock;
+use crate::supervisor::Supervisor;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tim_catalogue::{Report, node as causes};
+use tim_cluster::tls::{ServerCertificate, ServerCertificateError, Trust};
+use tim_config::{CertificateFiles, Listeners};
+use tim_telemetry::{Gauge, attribute, gauge, names};
+use tokio::sync::watch;
+
+/// Looks in a row that have to fail before it is told, while there is something to show: certificate and key are written
+/// one after the other.
+const FAILURES_TOLD: u32 = 2;
+
+/// The listener that clients are kept away from while there is no certificate to show them.
+const CLIENT: &str = "client";
+
+/// TLS of all listeners that speak it; cheap to clone.
+#[derive(Clone)]
+pub struct ListenersTls {
+    pub client: Option<Arc<ListenerTls>>,
+    pub admin: Option<Arc<ListenerTls>>,
+    pub server_api: Option<Arc<ListenerTls>>,
+}
+
+impl ListenersTls {
+    pub fn new(listeners: &Listeners) -> Self {
+        let (client, admin, server_api) = (&listeners.client, &listeners.admin, &listeners.server_api);
+        let of = |tls: bool, section, files: Option<CertificateFiles<'_>>| {
+            tls.then(|| Arc::new(ListenerTls::new(section, files)))
+        };
+        Self {
+            client: of(client.tls, CLIENT, client.certificate()),
+            admin: of(admin.tls, "admin", admin.certificate()),
+            server_api: of(
+                server_api.enabled && server_api.tls,
+                "server_api",
+                server_api.certificate(),
+            ),
+        }
+    }
+
+    /// Those that there are.
+    pub fn all(&self) -> impl Iterator<Item = &Arc<ListenerTls>> {
+        [&self.client, &self.admin, &self.server_api]
+            .into_iter()
+            .flatten()
+    }
+
+    /// Begins to show certificates, now that the node has its own.
+    pub fn begin(&self, trust: &Trust, interval: Duration, board: &Arc<Board>, supervisor: &mut Supervisor) {
+        for listener in self.all() {
+            // Filled once: its content follows the files.
+            let _ = listener.node.set(trust.clone());
+            if listener.files.is_some() {
+                let following = Arc::clone(listener).follow(trust.clone(), interval, Arc::clone(board));
+                supervisor.run("certificate of a listener", following);
+            }
+        }
+    }
+}
+
+/// TLS of one listener.
+pub struct ListenerTls {
+    /// Its section of the configuration, below `listeners`.
+    pub section: &'static str,
+    /// Certificate and key that others have issued.
+    files: Option<(PathBuf, PathBuf)>,
+    /// The node's own certificate, once it has been read.
+    node: OnceLock<Trust>,
+    issued: watch::Sender<Option<Issued>>,
+    not_after: Gauge,
+}
+
+/// What is shown of the files.
+struct Issued {
+    certificate: ServerCertificate,
+    config: Arc<rustls::ServerConfig>,
+}
+
+impl ListenerTls {
+    fn new(section: &'static str, files: Option<CertificateFiles<'_>>) -> Self {
+        Self {
+            section,
+            files: files.map(|files| (files.certificate.to_owned(), files.key.to_owned())),
+            node: OnceLock::new(),
+            issued: watch::Sender::new(None),
+            not_after: gauge(&names::CERTIFICATE_NOT_AFTER),
+        }
+    }
+
+    /// The certificate that others have issued, if that is shown: its first name, and when it ends in seconds since 1970.
+    pub fn issued(&self) -> Option<(String, i64)> {
+        let issued = self.issued.borrow();
+        let certificate = &issued.as_ref()?.certificate;
+        Some((certificate.name().to_owned(), certificate.not_after()))
+    }
+
+    /// Returns when there is a certificate that clients believe, where there shall be one.
+    pub async fn is_usable(&self) {
+        if self.files.is_some() {
+            // The sender is in `self`: it does not end before.
+            let _ = self.issued.subscribe().wait_for(Option::is_some).await;
+        }
+    }
+
+    /// Looks at the files again and again, until the process ends.
+    async fn follow(self: Arc<Self>, trust: Trust, interval: Duration, board: Arc<Board>) {
+        let mut failures = 0;
+        loop {
+            let (listener, trust) = (Arc::clone(&self), trust.clone());
+            // A file may lie on a disk that does not answer. No result: the runtime ends.
+            if let Ok(looked) = tokio::task::spawn_blocking(move || listener.look(&trust)).await {
+                failures = if looked.is_ok() { 0 } else { failures + 1 };
+                self.tell(looked, failures, &board);
+            }
+            tokio::time::sleep(interval).await;
+        }
+    }
+
+    /// Shows what the files hold, if it is new and good.
+    fn look(&self, trust: &Trust) -> Result<(), Report> {
+        let Some((certificate, key)) = &self.files else {
+            return Ok(());
+        };
+        let unusable = |error: ServerCertificateError| Report::new(error.cause(), error.to_string());
+        let found = ServerCertificate::load(certificate, key).map_err(unusable)?;
+        found.check_time(clock::wall_ms() / 1_000).map_err(unusable)?;
+        let known = |issued: &Issued| issued.certificate.is_same(&found);
+        if self.issued.borrow().as_ref().is_some_and(known) {
+            return Ok(());
+        }
+        let config = trust
+            .server_config_with(&found)
+            .map_err(|error| Report::new(&causes::LISTENER_CERTIFICATE_UNUSABLE, error.to_string()))?;
+        let purpose = attribute(&names::CERTIFICATE_PURPOSE, self.section);
+        self.not_after.record(found.not_after() as f64, &[purpose]);
+        tracing::info!(
+            listener = self.section,
+            not_after_unix_seconds = found.not_after(),
+            "listener certificate loaded"
+        );
+        self.issued.send_replace(Some(Issued {
+            certificate: found,
+            config: Arc::new(config),
+        }));
+        Ok(())
+    }
+
+    fn tell(&self, looked: Result<(), Report>, failures: u32, board: &Board) {
+        let place = Place::Certificate(self.section);
+        let Err(report) = looked else {
+            board.clear(&place);
+            return;
+        };
+        let shows = self.issued.borrow().is_some();
+        let (effect, consequence) = match (shows, self.section) {
+            (true, _) if failures < FAILURES_TOLD => return,
+            (true, _) => (Effect::Told, "the previous certificate stays in use"),
+            (false, CLIENT) => (Effect::NotReady, "no clients are accepted until this is fixed"),
+            (false, _) => (
+                Effect::Told,
+                "the node's peer certificate is used until this is fixed",
+            ),
+        };
+        let observed = format!("listeners.{}: {}; {consequence}", self.section, report.observed());
+        board.raise(place, effect, Report::new(report.cause(), observed));
+    }
+}
+
+impl TlsSource for ListenerTls {
+    fn server_config(&self) -> Option<Arc<rustls::ServerConfig>> {
+        let issued = self
+            .issued
+            .borrow()
+            .as_ref()
+            .map(|issued| Arc::clone(&issued.config));
+        issued.or_else(|| self.node.get().map(Trust::public_server_config))
+    }
+}

@@ -1,0 +1,313 @@
+//! What flows over one client's socket, between the socket and the WebSocket library.
+//!
+//! The library collects frames by itself, in buffers that grow with the largest frame and stay. Here the bytes of a frame that is
+//! not whole are counted; of who has not logged in no more are read than a login needs, and the rest stays in the socket; and large
+//! frames take another way, so that they leave no large buffers behind.
+
+use super::parts::Parts;
+use bytes::buf::Chain;
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use parking_lot::Mutex;
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::task::{Context, Poll, ready};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// Frames to a client that are larger are written past the library.
+pub const LARGE_BYTES: usize = 4 << 10;
+/// Of a control frame beside its payload: two bytes and the mask.
+const CONTROL_HEADER_BYTES: usize = 6;
+/// First byte of a binary message in one frame.
+const WHOLE_BINARY: u8 = 0x82;
+/// Say that a length of two or of eight bytes follows.
+const LENGTH_OF_TWO_BYTES: u8 = 126;
+const LENGTH_OF_EIGHT_BYTES: u8 = 127;
+
+/// What stands before a large frame. Browsers end a connection on which a length is written longer than it has to be (RFC 6455,
+/// section 5.2).
+fn header(frame_bytes: usize) -> Bytes {
+    let mut header = BytesMut::with_capacity(10);
+    header.put_u8(WHOLE_BINARY);
+    match u16::try_from(frame_bytes) {
+        Ok(length) => {
+            header.put_u8(LENGTH_OF_TWO_BYTES);
+            header.put_u16(length);
+        }
+        Err(_) => {
+            header.put_u8(LENGTH_OF_EIGHT_BYTES);
+            header.put_u64(frame_bytes as u64);
+        }
+    }
+    header.freeze()
+}
+
+/// What a connection and its socket share.
+#[derive(Debug)]
+pub struct Flow {
+    /// Largest frame that is taken; 0 while HTTP comes and no frames.
+    frame_bytes_max: AtomicUsize,
+    unfinished_bytes: AtomicUsize,
+    most_bytes: AtomicUsize,
+    /// Whether the socket has taken something since that was forgotten.
+    has_written: AtomicBool,
+    /// A large frame on its way to the client, ahead of what the library writes.
+    large: Mutex<Option<Box<Chain<Bytes, Bytes>>>>,
+}
+
+impl Default for Flow {
+    /// HTTP, which has limits of its own.
+    fn default() -> Self {
+        Self {
+            frame_bytes_max: AtomicUsize::new(0),
+            unfinished_bytes: AtomicUsize::new(0),
+            most_bytes: AtomicUsize::new(usize::MAX),
+            has_written: AtomicBool::new(false),
+            large: Mutex::default(),
+        }
+    }
+}
+
+impl Flow {
+    /// Frames of a size come from now on. No more than `most_bytes` may come before one is whole.
+    pub fn begin_frames(&self, frame_bytes_max: usize, most_bytes: usize) {
+        self.most_bytes.store(most_bytes, Ordering::Relaxed);
+        self.frame_bytes_max.store(frame_bytes_max, Ordering::Relaxed);
+    }
+
+    /// Any number of bytes may come.
+    pub fn lift(&self) {
+        self.most_bytes.store(usize::MAX, Ordering::Relaxed);
+    }
+
+    /// A frame is whole.
+    pub fn framed(&self) {
+        self.unfinished_bytes.store(0, Ordering::Relaxed);
+    }
+
+    /// A control frame has gone by; they may come between the parts of another.
+    pub fn controlled(&self, payload_bytes: usize) {
+        let unfinished = self.unfinished_bytes();
+        let left = unfinished.saturating_sub(payload_bytes + CONTROL_HEADER_BYTES);
+        self.unfinished_bytes.store(left, Ordering::Relaxed);
+    }
+
+    /// What has come of the frame at hand.
+    pub fn unfinished_bytes(&self) -> usize {
+        self.unfinished_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Whether the frame at hand can never become whole.
+    pub fn is_exhausted(&self) -> bool {
+        self.left() == 0
+    }
+
+    fn left(&self) -> usize {
+        let most = self.most_bytes.load(Ordering::Relaxed);
+        most.saturating_sub(self.unfinished_bytes())
+    }
+
+    /// Sends a large frame. What was written before has to be flushed; flushing sends it, and whatever is written after it waits.
+    pub fn send(&self, frame: Bytes) {
+        *self.large.lock() = Some(Box::new(header(frame.len()).chain(frame)));
+    }
+
+    /// What the socket has taken so far proves nothing.
+    pub fn forget_progress(&self) {
+        self.has_written.store(false, Ordering::Relaxed);
+    }
+
+    /// Whether the socket has taken something since.
+    pub fn has_progressed(&self) -> bool {
+        self.has_written.load(Ordering::Relaxed)
+    }
+
+    fn note_written(&self) {
+        self.has_written.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a large frame is on its way.
+    pub fn is_sending(&self) -> bool {
+        self.large.lock().is_some()
+    }
+}
+
+/// A client's socket, watched.
+#[derive(Debug)]
+pub struct Watched<S> {
+    socket: S,
+    flow: Arc<Flow>,
+    /// Once frames come.
+    parts: Option<Parts>,
+    /// What goes on next of what was read.
+    ready: Vec<u8>,
+}
+
+impl<S> Watched<S> {
+    pub fn new(socket: S, flow: Arc<Flow>) -> Self {
+        Self {
+            socket,
+            flow,
+            parts: None,
+            ready: Vec::new(),
+        }
+    }
+
+    /// Frames come from now on, and the first bytes of them have been read with the request.
+    pub fn begin_with(&mut self, read: &[u8]) {
+        let frame_bytes_max = self.flow.frame_bytes_max.load(Ordering::Relaxed);
+        let mut parts = Parts::of_frames_up_to(frame_bytes_max);
+        parts.push(read, &mut self.ready);
+        self.parts = Some(parts);
+        self.flow
+            .unfinished_bytes
+            .fetch_add(read.len(), Ordering::Relaxed);
+    }
+
+    /// Hands over what is ready; whether there was anything.
+    fn hand_over(&mut self, buffer: &mut ReadBuf<'_>) -> bool {
+        let count = self.ready.len().min(buffer.remaining());
+        buffer.put_slice(&self.ready[..count]);
+        self.ready.drain(..count);
+        if self.ready.is_empty() {
+            // An idle connection keeps no buffer.
+            self.ready = Vec::new();
+        }
+        count > 0
+    }
+}
+
+impl<S: AsyncRead + Unpin> Watched<S> {
+    /// Reads no more than allowed; how much it was. Never ready where nothing is allowed: the connection sees why.
+    fn poll_socket(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+        most: usize,
+    ) -> Poll<io::Result<usize>> {
+        let most = most.min(self.flow.left());
+        if most == 0 {
+            return Poll::Pending;
+        }
+        let socket = Pin::new(&mut self.socket);
+        let read = if most >= buffer.remaining() {
+            let before = buffer.filled().len();
+            ready!(socket.poll_read(context, buffer))?;
+            buffer.filled().len() - before
+        } else {
+            let mut part = ReadBuf::new(buffer.initialize_unfilled_to(most));
+            ready!(socket.poll_read(context, &mut part))?;
+            let read = part.filled().len();
+            buffer.advance(read);
+            read
+        };
+        self.flow.unfinished_bytes.fetch_add(read, Ordering::Relaxed);
+        Poll::Ready(Ok(read))
+    }
+
+    fn poll_frames(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+        parts: &mut Parts,
+    ) -> Poll<io::Result<()>> {
+        loop {
+            parts.push(&[], &mut self.ready);
+            if self.hand_over(buffer) {
+                return Poll::Ready(Ok(()));
+            }
+            let unchanged = parts.unchanged();
+            if unchanged > 0 {
+                let read = ready!(self.poll_socket(context, buffer, unchanged))?;
+                parts.passed(read);
+                return Poll::Ready(Ok(()));
+            }
+            let before = buffer.filled().len();
+            let read = ready!(self.poll_socket(context, buffer, usize::MAX))?;
+            if read == 0 || parts.pass(&buffer.filled()[before..]) {
+                return Poll::Ready(Ok(()));
+            }
+            // Something of it has to be changed, or is the beginning of a header.
+            parts.push(&buffer.filled()[before..], &mut self.ready);
+            buffer.set_filled(before);
+        }
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        let frame_bytes_max = this.flow.frame_bytes_max.load(Ordering::Relaxed);
+        if frame_bytes_max == 0 {
+            return Pin::new(&mut this.socket).poll_read(context, buffer);
+        }
+        let known = this.parts.take();
+        let mut parts = known.unwrap_or_else(|| Parts::of_frames_up_to(frame_bytes_max));
+        let read = this.poll_frames(context, buffer, &mut parts);
+        this.parts = Some(parts);
+        read
+    }
+}
+
+impl<S: AsyncWrite + Unpin> Watched<S> {
+    /// Writes what is left of a large frame.
+    fn poll_large(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut large = self.flow.large.lock();
+        while let Some(frame) = large.as_mut() {
+            let written = ready!(Pin::new(&mut self.socket).poll_write(context, frame.chunk()))?;
+            if written == 0 {
+                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+            }
+            self.flow.note_written();
+            frame.advance(written);
+            if !frame.has_remaining() {
+                *large = None;
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<S> {
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let this = self.get_mut();
+        ready!(this.poll_large(context))?;
+        let written = ready!(Pin::new(&mut this.socket).poll_write(context, bytes))?;
+        this.flow.note_written();
+        Poll::Ready(Ok(written))
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let this = self.get_mut();
+        ready!(this.poll_large(context))?;
+        let written = ready!(Pin::new(&mut this.socket).poll_write_vectored(context, parts))?;
+        this.flow.note_written();
+        Poll::Ready(Ok(written))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.socket.is_write_vectored()
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        ready!(this.poll_large(context))?;
+        Pin::new(&mut this.socket).poll_flush(context)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().socket).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,332 @@
+//! Listening sockets for HTTP and WebSocket, with TLS where the configuration says so.
+//!
+//! Whoever speaks plain HTTP to a TLS port is told so in HTTP, instead of meeting a closed socket.
+
+mod admission;
+mod certificate;
+mod flow;
+mod parts;
+mod port_holder;
+mod proxies;
+
+pub use admission::{Admission, Call, Place, StrangerPlace};
+pub use certificate::{ListenerTls, ListenersTls};
+pub use flow::{Flow, LARGE_BYTES};
+pub use proxies::Proxies;
+
+use crate::metrics::Metrics;
+use crate::supervisor::Stop;
+use anyhow::Context as _;
+use axum::Router;
+use flow::Watched;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::service::{Service as _, service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use parking_lot::Mutex;
+use std::future::poll_fn;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tim_catalogue::{Report, node as causes};
+use tokio::io::AsyncWriteExt;
+use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
+
+/// How long the headers of a request and a TLS handshake may take.
+const HEADER_LIMIT: Duration = Duration::from_secs(10);
+/// HTTP/1 buffer per connection before it is upgraded; hyper takes no less.
+const HTTP_BUFFER_BYTES: usize = 8 * 1_024;
+/// The system takes more for a client while it has less than this unsent. What waits longer waits here, where it is counted, and a slow
+/// line shows within a moment that it goes on. Other systems than Linux are not told.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES: u32 = 16 << 10;
+/// First byte of a TLS handshake record.
+const TLS_HANDSHAKE: u8 = 0x16;
+/// Wait after `accept` failed for want of descriptors, which others must give back first.
+const ACCEPT_RETRY: Duration = Duration::from_millis(50);
+
+/// A client's socket as its connection has it.
+pub type ClientStream = Watched<Either<TcpStream, Box<TlsStream<TcpStream>>>>;
+
+/// A socket that is bound and listens.
+#[derive(Debug)]
+pub struct BoundListener {
+    listener: TcpListener,
+    /// Where it listens; the port is known now, also when the configuration left it open.
+    pub address: SocketAddr,
+}
+
+impl BoundListener {
+    /// The next connection, at once written to when there is something; failures are waited over.
+    pub async fn accept(&self) -> (TcpStream, SocketAddr) {
+        loop {
+            match self.listener.accept().await {
+                Ok((socket, remote)) => {
+                    // Small frames are answered at once; without it each waits for the client's delayed acknowledgement.
+                    let _ = socket.set_nodelay(true);
+                    #[cfg(target_os = "linux")]
+                    let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES);
+                    // A dual-stack listener reports IPv4 clients as ::ffff:a.b.c.d.
+                    return (socket, SocketAddr::new(remote.ip().to_canonical(), remote.port()));
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "failed to accept a connection");
+                    tokio::time::sleep(ACCEPT_RETRY).await;
+                }
+            }
+        }
+    }
+}
+
+/// Binds a listener.
+///
+/// # Errors
+/// TIM-N101 with the process that has the port, where the system tells.
+pub async fn bind(purpose: &str, address: SocketAddr) -> anyhow::Result<BoundListener> {
+    let listener = TcpListener::bind(address)
+        .await
+        .map_err(|error| bind_error(purpose, address, &error))?;
+    let address = listener.local_addr().context("read the address of a listener")?;
+    Ok(BoundListener { listener, address })
+}
+
+/// What a failed bind means for the user.
+pub fn bind_error(purpose: &str, address: SocketAddr, error: &std::io::Error) -> Report {
+    if error.kind() == std::io::ErrorKind::AddrInUse {
+        let holder = port_holder::describe(address.port()).unwrap_or_else(|| "another process".to_owned());
+        return Report::new(
+            &causes::ADDRESS_IN_USE,
+            format!("port {} ({purpose}) is used by {holder}", address.port()),
+        );
+    }
+    Report::new(
+        &causes::ADDRESS_NOT_USABLE,
+        format!("cannot listen on {address} ({purpose}): {error}"),
+    )
+}
+
+/// What stands between a socket and the routes.
+#[derive(Clone)]
+pub struct Door {
+    /// The proxies that may report client addresses.
+    pub proxies: Arc<Proxies>,
+    /// TLS, where the configuration says so.
+    pub tls: Option<Arc<dyn TlsSource>>,
+    /// The limit on connections without a login; none on the admin port.
+    pub limited_by: Option<(Arc<Admission>, Arc<Metrics>)>,
+}
+
+impl Door {
+    /// A place for a socket, or nothing where there is no limit; an error when the limit is reached.
+    fn place(&self) -> Result<Option<StrangerPlace>, Full> {
+        let Some((admission, metrics)) = &self.limited_by else {
+            return Ok(None);
+        };
+        let Some(admitted) = admission.stranger() else {
+            metrics.limit_reached("limits.unauthenticated_max");
+            return Err(Full);
+        };
+        if admitted.another_yields {
+            metrics.strangers_yielded.add(1, &[]);
+        }
+        Ok(Some(admitted.place))
+    }
+}
+
+/// Who has come in by a socket, for the routes.
+#[derive(Debug, Clone)]
+pub struct Arrival {
+    /// The client's address: the socket's peer, or the address that a trusted proxy reports.
+    pub remote: SocketAddr,
+    peer_is_loopback: bool,
+    /// What flows over the socket.
+    pub flow: Arc<Flow>,
+    place: Arc<Mutex<Option<StrangerPlace>>>,
+}
+
+impl Arrival {
+    /// Whether the client runs on this machine. A loopback address that a proxy on another machine reports does not count.
+    pub fn is_local(&self) -> bool {
+        self.peer_is_loopback && self.remote.ip().to_canonical().is_loopback()
+    }
+
+    /// The place that the socket has, for a connection that outlives HTTP; without that it goes with the socket.
+    pub fn take_place(&self) -> Option<StrangerPlace> {
+        self.place.lock().take()
+    }
+
+    /// What keeps the socket from being cut off, until it is dropped.
+    pub fn busy(&self) -> Busy<'_> {
+        self.set_busy(true);
+        Busy(self)
+    }
+
+    fn set_busy(&self, busy: bool) {
+        if let Some(place) = self.place.lock().as_mut() {
+            place.set_busy(busy);
+        }
+    }
+
+    /// Ready when the place is another's and the socket still speaks HTTP.
+    fn poll_yields(&self, context: &Context<'_>) -> Poll<()> {
+        let place = self.place.lock();
+        place
+            .as_ref()
+            .map_or(Poll::Pending, |place| place.poll_yields(context))
+    }
+}
+
+/// A request by which somebody logs in or registers is being answered.
+pub struct Busy<'a>(&'a Arrival);
+
+impl Drop for Busy<'_> {
+    fn drop(&mut self) {
+        self.0.set_busy(false);
+    }
+}
+
+/// There are as many connections without a login as the node takes, and all are being answered.
+struct Full;
+
+/// Accepts and serves until the process stops.
+pub async fn serve(bound: BoundListener, router: Router, door: Door, mut stop: Stop) {
+    loop {
+        let (socket, remote) = tokio::select! {
+            () = stop.stopped() => return,
+            accepted = bound.accept() => accepted,
+        };
+        let Ok(place) = door.place() else {
+            turn_away(&socket, &door);
+            continue;
+        };
+        let arrival = Arrival {
+            remote,
+            peer_is_loopback: remote.ip().to_canonical().is_loopback(),
+            flow: Arc::default(),
+            place: Arc::new(Mutex::new(place)),
+        };
+        let served = Box::pin(connection(socket, arrival.clone(), router.clone(), door.clone()));
+        tokio::spawn(until_it_yields(arrival, served));
+    }
+}
+
+/// Serves one socket: the PROXY header, then TLS, then HTTP.
+async fn connection(mut socket: TcpStream, mut arrival: Arrival, router: Router, door: Door) {
+    let Some(source) = door.proxies.source(&mut socket, arrival.remote).await else {
+        return;
+    };
+    arrival.remote = source;
+    let stream = match door.tls {
+        None => Either::Left(socket),
+        Some(tls) => match tokio::time::timeout(HEADER_LIMIT, Box::pin(handshake(socket, tls))).await {
+            Ok(Some(stream)) => Either::Right(stream),
+            _ => return,
+        },
+    };
+    http(stream, arrival, router, door.proxies).await;
+}
+
+/// Gives the present TLS configuration; it changes when certificates do.
+pub trait TlsSource: Send + Sync + 'static {
+    /// The configuration for a new connection; nothing while there is no certificate yet.
+    fn server_config(&self) -> Option<Arc<rustls::ServerConfig>>;
+}
+
+/// Says in one write that there is no room; nobody waits for a stranger.
+fn turn_away(socket: &TcpStream, door: &Door) {
+    if door.tls.is_some() {
+        return;
+    }
+    let full = Report::new(
+        &causes::OVERLOADED,
+        "too many logins and registrations in progress on this node (limits.unauthenticated_max)",
+    );
+    let body = format!(
+        "{}\n",
+        full.with_remedy("retry shortly, or connect to another node")
+    );
+    let answer = format!(
+        "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
+        body.len()
+    );
+    // Whoever asked may be gone.
+    let _ = socket.try_write(answer.as_bytes());
+}
+
+/// Serves a socket until it ends or its place is another's: then it is closed at once, so that no more are open than have
+/// places.
+///
+/// What is served is boxed: a task's memory is aligned so that the system's allocator does not give the place of a large one
+/// that has ended to the next, and each session would leave such a hole behind.
+async fn until_it_yields(arrival: Arrival, mut served: BoxFuture<'static, ()>) {
+    poll_fn(|context| match served.as_mut().poll(context) {
+        Poll::Ready(()) => Poll::Ready(()),
+        // Only now: an answer that was just made is written.
+        Poll::Pending => arrival.poll_yields(context),
+    })
+    .await;
+}
+
+async fn handshake(socket: TcpStream, tls: Arc<dyn TlsSource>) -> Option<Box<TlsStream<TcpStream>>> {
+    let mut first = [0_u8];
+    match socket.peek(&mut first).await {
+        Ok(1..) if first[0] != TLS_HANDSHAKE => {
+            plain_http_on_tls(socket).await;
+            None
+        }
+        Ok(1..) => {
+            let accepted = TlsAcceptor::from(tls.server_config()?).accept(socket).await;
+            accepted.ok().map(Box::new)
+        }
+        _ => None,
+    }
+}
+
+async fn plain_http_on_tls(mut socket: TcpStream) {
+    const BODY: &str = "This port speaks TLS: use https:// or wss://, not http:// or ws://.\n";
+    let answer = format!(
+        "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{BODY}",
+        BODY.len()
+    );
+    // Whoever asked may be gone.
+    let _ = socket.write_all(answer.as_bytes()).await;
+    let _ = socket.shutdown().await;
+}
+
+/// Serves HTTP on a stream, until it ends or has become something else.
+fn http(
+    stream: Either<TcpStream, Box<TlsStream<TcpStream>>>,
+    arrival: Arrival,
+    router: Router,
+    proxies: Arc<Proxies>,
+) -> BoxFuture<'static, ()> {
+    let routes = TowerToHyperService::new(router);
+    let stream: ClientStream = Watched::new(stream, Arc::clone(&arrival.flow));
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        // A proxy may send the requests of several clients over one connection.
+        let mut arrival = arrival.clone();
+        arrival
+            .remote
+            .set_ip(proxies.client(arrival.remote.ip(), request.headers()));
+        request.extensions_mut().insert(arrival);
+        routes.call(request)
+    });
+    let served = hyper::server::conn::http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEADER_LIMIT)
+        .max_buf_size(HTTP_BUFFER_BYTES)
+        .serve_connection(TokioIo::new(stream), service)
+        .with_upgrades();
+    Box::pin(served.map(|ended| {
+        if let Err(error) = ended {
+            tracing::debug!(%error, "a connection ended badly");
+        }
+    }))
+}

@@ -1,0 +1,184 @@
+//! The instruments of the node, made once; names and units are in `tim_telemetry::names`.
+
+mod unconfirmed;
+
+use crate::recent::{Recent, RecentFigures};
+use parking_lot::RwLock;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tim_core::conversation::Operation;
+use tim_core::id::DatabaseName;
+use tim_telemetry::{Counter, Histogram, KeyValue, attribute, counter, histogram, names};
+
+/// What is counted and timed while messages pass.
+#[derive(Debug)]
+pub struct Metrics {
+    pub login_duration: Histogram,
+    pub ack_duration: Histogram,
+    pub delivery_duration: Histogram,
+    pub accepted: Counter,
+    pub delivered: Counter,
+    pub rejected: Counter,
+    pub redelivered: Counter,
+    pub frames_dropped: Counter,
+    pub sessions_ended: Counter,
+    passwords_checked: Counter,
+    limit_refused: Counter,
+    pub strangers_yielded: Counter,
+    admin_requests: Counter,
+    accounts_deleted: Counter,
+    webhook_events: Counter,
+    webhook_duration: Histogram,
+    pub frames_pushed: Counter,
+    pub frames_delivered: Counter,
+    pub home_conflicts: Counter,
+    pub fence_refused: Counter,
+    pub commit_duration: Histogram,
+    pub commit_batch_size: Histogram,
+    pub lookup_duration: Histogram,
+    pub repair_duration: Histogram,
+    /// Messages answered as stored, from the frame to its answer.
+    pub recent: Recent,
+    pub unconfirmed: unconfirmed::Unconfirmed,
+    commits: RwLock<HashMap<DatabaseName, Arc<Recent>>>,
+    direct: [KeyValue; 1],
+    room: [KeyValue; 1],
+}
+
+impl Default for Metrics {
+    fn default() -> Self {
+        Self {
+            login_duration: histogram(&names::LOGIN_DURATION),
+            ack_duration: histogram(&names::MESSAGE_ACK_DURATION),
+            delivery_duration: histogram(&names::MESSAGE_DELIVERY_DURATION),
+            accepted: counter(&names::MESSAGE_ACCEPTED),
+            delivered: counter(&names::MESSAGE_DELIVERED),
+            rejected: counter(&names::MESSAGE_REJECTED),
+            redelivered: counter(&names::MESSAGE_REDELIVERED),
+            frames_dropped: counter(&names::STREAM_FRAMES_DROPPED),
+            sessions_ended: counter(&names::SESSION_ENDED),
+            passwords_checked: counter(&names::PASSWORD_CHECKED),
+            limit_refused: counter(&names::LIMIT_REFUSED),
+            strangers_yielded: counter(&names::STRANGER_YIELDED),
+            admin_requests: counter(&names::ADMIN_REQUESTS),
+            accounts_deleted: counter(&names::ACCOUNT_DELETED),
+            webhook_events: counter(&names::WEBHOOK_EVENTS),
+            webhook_duration: histogram(&names::WEBHOOK_DURATION),
+            frames_pushed: counter(&names::STREAM_FRAMES_PUSHED),
+            frames_delivered: counter(&names::STREAM_FRAMES_DELIVERED),
+            home_conflicts: counter(&names::HOME_CONFLICTS),
+            fence_refused: counter(&names::PARTITION_FENCE_REFUSED),
+            commit_duration: histogram(&names::STORAGE_COMMIT_DURATION),
+            commit_batch_size: histogram(&names::STORAGE_COMMIT_BATCH_SIZE),
+            lookup_duration: histogram(&names::PRESENCE_LOOKUP_DURATION),
+            repair_duration: histogram(&names::PRESENCE_REPAIR_DURATION),
+            recent: Recent::new(Instant::now()),
+            unconfirmed: unconfirmed::Unconfirmed::default(),
+            commits: RwLock::default(),
+            direct: [attribute(&names::MESSAGING_DESTINATION_TEMPLATE, "direct")],
+            room: [attribute(&names::MESSAGING_DESTINATION_TEMPLATE, "room")],
+        }
+    }
+}
+
+impl Metrics {
+    /// An entry was stored.
+    pub fn accepted(&self, operation: Operation) {
+        match operation {
+            Operation::Room(_) => self.accepted.add(1, &self.room),
+            Operation::System => self
+                .accepted
+                .add(1, &[attribute(&names::MESSAGING_DESTINATION_TEMPLATE, "system")]),
+            _ => self.accepted.add(1, &self.direct),
+        }
+    }
+
+    /// Nothing is left of an account.
+    pub fn account_deleted(&self) {
+        self.accounts_deleted.add(1, &[]);
+    }
+
+    /// A message that came `since` was answered as stored.
+    pub fn acknowledged(&self, since: Instant) {
+        let now = Instant::now();
+        let took = now.saturating_duration_since(since);
+        self.ack_duration.record(took.as_secs_f64(), &[]);
+        self.recent.record(took, now);
+    }
+
+    /// A group commit has succeeded.
+    pub fn committed(&self, database: &DatabaseName, took: Duration) {
+        let now = Instant::now();
+        let known = self.commits.read().get(database).cloned();
+        let recent = known.unwrap_or_else(|| {
+            let mut commits = self.commits.write();
+            let new = || Arc::new(Recent::new(now));
+            Arc::clone(commits.entry(database.clone()).or_insert_with(new))
+        });
+        recent.record(took, now);
+    }
+
+    /// The group commits of the last seconds.
+    pub fn commits(&self, database: &DatabaseName, now: Instant) -> RecentFigures {
+        let recent = self.commits.read().get(database).cloned();
+        recent.map_or_else(RecentFigures::default, |recent| recent.figures(now))
+    }
+
+    /// A client was refused something by the limit under that key of the configuration.
+    pub fn limit_reached(&self, key: &'static str) {
+        self.limit_refused.add(1, &[attribute(&names::LIMIT_NAME, key)]);
+    }
+
+    /// A password was decided on.
+    pub fn password_checked(&self, source: &'static str) {
+        self.passwords_checked
+            .add(1, &[attribute(&names::PASSWORD_SOURCE, source)]);
+    }
+
+    /// An administrator was answered, or refused for a cause.
+    pub fn administered(&self, operation: &'static str, cause: Option<&'static str>) {
+        let operation = attribute(&names::ADMIN_OPERATION, operation);
+        match cause {
+            None => self.admin_requests.add(1, &[operation]),
+            Some(cause) => self
+                .admin_requests
+                .add(1, &[operation, attribute(&names::ERROR_TYPE, cause)]),
+        }
+    }
+
+    /// Events were accepted by a webhook, or given up.
+    pub fn webhook_events(&self, count: u64, outcome: &'static str) {
+        self.webhook_events
+            .add(count, &[attribute(&names::WEBHOOK_OUTCOME, outcome)]);
+    }
+
+    /// A webhook has answered, or not.
+    pub fn webhook_request(&self, took: Duration, outcome: &'static str) {
+        self.webhook_duration
+            .record(took.as_secs_f64(), &[attribute(&names::WEBHOOK_OUTCOME, outcome)]);
+    }
+
+    /// A message was refused with a wire code.
+    pub fn rejected_with(&self, error_type: &'static str) {
+        self.rejected.add(1, &[attribute(&names::ERROR_TYPE, error_type)]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commits_are_timed_by_database() {
+        let metrics = Metrics::default();
+        let [slow, quick] = ["d0", "d1"].map(|name| DatabaseName::new(name).unwrap());
+        for _ in 0..3 {
+            metrics.committed(&slow, Duration::from_millis(40));
+        }
+        let later = Instant::now() + Duration::from_secs(2);
+        let p99 = metrics.commits(&slow, later).p99_milliseconds.unwrap();
+        assert!((40.0..50.0).contains(&p99), "{p99}");
+        assert_eq!(metrics.commits(&quick, later), RecentFigures::default());
+    }
+}

@@ -1,0 +1,192 @@
+//! The handles that the layers above use, and presence lookups across the cluster.
+
+use crate::board::Board;
+use crate::databases::Databases;
+use crate::engine::{self, Engine};
+use crate::metrics::Metrics;
+use crate::peers::Peers;
+use crate::session::{Input, LocalAccounts, Relayed, SessionTable, Whereabouts};
+use crate::streams::Streams;
+use arc_swap::ArcSwap;
+use std::borrow::Borrow;
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tim_cluster::membership::{MemberState, Members};
+use tim_config::NodeConfig;
+use tim_core::cursor_sets::CursorSets;
+use tim_core::id::{AccountId, NodeName, SessionId};
+use tim_core::placement;
+use tim_core::presence::{Lookup, OwnerEvent, Registration, SessionEntry};
+use tim_core::view::View;
+use tim_wire::IdScheme;
+use tokio::sync::watch;
+
+/// Where the node listens, ports filled in.
+#[derive(Debug, Clone, Copy)]
+pub struct Addresses {
+    pub client: SocketAddr,
+    pub admin: SocketAddr,
+    pub peer: SocketAddr,
+}
+
+/// A running node's [`Handles`].
+///
+/// The trait object exists for compile time. Without it, rustc proves `Send` and `Sync` for the whole graph of database and
+/// gRPC types again in every future that holds a `&Runtime`.
+pub struct Runtime(Box<dyn Borrow<Handles> + Send + Sync>);
+
+impl From<Handles> for Runtime {
+    fn from(handles: Handles) -> Self {
+        Self(Box::new(handles))
+    }
+}
+
+impl Deref for Runtime {
+    type Target = Handles;
+
+    fn deref(&self) -> &Handles {
+        (*self.0).borrow()
+    }
+}
+
+/// The fields of a [`Runtime`].
+pub struct Handles {
+    pub config: NodeConfig,
+    pub name: NodeName,
+    pub addresses: Addresses,
+    pub ids: IdScheme,
+    /// Which classes of devices share a cursor.
+    pub session_cursors: CursorSets,
+    pub board: Arc<Board>,
+    pub metrics: Arc<Metrics>,
+    pub local_accounts: LocalAccounts,
+    pub sessions: Arc<SessionTable>,
+    pub engine: Engine,
+    pub databases: Arc<Databases>,
+    pub peers: Arc<Peers>,
+    pub streams: Streams,
+    pub members: watch::Receiver<Arc<Members>>,
+    pub view: ArcSwap<View>,
+    pub takes_logins: AtomicBool,
+}
+
+/// The number that stands for this node in answers to clients (`t`).
+pub fn server_mark(name: &NodeName) -> i32 {
+    let [first, second, third, fourth, ..] = placement::hash(name.as_bytes()).to_be_bytes();
+    i32::from_be_bytes([first, second, third, fourth])
+}
+
+impl std::fmt::Debug for Runtime {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter
+            .debug_struct("Runtime")
+            .field("name", &self.name)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Runtime {
+    /// Whether a new login is taken; not while the node starts or leaves.
+    pub fn takes_logins(&self) -> bool {
+        self.takes_logins.load(Ordering::Relaxed)
+    }
+
+    /// Whether this node is the one that runs the background job with this key.
+    pub fn owns(&self, key: &[u8]) -> bool {
+        placement::best(key, &self.view.load()).is_some_and(|best| best.name == self.name)
+    }
+
+    /// What this node says of itself to the others.
+    pub fn state(&self) -> MemberState {
+        self.members
+            .borrow()
+            .get(&self.name)
+            .map_or(MemberState::Joining, |member| member.state)
+    }
+
+    /// Where the sessions of an account are, by the shard's primary; nobody when it cannot be asked.
+    pub async fn look_up(&self, account: &AccountId) -> Vec<SessionEntry> {
+        let mut found = self.look_up_all(vec![account.clone()]).await;
+        found.pop().map(|(_, sessions)| sessions).unwrap_or_default()
+    }
+
+    /// Whether an account certainly has no session: a primary that cannot be asked, or is not sure, is no proof.
+    pub async fn is_absent(&self, account: &AccountId) -> bool {
+        !self.absent_among(vec![account.clone()]).await.is_empty()
+    }
+
+    /// Those of which that is certain.
+    pub async fn absent_among(&self, accounts: Vec<AccountId>) -> Vec<AccountId> {
+        let found = self.ask_primaries(accounts).await.into_iter();
+        let absent = found.filter(|(_, lookup)| *lookup == Some(Lookup::Nobody));
+        absent.map(|(account, _)| account).collect()
+    }
+
+    /// Where the sessions of accounts are, as far as their primaries say; in any order.
+    pub async fn look_up_all(&self, accounts: Vec<AccountId>) -> Vec<(AccountId, Vec<SessionEntry>)> {
+        let found = self.ask_primaries(accounts).await.into_iter();
+        let sessions = found.map(|(account, lookup)| match lookup {
+            Some(Lookup::Found(sessions) | Lookup::Unknown { seen: sessions }) => (account, sessions),
+            Some(Lookup::Nobody) | None => (account, Vec::new()),
+        });
+        sessions.collect()
+    }
+
+    /// One question per primary; nothing from one that cannot be asked.
+    async fn ask_primaries(&self, accounts: Vec<AccountId>) -> Vec<(AccountId, Option<Lookup>)> {
+        let view = self.view.load_full();
+        let mut found = Vec::with_capacity(accounts.len());
+        let mut by_primary: HashMap<NodeName, Vec<AccountId>> = HashMap::new();
+        for account in accounts {
+            match placement::shard_owners_of(&account, &view).primary.cloned() {
+                Some(primary) => by_primary.entry(primary).or_default().push(account),
+                None => found.push((account, None)),
+            }
+        }
+        for (primary, accounts) in by_primary {
+            let lookups = if primary == self.name {
+                self.engine.look_up(self.name.clone(), accounts.clone()).await
+            } else {
+                let asked = self.peers.look_up(&primary, view.hash(), &accounts).await;
+                asked.unwrap_or_default()
+            };
+            let lookups = lookups.into_iter().map(Some).chain(std::iter::repeat(None));
+            found.extend(accounts.into_iter().zip(lookups));
+        }
+        found
+    }
+
+    /// Tells the primary of an account that sessions of it have ended; what is posted after it comes after it.
+    pub async fn forget_sessions(&self, account: &AccountId, registrations: Vec<Registration>) {
+        let view = self.view.load_full();
+        match placement::shard_owners_of(account, &view).primary {
+            None => {}
+            Some(primary) if *primary == self.name => {
+                let event = OwnerEvent::Unregister { registrations };
+                self.engine.post(engine::Input::Owner(event));
+            }
+            Some(primary) => self.peers.forget_sessions(primary, &registrations).await,
+        }
+    }
+
+    /// Sends what is not stored to sessions wherever they are, but for those named: once to each node. Who has ended misses
+    /// it; nothing is owed.
+    pub fn relay(&self, to: &Whereabouts, without: &[SessionId], relayed: &Arc<Relayed>) {
+        for (node, sessions) in to.by_node() {
+            let sessions = sessions.iter().filter(|session| !without.contains(session));
+            if *node == self.name {
+                for session in sessions {
+                    let _ = self.sessions.post(*session, Input::Relayed(Arc::clone(relayed)));
+                }
+                continue;
+            }
+            let sessions: Vec<SessionId> = sessions.copied().collect();
+            if !sessions.is_empty() && !self.peers.relay(node, sessions, Arc::clone(relayed)) {
+                self.metrics.frames_dropped.add(1, &[]);
+            }
+        }
+    }
+}

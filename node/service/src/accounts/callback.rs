@@ -1,0 +1,136 @@
+//! Somebody outside is shown who comes, and may refuse it: every name with its password, whether for a login or for a login
+//! token, and every token of another user system. Who comes with a token of the cluster has been shown when it was made.
+
+use super::jwt::Identity;
+use super::{Accounts, Asker};
+use crate::error::Error;
+use crate::outgoing::Outgoing;
+use http_body_util::Full;
+use hyper::Request;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::{Report, node as causes};
+use tim_config::{LoginCallback, shown_address};
+use tim_node_runtime::board::{Board, Effect, Place};
+use tim_wire::{Encoding, TimAuth, WireStruct};
+use tokio::sync::Semaphore;
+
+/// First byte of an answer that lets a login go on.
+const ACCEPTED: u8 = 1;
+/// States of an answer that say no by themselves: unauthorized, and forbidden.
+const NO: [u16; 2] = [401, 403];
+/// Largest answer in bytes; all but the first are of no use.
+const ANSWER_BYTES_MAX: usize = 64 << 10;
+
+/// Asks somebody outside.
+pub(super) struct Callback {
+    url: String,
+    outgoing: Outgoing,
+    places: Semaphore,
+    board: Arc<Board>,
+}
+
+impl std::fmt::Debug for Callback {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let shown = shown_address(&self.url);
+        formatter
+            .debug_struct("Callback")
+            .field("url", &shown)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Callback {
+    /// Nothing, where nobody is to be asked.
+    pub(super) fn new(config: &LoginCallback, board: Arc<Board>) -> Option<Self> {
+        (!config.url.is_empty()).then(|| Self {
+            url: config.url.clone(),
+            outgoing: Outgoing::new(Duration::from_millis(config.timeout_millis)),
+            places: Semaphore::new(config.requests_max as usize),
+            board,
+        })
+    }
+
+    /// Whether a login may go on.
+    ///
+    /// # Errors
+    /// Nobody has answered, or too many are asked about.
+    async fn ask(&self, auth: &TimAuth) -> Result<bool, Error> {
+        let place = self.places.try_acquire();
+        let _place = place.map_err(|_| {
+            Error::overloaded("too many pending login callbacks (accounts.callback.requests_max)")
+        })?;
+        match self.answer(auth).await {
+            Ok(answer) => {
+                self.board.clear(&Place::LoginCallback);
+                Ok(answer == Some(ACCEPTED))
+            }
+            Err(reason) => {
+                let observed = format!("{} (accounts.callback.url): {reason}", shown_address(&self.url));
+                let report = Report::new(&causes::LOGIN_CALLBACK_FAILS, observed);
+                self.board.raise(Place::LoginCallback, Effect::Told, report);
+                Err(Error::Unavailable(
+                    &causes::LOGIN_CALLBACK_FAILS,
+                    "the login callback is unavailable".to_owned(),
+                ))
+            }
+        }
+    }
+
+    /// The first byte of what was answered; nothing where that was a no without one.
+    async fn answer(&self, auth: &TimAuth) -> Result<Option<u8>, String> {
+        let request = Request::post(&self.url)
+            .header("content-type", "application/json")
+            .body(Full::new(auth.encode_payload(Encoding::Json)));
+        let request = request.map_err(|error| format!("cannot build the request: {error}"))?;
+        let answer = self.outgoing.send(request).await?;
+        if NO.contains(&answer.status().as_u16()) {
+            return Ok(None);
+        }
+        let body = self.outgoing.content(answer, ANSWER_BYTES_MAX).await?;
+        Ok(body.first().copied())
+    }
+}
+
+impl Accounts {
+    /// Whether the callback, if there is one, approves a name and password. A token in the request is unverified, so it
+    /// is left out: the callback may rely on any token that it receives.
+    pub(super) async fn callback_agrees(&self, auth: &TimAuth, asker: Asker) -> Result<bool, Error> {
+        let shown = || TimAuth {
+            token: None,
+            ..auth.clone()
+        };
+        self.ask_callback(shown, asker).await
+    }
+
+    /// The same for a verified JWT. Its claims replace the name and domain that the client gave.
+    pub(super) async fn callback_agrees_to_jwt(
+        &self,
+        (auth, identity): (&TimAuth, &Identity),
+        asker: Asker,
+    ) -> Result<bool, Error> {
+        let shown = || TimAuth {
+            name: Some(identity.name.clone()),
+            domain: identity.domain.clone().or_else(|| auth.domain.clone()),
+            ..auth.clone()
+        };
+        self.ask_callback(shown, asker).await
+    }
+
+    /// A refusal counts as a wrong password.
+    async fn ask_callback(
+        &self,
+        shown: impl FnOnce() -> TimAuth + Send,
+        asker: Asker,
+    ) -> Result<bool, Error> {
+        let Some(callback) = &self.callback else {
+            return Ok(true);
+        };
+        self.may_guess(asker)?;
+        let agrees = Box::pin(async move { callback.ask(&shown()).await }).await?;
+        if !agrees {
+            self.guessed_wrong(asker);
+        }
+        Ok(agrees)
+    }
+}

@@ -1,0 +1,134 @@
+//! The steps over all conversations of an account, wherever their partitions are.
+
+use crate::accounts::Accounts;
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_core::id::{AccountId, ConversationId, RoomId, Seq};
+use tim_core::placement;
+use tim_node_runtime::Runtime;
+use tim_store::{DeletedId, Deletion, Detached, Listed, ListedConversation, Removal};
+
+/// Pause between two pieces of a conversation, so that whoever talks meanwhile hardly waits.
+const PAUSE: Duration = Duration::from_millis(5);
+/// How often a room is looked at whose next founder has just left it.
+const SUCCESSOR_ATTEMPTS: u32 = 10;
+
+/// Why a deletion does not go on just now. It is tried again.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Stopped {
+    /// Rows are to go where they are being copied.
+    #[error("a repartition is copying a slot range")]
+    Copying,
+    /// Who was to have a room has left it, again and again.
+    #[error("room membership kept changing while it was being read")]
+    Restless,
+    /// A database cannot do it now.
+    #[error("{0}")]
+    Database(Report),
+}
+
+impl From<Report> for Stopped {
+    fn from(report: Report) -> Self {
+        Self::Database(report)
+    }
+}
+
+impl Stopped {
+    /// The troubles of databases are told elsewhere, and the others pass.
+    pub(super) fn tell(&self) {
+        tracing::debug!(reason = %self, "the deletion of an account goes on later");
+    }
+}
+
+fn done(removal: Removal) -> Result<(), Stopped> {
+    match removal {
+        Removal::Done | Removal::Some => Ok(()),
+        Removal::Copying => Err(Stopped::Copying),
+    }
+}
+
+/// Nobody can send to the account, or in its name, any more.
+pub(super) async fn detach(runtime: &Runtime, deletion: &Deletion) -> Result<(), Stopped> {
+    for listed in runtime.databases.listed(&deletion.account).await? {
+        detach_one(runtime, &deletion.account, &listed).await?;
+    }
+    Ok(())
+}
+
+async fn detach_one(
+    runtime: &Runtime,
+    account: &AccountId,
+    listed: &ListedConversation,
+) -> Result<(), Stopped> {
+    match &listed.what {
+        Listed::Direct(_) => runtime.databases.detach_from_chat(&listed.conversation).await?,
+        Listed::Room(room) => detach_from_room(runtime, room, account).await?,
+    }
+    Ok(())
+}
+
+async fn detach_from_room(runtime: &Runtime, room: &RoomId, account: &AccountId) -> Result<(), Stopped> {
+    for _ in 0..SUCCESSOR_ATTEMPTS {
+        if runtime.databases.detach_from_room(room, account).await? == Detached::Done {
+            return Ok(());
+        }
+    }
+    Err(Stopped::Restless)
+}
+
+/// Takes the account out of everything, and the task with it. What is done is taken off its list, so that an attempt that
+/// follows begins where this one has ended. The other side of a chat keeps it in its list: what that one has said is erased
+/// with that one, whose deletion goes by the list.
+pub(super) async fn erase(accounts: &Accounts, deletion: &Deletion) -> Result<(), Stopped> {
+    let account = &deletion.account;
+    for listed in accounts.runtime.databases.listed(account).await? {
+        // Once more: something may have been under way when it was done first.
+        detach_one(&accounts.runtime, account, &listed).await?;
+        erase_entries(&accounts.runtime, deletion, &listed.conversation).await?;
+        done(
+            accounts
+                .runtime
+                .databases
+                .remove_traces(&listed.conversation, account)
+                .await?,
+        )?;
+        done(
+            accounts
+                .runtime
+                .databases
+                .remove_listing(account, &listed.conversation)
+                .await?,
+        )?;
+    }
+    let system = placement::system_conversation(account);
+    loop {
+        match accounts.runtime.databases.remove_conversation(&system).await? {
+            Removal::Done => break,
+            Removal::Copying => return Err(Stopped::Copying),
+            Removal::Some => tokio::time::sleep(PAUSE).await,
+        }
+    }
+    let id = if accounts.users.are_elsewhere() {
+        DeletedId::Free
+    } else {
+        DeletedId::Taken
+    };
+    done(accounts.runtime.databases.finish_deletion(account, id).await?)
+}
+
+async fn erase_entries(
+    runtime: &Runtime,
+    deletion: &Deletion,
+    conversation: &ConversationId,
+) -> Result<(), Stopped> {
+    let mut behind = Seq(0);
+    while let Some(last) = runtime
+        .databases
+        .erase_entries(conversation, deletion, behind)
+        .await?
+    {
+        behind = last;
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(())
+}

@@ -1,0 +1,138 @@
+//! Whether an account may have another session: asked of the presence registry before a login is accepted.
+//!
+//! The registry is a moment late: it may still know sessions that have ended, or whose node has died and is not yet
+//! declared dead. So before a login is refused, the nodes of those that are in its way are asked whether they live, and
+//! a client that comes back at once is given a moment for its old session to end. Who has changed networks leaves a
+//! session behind that nobody knows to be dead: its client is asked for a sign of life.
+
+use crate::error::{Error, Limit};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tim_core::id::{AccountId, DeviceClass, NodeName, SessionId};
+use tim_core::presence::{DeviceLimit, DeviceLimits, Registration, SessionEntry, TooManyDevices};
+use tim_core::time::Moment;
+use tim_node_runtime::{Runtime, clock};
+
+/// How long a login that is too much waits for a session that is just ending.
+const ENDING_LIMIT_MS: u64 = 1_500;
+/// How often it looks meanwhile.
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+/// Lower bound of [`peer_timeout`].
+const PEER_TIMEOUT_MIN: Duration = Duration::from_millis(500);
+
+/// A node that does not respond within this time cannot block a login.
+fn peer_timeout(runtime: &Runtime) -> Duration {
+    let probe_timeout = Duration::from_millis(runtime.config.sessions.login_probe_timeout_millis.into());
+    PEER_TIMEOUT_MIN.max(probe_timeout / 2)
+}
+
+/// The limits as the configuration says them.
+pub fn limits(config: &tim_config::Sessions) -> DeviceLimits {
+    DeviceLimits {
+        per_account: config.per_account_max as usize,
+        per_class: config.per_device_class_max as usize,
+        login_interval_ms: config.login_interval_seconds * 1_000,
+    }
+}
+
+/// When the login counts from, in the account's own reckoning; waits for what is ending.
+pub(super) async fn admit(runtime: &Runtime, account: &AccountId, class: DeviceClass) -> Result<u64, Error> {
+    let limits = limits(&runtime.config.sessions);
+    let until = clock::now().plus_ms(ENDING_LIMIT_MS);
+    let mut has_asked = false;
+    loop {
+        let now_ms = u64::try_from(clock::wall_ms()).unwrap_or(0);
+        let mut known = known(runtime, account).await;
+        if limits.reached(&known, class).is_some() {
+            // Nobody yields to a session that is no more.
+            let gone = gone(runtime, account, &known, 0).await;
+            known.retain(|entry| !gone.contains(&entry.session));
+        }
+        let too_many = match limits.admit(&known, class, now_ms) {
+            Ok(logged_in_ms) => return Ok(logged_in_ms),
+            Err(too_many) => too_many,
+        };
+        if is_over(until) {
+            return Err(refusal(runtime, too_many));
+        }
+        if !std::mem::replace(&mut has_asked, true) {
+            // Others yield to nobody because of these, and are left to sleep.
+            known.retain(|entry| limits.is_recent(entry.logged_in_ms, now_ms));
+            gone(
+                runtime,
+                account,
+                &known,
+                runtime.config.sessions.login_probe_timeout_millis,
+            )
+            .await;
+        }
+        tokio::time::sleep(LOOK_INTERVAL).await;
+    }
+}
+
+fn is_over(until: Moment) -> bool {
+    clock::now() >= until
+}
+
+fn refusal(runtime: &Runtime, too_many: TooManyDevices) -> Error {
+    let sessions = &runtime.config.sessions;
+    let limit = match too_many.limit {
+        DeviceLimit::Account => Limit {
+            key: "sessions.per_account_max",
+            value: sessions.per_account_max,
+        },
+        DeviceLimit::Class => Limit {
+            key: "sessions.per_device_class_max",
+            value: sessions.per_device_class_max,
+        },
+    };
+    runtime.metrics.limit_reached(limit.key);
+    Error::TooManyDevices {
+        limit,
+        wait_ms: too_many.wait_ms,
+    }
+}
+
+/// What the registry says.
+async fn known(runtime: &Runtime, account: &AccountId) -> Vec<SessionEntry> {
+    let found = tokio::time::timeout(peer_timeout(runtime), runtime.look_up(account)).await;
+    found.unwrap_or_default()
+}
+
+/// Those that their nodes do not know, or whose nodes do not answer. The registry is told: if one lives all the same, its
+/// node registers it anew. With an `answer_limit_ms` the clients of the others lose their sessions unless they answer in time.
+async fn gone(
+    runtime: &Runtime,
+    account: &AccountId,
+    known: &[SessionEntry],
+    answer_limit_ms: u32,
+) -> BTreeSet<SessionId> {
+    let mut by_node: BTreeMap<&NodeName, Vec<SessionId>> = BTreeMap::new();
+    for entry in known {
+        by_node.entry(&entry.node).or_default().push(entry.session);
+    }
+    let asked = by_node.into_iter().map(|(name, mut sessions)| async move {
+        if *name == runtime.name {
+            sessions.retain(|session| !runtime.sessions.is_there(*session, u64::from(answer_limit_ms)));
+            return sessions;
+        }
+        let asking = runtime.peers.gone_sessions(name, &sessions, answer_limit_ms);
+        let gone = tokio::time::timeout(peer_timeout(runtime), asking).await;
+        gone.ok().flatten().unwrap_or(sessions)
+    });
+    let gone = futures::future::join_all(asked).await;
+    let gone: BTreeSet<SessionId> = gone.into_iter().flatten().collect();
+    let forgotten = known.iter().filter(|entry| gone.contains(&entry.session));
+    let forgotten: Vec<Registration> = forgotten
+        .map(|entry| Registration {
+            account: account.clone(),
+            entry: entry.clone(),
+        })
+        .collect();
+    if !forgotten.is_empty() {
+        // Whether or not it arrives: entries that are not renewed expire.
+        let _ =
+            tokio::time::timeout(peer_timeout(runtime), runtime.forget_sessions(account, forgotten)).await;
+    }
+    gone
+}

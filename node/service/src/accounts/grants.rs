@@ -1,0 +1,192 @@
+//! The access that this node has granted: the security stamp and login token of each of its sessions.
+
+use moka::sync::Cache;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tim_core::id::{AccountId, SessionId};
+use tim_node_runtime::random;
+use tim_store::SecurityStamp;
+use tim_wire::LoginToken;
+use tokio::sync::Notify;
+
+/// How many revocations are cached for logins in progress, and for how long: longer than any login takes.
+const REVOCATIONS_MAX: u64 = 100_000;
+const REVOCATIONS_TTL: Duration = Duration::from_secs(120);
+
+/// The grants of all sessions on this node.
+#[derive(Debug)]
+pub struct Grants {
+    entries: Mutex<HashMap<SessionId, Entry>>,
+    /// Tokens of logged-out sessions whose rows still allow resumption, with the time of the logout.
+    releases: Mutex<HashMap<SessionId, (LoginToken, Instant)>>,
+    /// Notified when `releases` grows.
+    pub(super) released: Notify,
+    revocations: Cache<AccountId, Instant>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    account: AccountId,
+    stamp: SecurityStamp,
+    /// The session is raising the account's stamp itself and must not be logged out for that.
+    is_changing_password: bool,
+    token: TokenUse,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum TokenUse {
+    /// The session has no resumable token.
+    None,
+    /// The write that makes the session the token's holder is in progress.
+    Claiming,
+    Held(LoginToken),
+}
+
+/// One session's entry. Dropping it without [`Grant::log_out`] leaves the session resumable.
+#[derive(Debug)]
+pub struct Grant {
+    grants: Arc<Grants>,
+    session: SessionId,
+}
+
+impl Default for Grants {
+    fn default() -> Self {
+        Self {
+            entries: Mutex::default(),
+            releases: Mutex::default(),
+            released: Notify::new(),
+            revocations: Cache::builder()
+                .max_capacity(REVOCATIONS_MAX)
+                .time_to_live(REVOCATIONS_TTL)
+                .build(),
+        }
+    }
+}
+
+impl Grants {
+    /// Registers a new session.
+    pub(super) fn grant(self: &Arc<Self>, account: AccountId, stamp: SecurityStamp) -> Grant {
+        let session = random::session_id();
+        let entry = Entry {
+            account,
+            stamp,
+            is_changing_password: false,
+            token: TokenUse::None,
+        };
+        self.entries.lock().insert(session, entry);
+        Grant {
+            grants: Arc::clone(self),
+            session,
+        }
+    }
+
+    /// Returns every session with its account.
+    pub(super) fn sessions(&self) -> Vec<(SessionId, AccountId)> {
+        let entries = self.entries.lock();
+        let sessions = entries.iter();
+        sessions
+            .map(|(session, entry)| (*session, entry.account.clone()))
+            .collect()
+    }
+
+    /// Returns whether a session was granted under an older stamp than its account's `current` one.
+    pub(super) fn is_revoked(&self, session: SessionId, current: SecurityStamp) -> bool {
+        let entries = self.entries.lock();
+        let entry = entries.get(&session);
+        entry.is_some_and(|entry| entry.stamp < current && !entry.is_changing_password)
+    }
+
+    /// Exempts a session from [`Self::is_revoked`] until [`Self::end_password_change`].
+    pub(super) fn begin_password_change(&self, session: SessionId) {
+        if let Some(entry) = self.entries.lock().get_mut(&session) {
+            entry.is_changing_password = true;
+        }
+    }
+
+    /// Moves the session to the stamp that its change produced, if the change succeeded.
+    pub(super) fn end_password_change(&self, session: SessionId, stamp: Option<SecurityStamp>) {
+        if let Some(entry) = self.entries.lock().get_mut(&session) {
+            entry.is_changing_password = false;
+            entry.stamp = stamp.unwrap_or(entry.stamp);
+        }
+    }
+
+    /// Records a revocation for the logins that are in progress.
+    pub(super) fn note_revocation(&self, account: &AccountId) {
+        self.revocations.insert(account.clone(), Instant::now());
+    }
+
+    /// Returns whether this node learned of a revocation after a login began.
+    pub fn was_revoked_since(&self, account: &AccountId, begun: Instant) -> bool {
+        self.revocations.get(account).is_some_and(|noted| noted >= begun)
+    }
+
+    /// Returns whether a session has a token that no other login may use. This starts before the session opens and lasts until
+    /// its logout is stored.
+    pub fn holds_token(&self, session: SessionId) -> bool {
+        // In this order: a logout adds the release before it removes the entry.
+        let token = self.entries.lock().get(&session).map(|entry| entry.token);
+        matches!(token, Some(TokenUse::Claiming | TokenUse::Held(_)))
+            || self.releases.lock().contains_key(&session)
+    }
+
+    /// Returns the tokens of open sessions.
+    pub(super) fn held_tokens(&self) -> Vec<(LoginToken, SessionId)> {
+        let entries = self.entries.lock();
+        let held = entries.iter().filter_map(|(session, entry)| match entry.token {
+            TokenUse::Held(token) => Some((token, *session)),
+            TokenUse::None | TokenUse::Claiming => None,
+        });
+        held.collect()
+    }
+
+    /// Returns the logouts that are not stored yet. Drops those older than `lease`, whose rows have expired anyway.
+    pub(super) fn pending_releases(&self, lease: Duration) -> Vec<(LoginToken, SessionId)> {
+        let mut releases = self.releases.lock();
+        releases.retain(|_, (_, since)| since.elapsed() <= lease);
+        let pending = releases.iter();
+        pending.map(|(session, (token, _))| (*token, *session)).collect()
+    }
+
+    /// Records that a session's logout is stored.
+    pub(super) fn finish_release(&self, session: SessionId) {
+        self.releases.lock().remove(&session);
+    }
+}
+
+impl Grant {
+    pub fn session(&self) -> SessionId {
+        self.session
+    }
+
+    pub(super) fn set_token(&self, token: TokenUse) {
+        if let Some(entry) = self.grants.entries.lock().get_mut(&self.session) {
+            entry.token = token;
+        }
+    }
+
+    /// Ends the session for good: its token cannot resume it.
+    pub fn log_out(self) {
+        let token = self
+            .grants
+            .entries
+            .lock()
+            .get(&self.session)
+            .map(|entry| entry.token);
+        if let Some(TokenUse::Held(token)) = token {
+            self.grants
+                .releases
+                .lock()
+                .insert(self.session, (token, Instant::now()));
+            self.grants.released.notify_one();
+        }
+    }
+}
+
+impl Drop for Grant {
+    fn drop(&mut self) {
+        self.grants.entries.lock().remove(&self.session);
+    }
+}

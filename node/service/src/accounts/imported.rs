@@ -1,0 +1,130 @@
+//! Accounts that come with hashes of another engine: the reference engine's, which are replaced by ours when their passwords are first
+//! seen.
+
+use super::{Accounts, Asker, passwords};
+use crate::error::Error;
+use tim_core::id::AccountId;
+use tim_node_runtime::{Runtime, clock};
+use tim_store::{Account, Created};
+use tim_wire::{StoredPassword, UnknownForm};
+
+/// What the reference engine hashes in front of a password: the eight bytes of the id, its salt, and since 2.1 the domain.
+pub(super) fn before_password(runtime: &Runtime, account: &AccountId, domain: &str, stored: &str) -> Vec<u8> {
+    let domain = if passwords::is_of_2_0(stored) { "" } else { domain };
+    let number = runtime.ids.number_of(account.as_str());
+    let id = number.map(u64::to_be_bytes).unwrap_or_default();
+    [
+        &id[..],
+        runtime.config.accounts.salt.as_bytes(),
+        domain.as_bytes(),
+    ]
+    .concat()
+}
+
+/// The stored form of a password that was just seen to fit: another engine's is replaced, if it is still there.
+pub(super) async fn renewed(
+    accounts: &Accounts,
+    account: &AccountId,
+    stored: String,
+    (asker, password): (Asker, &str),
+) -> String {
+    if !passwords::is_outdated(&stored) {
+        return stored;
+    }
+    let Ok(fresh) = accounts.workers.hash(asker, password.to_owned()).await else {
+        // With the next login.
+        return stored;
+    };
+    let change = |account: &mut Account| {
+        let present = account.password_hash == stored;
+        if present {
+            account.password_hash.clone_from(&fresh);
+        }
+        present
+    };
+    match accounts.runtime.databases.change_account(account, &change).await {
+        Ok(Some(changed)) if changed.password_hash == fresh => fresh,
+        _ => stored,
+    }
+}
+
+/// The form in which a password from elsewhere is stored.
+async fn stored(text: String) -> Result<String, String> {
+    match StoredPassword::of(&text).map_err(|error| error.to_string())? {
+        StoredPassword::Argon2id if text.contains("keyid=") => {
+            Err("the hash was made with a secret key (keyid), which is not supported".to_owned())
+        }
+        StoredPassword::Bcrypt | StoredPassword::Argon2id if passwords::is_verifiable(&text) => Ok(text),
+        StoredPassword::Bcrypt | StoredPassword::Argon2id => Err(format!(
+            "the hash is malformed or unsupported; expected {}",
+            passwords::VERIFIABLE
+        )),
+        StoredPassword::Checksum(checksum) => {
+            // Not on the threads that serve clients.
+            let hashed = tokio::task::spawn_blocking(move || passwords::of_2_0(checksum)).await;
+            hashed
+                .ok()
+                .and_then(Result::ok)
+                .ok_or_else(|| UnknownForm.to_string())
+        }
+    }
+}
+
+impl Accounts {
+    /// Makes an account with a hash from elsewhere; one that is there stays as it is.
+    pub async fn import(
+        &self,
+        account: AccountId,
+        password_hash: String,
+        profile: Vec<u8>,
+    ) -> Result<Created, Error> {
+        self.users.refuse_changes()?;
+        if !self.runtime.ids.is_valid(account.as_str()) {
+            return Err(super::parameters(
+                "account: not a valid account ID for this cluster",
+            ));
+        }
+        let stored = stored(password_hash).await;
+        let password_hash = stored.map_err(|error| super::parameters(&format!("passwordHash: {error}")))?;
+        let made = Account {
+            id: account,
+            password_hash,
+            created_ns: clock::wall_ns(),
+            profile,
+            revoked_ms: 0,
+        };
+        let created = self.runtime.databases.create_account(&made).await;
+        created.map_err(Error::from)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_hashes_that_logins_understand_are_taken() {
+        let bcrypt = bcrypt::hash("secret", 4).unwrap();
+        assert_eq!(stored(bcrypt.clone()).await.as_ref(), Ok(&bcrypt));
+        let argon2id = "$argon2id$v=19$m=64,t=1,p=1$c2FsdHNhbHQ$aGFzaGhhc2hoYXNoaGFzaA";
+        assert_eq!(stored(argon2id.to_owned()).await.as_deref(), Ok(argon2id));
+        assert!(passwords::is_of_2_0(
+            &stored("-8617911111022407800".to_owned()).await.unwrap()
+        ));
+        assert_eq!(stored("secret".to_owned()).await, Err(UnknownForm.to_string()));
+        for (other, cause) in [
+            ("$argon2id$v=19$m=64".to_owned(), "malformed"),
+            (argon2id.replace("v=19", "v=20"), "malformed"),
+            (argon2id.replace("m=64", "m=4194304"), "1 GiB"),
+            (argon2id.replace("t=1", "t=101"), "100 iterations"),
+            (argon2id.replace("p=1", "p=4294967295"), "malformed"),
+            (argon2id.replace("c2FsdHNhbHQ", "c2FsdA"), "salt of 8"),
+            (argon2id.replace("p=1", "p=1,keyid=YWRtaW4"), "secret key"),
+            (bcrypt.replace("$2b$", "$2z$"), "malformed"),
+            (bcrypt.replace("$04$", "$03$"), "malformed"),
+        ] {
+            let error = stored(other.clone()).await.unwrap_err();
+            assert!(error.contains(cause), "{other}: {error}");
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! The account of a verified token: its ID, and its protection against passwords chosen by someone else.
+
+use super::{Identity, Tokens, refused};
+use crate::accounts::passwords::marks;
+use crate::accounts::{Accounts, online};
+use crate::error::Error;
+use sha2::{Digest as _, Sha256};
+use tim_core::id::AccountId;
+use tim_node_runtime::clock;
+use tim_store::Account;
+use tim_wire::{IdScheme, TimAuth};
+
+/// A hashed ID is this character and the hexadecimal digits of the first bytes of the name's SHA-256 hash.
+const HASHED_PREFIX: char = '~';
+const HASHED_BYTES: usize = 16;
+
+impl Identity {
+    /// The token's account. Returns `None` if the login also names a user, and that is a different one.
+    pub(crate) fn account(&self, ids: &IdScheme, auth: &TimAuth) -> Option<AccountId> {
+        let mut id = ids.account_id(&self.name, self.domain.as_deref().unwrap_or_default());
+        // A name that looks like a hashed ID is hashed too, so that it cannot select another user's account.
+        if !ids.is_valid(&id) || looks_hashed(&id) {
+            let digest = Sha256::digest(&id);
+            let digits = digest.iter().take(HASHED_BYTES).map(|byte| format!("{byte:02x}"));
+            id = format!("{HASHED_PREFIX}{}", digits.collect::<String>());
+        }
+        let named = auth.name.as_deref().filter(|name| !name.is_empty());
+        if named.is_some_and(|name| name != self.name && name != id) {
+            refused("the name in the login differs from the claim set in accounts.jwt.account_claim");
+            return None;
+        }
+        AccountId::new(id).ok()
+    }
+}
+
+fn looks_hashed(id: &str) -> bool {
+    let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+    let digits = id.strip_prefix(HASHED_PREFIX).unwrap_or_default();
+    digits.len() == 2 * HASHED_BYTES && digits.bytes().all(is_digit)
+}
+
+impl Accounts {
+    /// Prepares the account of a verified token for a login, and returns whether it can be used. Creates the account if
+    /// that is allowed, and locks a password that someone else may have chosen.
+    pub(in crate::accounts) async fn open_for_jwt(
+        &self,
+        tokens: &Tokens,
+        account: &AccountId,
+    ) -> Result<bool, Error> {
+        let find = || async {
+            let found = self.runtime.databases.find_account(account).await;
+            found.map_err(Error::from)
+        };
+        let has_passwords = !self.users.are_elsewhere();
+        let mut found = if has_passwords { find().await? } else { None };
+        if found.is_none() {
+            let is_usable = match tokens.config.create_accounts {
+                true => self.ensure(account).await?,
+                false => self.exists(account).await?,
+            };
+            if !is_usable {
+                refused(
+                    "the account was deleted, or it does not exist and accounts.jwt.create_accounts is false",
+                );
+                return Ok(false);
+            }
+            if has_passwords {
+                // A registration may have won the race to create it.
+                found = find().await?;
+            }
+        }
+        let keep = tokens.config.keep_passwords;
+        if found.is_some_and(|found| marks::after_jwt_login(&found.password_hash, keep).is_some()) {
+            Box::pin(update_lock(self, account, keep)).await?;
+        }
+        Ok(true)
+    }
+
+    /// Marks a hash that an administrator has set, so that JWT logins leave it valid. A password set without an issuer
+    /// is not marked: the administrator could not know which user the issuer would give this account to.
+    pub(in crate::accounts) fn approved_by_administrator(&self, fresh: String) -> String {
+        match self.tokens {
+            Some(_) => marks::approved(fresh),
+            None => fresh,
+        }
+    }
+}
+
+/// Locks the password and ends the sessions that may have used it, or unlocks it if passwords are kept.
+async fn update_lock(accounts: &Accounts, account: &AccountId, keep_passwords: bool) -> Result<(), Error> {
+    let change = |account: &mut Account| {
+        let Some(updated) = marks::after_jwt_login(&account.password_hash, keep_passwords) else {
+            return false;
+        };
+        account.password_hash = updated;
+        if !keep_passwords {
+            account.revoke_access(clock::wall_ms());
+        }
+        true
+    };
+    let changed = accounts.runtime.databases.change_account(account, &change).await;
+    changed?;
+    if !keep_passwords {
+        let ended = online::log_out(accounts, account, None).await;
+        tracing::info!(
+            sessions_ended = ended.sessions,
+            nodes_unreachable = ended.missing.len(),
+            "a JWT login locked the account's existing password (accounts.jwt.keep_passwords)"
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,153 @@
+//! Logins with JSON Web Tokens of another user system: who made the token says who logs in.
+
+mod account;
+mod keys;
+mod verify;
+
+use crate::outgoing::Outgoing;
+use keys::{KeySet, Known, Need, Store};
+use parking_lot::Mutex;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::{Report, node as causes};
+use tim_config::JsonWebTokens;
+use tim_node_runtime::board::{Board, Effect, Place};
+use tim_node_runtime::clock;
+pub(crate) use verify::Identity;
+
+/// How long the issuer may take to tell its keys.
+const KEYS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Largest set of keys, or secret, in bytes.
+const KEYS_BYTES_MAX: usize = 256 << 10;
+
+/// Why a token lets nobody in.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Denied {
+    /// It is not a token of the issuer, not for us, or not now.
+    Wrong,
+    /// The issuer's keys cannot be read.
+    NoKeys,
+}
+
+/// Knows the tokens of one issuer.
+#[derive(Debug)]
+pub(crate) struct Tokens {
+    config: JsonWebTokens,
+    store: Mutex<Store>,
+    /// Only one reads the keys at a time; others wait for what it finds.
+    reading: tokio::sync::Mutex<()>,
+    outgoing: Outgoing,
+    board: Arc<Board>,
+}
+
+impl Tokens {
+    /// Nothing, where no issuer is configured.
+    pub(crate) fn new(config: &JsonWebTokens, board: Arc<Board>) -> Option<Self> {
+        (!config.issuer.is_empty()).then(|| Self {
+            store: Mutex::new(Store::new(config)),
+            reading: tokio::sync::Mutex::default(),
+            outgoing: Outgoing::new(KEYS_TIMEOUT),
+            config: config.clone(),
+            board,
+        })
+    }
+
+    /// Whether clients may register accounts with a password.
+    pub(crate) fn allows_registration(&self) -> bool {
+        self.config.allow_registration
+    }
+
+    /// Whose token it is.
+    pub(crate) async fn identity(&self, token: &str) -> Result<Identity, Denied> {
+        let header = verify::header(&self.config, token).map_err(wrong)?;
+        let keys = self.keys(header.key_id.as_deref()).await?;
+        let now = clock::wall_ms() / 1_000;
+        verify::identity(&self.config, &keys, &header, token, now).map_err(wrong)
+    }
+
+    /// The keys as they are known, read again when that is due or a key is wanted that they do not have.
+    async fn keys(&self, key_id: Option<&str>) -> Result<Arc<Known>, Denied> {
+        let need = self.store.lock().need(key_id, clock::now());
+        match need {
+            Need::Nothing(keys) => return Ok(keys),
+            Need::InVain => return Err(Denied::NoKeys),
+            // What is there serves all but the one who reads.
+            Need::Soon(keys) if self.reading.try_lock().is_err() => return Ok(keys),
+            Need::Soon(_) | Need::Now => {}
+        }
+        let _only = self.reading.lock().await;
+        // Whoever was before may have read them.
+        let need = self.store.lock().need(key_id, clock::now());
+        match need {
+            Need::Nothing(keys) => return Ok(keys),
+            Need::InVain => return Err(Denied::NoKeys),
+            Need::Soon(_) | Need::Now => {}
+        }
+        let read = self.read().await;
+        let now = clock::now();
+        match read {
+            Ok(keys) => {
+                self.board.clear(&Place::Issuer);
+                self.store.lock().read(keys, now);
+            }
+            Err(reason) => {
+                let report = Report::new(&causes::ISSUER_KEYS_UNREADABLE, reason);
+                self.board.raise(Place::Issuer, Effect::Told, report);
+                self.store.lock().failed(now);
+            }
+        }
+        self.store.lock().usable(now).ok_or(Denied::NoKeys)
+    }
+
+    async fn read(&self) -> Result<Known, String> {
+        let config = &self.config;
+        if !config.secret_file.as_os_str().is_empty() {
+            let secret = file(&config.secret_file, "secret_file").await?;
+            return match secret.trim_ascii_end() {
+                [] => Err(format!(
+                    "{} (accounts.jwt.secret_file): the file is empty",
+                    config.secret_file.display()
+                )),
+                secret => Ok(Known::secret(secret)),
+            };
+        }
+        let (place, text) = if config.jwks_url.is_empty() {
+            let place = config.jwks_file.display().to_string();
+            (place, file(&config.jwks_file, "jwks_file").await?.into())
+        } else {
+            let got = self.outgoing.get(&config.jwks_url, KEYS_BYTES_MAX).await;
+            let place = tim_config::shown_address(&config.jwks_url);
+            let got = got.map_err(|reason| format!("{place} (accounts.jwt.jwks_url): {reason}"))?;
+            (place, got)
+        };
+        let set: KeySet =
+            serde_json::from_slice(&text).map_err(|error| format!("{place}: invalid key set: {error}"))?;
+        Known::published(&set)
+            .ok_or_else(|| format!("{place}: the key set has no usable verification key, or too many keys"))
+    }
+}
+
+/// Whoever sent it learns only that it is wrong; which check it failed is for those who set the issuer up.
+fn wrong(reason: &'static str) -> Denied {
+    refused(reason);
+    Denied::Wrong
+}
+
+fn refused(reason: &'static str) {
+    tracing::debug!(reason, "a JSON Web Token was refused");
+}
+
+async fn file(path: &Path, key: &str) -> Result<Vec<u8>, String> {
+    let told = |reason: String| format!("{} (accounts.jwt.{key}): {reason}", path.display());
+    let length = tokio::fs::metadata(path)
+        .await
+        .map_err(|error| told(error.to_string()))?
+        .len();
+    if length > KEYS_BYTES_MAX as u64 {
+        return Err(told(format!("{length} bytes; at most {KEYS_BYTES_MAX}")));
+    }
+    tokio::fs::read(path)
+        .await
+        .map_err(|error| told(error.to_string()))
+}

@@ -1,0 +1,231 @@
+//! Whether a token is the issuer's, for us, and good now. No I/O, and no clock of its own.
+
+use super::super::CREDENTIAL_BYTES_MAX;
+use super::keys::Known;
+use jsonwebtoken::{Algorithm, Validation};
+use serde_json::{Map, Value};
+use tim_config::{JsonWebTokens, JwtAlgorithm};
+
+/// Who a token says logs in.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Identity {
+    pub name: String,
+    pub domain: Option<String>,
+}
+
+/// What of a token's head decides about its key.
+#[derive(Debug)]
+pub(super) struct Header {
+    algorithm: Algorithm,
+    pub(super) key_id: Option<String>,
+}
+
+fn algorithm(configured: JwtAlgorithm) -> Algorithm {
+    match configured {
+        JwtAlgorithm::HS256 => Algorithm::HS256,
+        JwtAlgorithm::HS384 => Algorithm::HS384,
+        JwtAlgorithm::HS512 => Algorithm::HS512,
+        JwtAlgorithm::RS256 => Algorithm::RS256,
+        JwtAlgorithm::RS384 => Algorithm::RS384,
+        JwtAlgorithm::RS512 => Algorithm::RS512,
+        JwtAlgorithm::PS256 => Algorithm::PS256,
+        JwtAlgorithm::ES256 => Algorithm::ES256,
+        JwtAlgorithm::ES384 => Algorithm::ES384,
+        JwtAlgorithm::PS384 => Algorithm::PS384,
+        JwtAlgorithm::PS512 => Algorithm::PS512,
+        JwtAlgorithm::EdDSA => Algorithm::EdDSA,
+    }
+}
+
+/// The head of a token that may be verified at all.
+///
+/// # Errors
+/// Which check it fails.
+pub(super) fn header(config: &JsonWebTokens, token: &str) -> Result<Header, &'static str> {
+    let header = jsonwebtoken::decode_header(token)
+        .map_err(|_| "not a JSON Web Token, or its algorithm is unsupported")?;
+    let allowed = config
+        .algorithms
+        .iter()
+        .any(|allowed| algorithm(*allowed) == header.alg);
+    allowed
+        .then_some(Header {
+            algorithm: header.alg,
+            key_id: header.kid,
+        })
+        .ok_or("the signing algorithm is not listed in accounts.jwt.algorithms")
+}
+
+/// Who it says logs in, if everything about it is right; `now` in Unix seconds.
+///
+/// # Errors
+/// Which check it fails. The issuer's claims are only looked at once the signature is.
+pub(super) fn identity(
+    config: &JsonWebTokens,
+    keys: &Known,
+    header: &Header,
+    token: &str,
+    now: i64,
+) -> Result<Identity, &'static str> {
+    let name = format!("{:?}", header.algorithm);
+    let mut fitting = keys.keys.iter().filter(|key| {
+        let named = key.id.is_none() || header.key_id.is_none() || key.id == header.key_id;
+        named && key.algorithm.as_ref().is_none_or(|own| *own == name)
+    });
+    let claims = fitting.find_map(|key| {
+        let mut signature = Validation::new(header.algorithm);
+        // The claims are looked at below, by the clock that we are given.
+        signature.validate_exp = false;
+        signature.validate_aud = false;
+        signature.required_spec_claims.clear();
+        let token = jsonwebtoken::decode::<Map<String, Value>>(token, &key.key, &signature);
+        token.ok().map(|token| token.claims)
+    });
+    let claims = claims.ok_or("the signature does not match any issuer key with this kid and algorithm")?;
+    check(config, &claims, now)?;
+    let text = |claim: &str| match claims.get(claim)? {
+        Value::String(text) if (1..=CREDENTIAL_BYTES_MAX).contains(&text.len()) => Some(text.clone()),
+        // Integers above 64 bits are rounded when parsed, which would merge different users.
+        Value::Number(number) if !number.is_f64() => Some(number.to_string()),
+        _ => None,
+    };
+    let domain = match config.domain_claim.as_str() {
+        "" => None,
+        claim => Some(
+            text(claim)
+                .ok_or("the claim set in accounts.jwt.domain_claim is not a string of 1 to 256 bytes or a 64-bit integer")?,
+        ),
+    };
+    Ok(Identity {
+        name: text(&config.account_claim)
+            .ok_or("the claim set in accounts.jwt.account_claim is not a string of 1 to 256 bytes or a 64-bit integer")?,
+        domain,
+    })
+}
+
+/// Of the issuer, for us, not over and already begun.
+fn check(config: &JsonWebTokens, claims: &Map<String, Value>, now: i64) -> Result<(), &'static str> {
+    let is = |value: &Value, wanted: &str| value.as_str() == Some(wanted);
+    let issued = claims.get("iss").is_some_and(|issuer| is(issuer, &config.issuer));
+    let for_us = claims.get("aud").is_some_and(|audience| match audience {
+        Value::Array(all) => all.iter().any(|one| is(one, &config.audience)),
+        one => is(one, &config.audience),
+    });
+    let leeway = i64::try_from(config.leeway_seconds).unwrap_or(0);
+    let time = |claim: &str| claims.get(claim).map(|time| time.as_f64().unwrap_or(f64::NAN));
+    // Whole seconds are exact; what is no number compares as false.
+    #[allow(clippy::cast_precision_loss, reason = "seconds since 1970 have 31 bits")]
+    let (latest, earliest) = ((now - leeway) as f64, (now + leeway) as f64);
+    let checks = [
+        (issued, "iss does not match accounts.jwt.issuer"),
+        (for_us, "aud does not include accounts.jwt.audience"),
+        (
+            time("exp").is_some_and(|end| end > latest),
+            "exp is missing or in the past",
+        ),
+        (
+            time("nbf").is_none_or(|begin| begin <= earliest),
+            "nbf is in the future",
+        ),
+    ];
+    let failed = checks.into_iter().find(|(is_right, _)| !is_right);
+    failed.map_or(Ok(()), |(_, reason)| Err(reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use jsonwebtoken::{EncodingKey, encode};
+    use serde_json::json;
+
+    const NOW: i64 = 1_700_000_000;
+
+    fn config() -> JsonWebTokens {
+        JsonWebTokens {
+            issuer: "id".to_owned(),
+            audience: "chat".to_owned(),
+            algorithms: vec![JwtAlgorithm::HS256],
+            domain_claim: "org".to_owned(),
+            ..JsonWebTokens::default()
+        }
+    }
+
+    fn claims() -> Value {
+        json!({"iss": "id", "aud": ["mail", "chat"], "sub": "alice", "org": "d", "exp": NOW + 60})
+    }
+
+    fn token(algorithm: Algorithm, secret: &[u8], claims: &Value) -> String {
+        let header = jsonwebtoken::Header::new(algorithm);
+        encode(&header, claims, &EncodingKey::from_secret(secret)).unwrap()
+    }
+
+    fn looked_at(token: &str) -> Result<Identity, &'static str> {
+        let (config, keys) = (config(), Known::secret(b"secret"));
+        let header = header(&config, token)?;
+        identity(&config, &keys, &header, token, NOW)
+    }
+
+    #[test]
+    fn a_good_token_says_who_logs_in() {
+        let told = looked_at(&token(Algorithm::HS256, b"secret", &claims()));
+        let alice = Identity {
+            name: "alice".to_owned(),
+            domain: Some("d".to_owned()),
+        };
+        assert_eq!(told, Ok(alice));
+    }
+
+    #[test]
+    fn every_wrong_claim_keeps_out() {
+        for (claim, value) in [
+            ("iss", json!("other")),
+            ("iss", Value::Null),
+            ("aud", json!("mail")),
+            ("aud", json!([])),
+            ("exp", json!(NOW - 31)),
+            ("exp", Value::Null),
+            ("exp", json!("tomorrow")),
+            ("nbf", json!(NOW + 31)),
+            ("sub", Value::Null),
+            ("sub", json!("")),
+            ("sub", json!("a".repeat(257))),
+            ("sub", json!(1.1e20)),
+            ("org", Value::Null),
+        ] {
+            let mut claims = claims();
+            claims[claim] = value.clone();
+            let reason = looked_at(&token(Algorithm::HS256, b"secret", &claims)).unwrap_err();
+            let named = match claim {
+                "sub" => "account_claim",
+                "org" => "domain_claim",
+                claim => claim,
+            };
+            assert!(reason.contains(named), "{claim} {value}: {reason}");
+        }
+        let mut late = claims();
+        late["exp"] = json!(NOW - 29);
+        assert!(
+            looked_at(&token(Algorithm::HS256, b"secret", &late)).is_ok(),
+            "within the leeway"
+        );
+    }
+
+    #[test]
+    fn another_key_algorithm_or_text_keeps_out() {
+        let good = token(Algorithm::HS256, b"secret", &claims());
+        let (head, signature) = good.rsplit_once('.').unwrap();
+        let (_, body) = head.split_once('.').unwrap();
+        // {"alg":"none"}
+        let unsigned = format!("eyJhbGciOiJub25lIn0.{body}.");
+        for wrong in [
+            token(Algorithm::HS256, b"guess", &claims()),
+            token(Algorithm::HS512, b"secret", &claims()),
+            format!("{head}x.{signature}"),
+            unsigned,
+            "a.b.c".to_owned(),
+            "x".repeat(8_193),
+        ] {
+            assert!(looked_at(&wrong).is_err(), "{wrong}");
+        }
+    }
+}

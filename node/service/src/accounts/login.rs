@@ -1,0 +1,141 @@
+//! Logins of sessions.
+
+use super::grants::Grant;
+use super::token_sessions::Presented;
+use super::{Asker, Verified, devices, revocation};
+use crate::accounts::Accounts;
+use crate::error::Error;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Instant;
+use tim_core::id::{AccountId, DeviceClass};
+use tim_store::SecurityStamp;
+use tim_wire::TimAuth;
+
+/// Who logs in, once that is proved, and what others are told of it.
+#[derive(Debug)]
+pub(super) struct Authenticated {
+    pub(super) account: AccountId,
+    pub(super) domain: Option<String>,
+    pub(super) extend: Option<BTreeMap<String, String>>,
+    /// The stamp under which the credential was checked; `None` for the current one.
+    pub(super) stamp: Option<SecurityStamp>,
+    /// The login token, which is claimed only after every other check has passed.
+    pub(super) token: Option<Presented>,
+}
+
+impl Authenticated {
+    /// As the login says it.
+    pub(super) fn new(account: AccountId, auth: &TimAuth) -> Self {
+        Self {
+            account,
+            domain: auth.domain.clone(),
+            extend: auth.extend.clone(),
+            stamp: None,
+            token: None,
+        }
+    }
+
+    fn verified(verified: Verified, auth: &TimAuth) -> Self {
+        Self {
+            stamp: verified.stamp,
+            ..Self::new(verified.account, auth)
+        }
+    }
+}
+
+/// Who has logged in.
+#[derive(Debug)]
+pub struct LoggedIn {
+    pub account: AccountId,
+    pub domain: Option<String>,
+    pub extend: Option<BTreeMap<String, String>>,
+    /// When, by the account's own reckoning.
+    pub logged_in_ms: u64,
+    pub grant: Grant,
+    /// Whether a used token resumed an earlier session.
+    pub is_resumed: bool,
+    /// When the stamp was read, if the credential does not depend on it. Earlier revocations, such as the one that a JWT
+    /// login causes itself, do not concern this login.
+    pub stamp_read: Option<Instant>,
+}
+
+/// Decides a login.
+pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<LoggedIn, Error> {
+    let asker = Asker::client(from);
+    let token = auth.token.as_ref().filter(|token| !token.is_empty());
+    let Some(token) = token else {
+        let verified = by_password(accounts, auth, asker)
+            .await?
+            .ok_or(Error::WrongPassword)?;
+        return Box::pin(admit(accounts, auth, Authenticated::verified(verified, auth))).await;
+    };
+    let by_token = Box::pin(accounts.by_token((auth, token), asker));
+    if let Some(principal) = by_token.await? {
+        match Box::pin(admit(accounts, auth, principal)).await {
+            // Another login was faster with it, perhaps the same client's, whose connection broke.
+            Err(Error::WrongToken) => {}
+            decided => return decided,
+        }
+    }
+    // Client libraries go on sending the token of an earlier login beside a password that was given since.
+    let given = |field: &Option<String>| field.as_ref().is_some_and(|text| !text.is_empty());
+    if !given(&auth.name) || !given(&auth.pwd) {
+        return Err(Error::WrongToken);
+    }
+    let password_alone = TimAuth {
+        token: None,
+        ..auth.clone()
+    };
+    let verified = by_password(accounts, &password_alone, asker).await?;
+    let verified = verified.ok_or(Error::WrongToken)?;
+    Box::pin(admit(accounts, auth, Authenticated::verified(verified, auth))).await
+}
+
+/// Whose name and password these are; missing ones are nobody's.
+async fn by_password(accounts: &Accounts, auth: &TimAuth, asker: Asker) -> Result<Option<Verified>, Error> {
+    match Box::pin(accounts.verify(auth, asker)).await {
+        Err(Error::Invalid(_)) => Ok(None),
+        verified => verified,
+    }
+}
+
+/// Whether an account may have one more session now.
+async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) -> Result<LoggedIn, Error> {
+    let Authenticated {
+        account,
+        domain,
+        extend,
+        stamp,
+        token,
+    } = principal;
+    let blocked = accounts.runtime.databases.blocked_until(&account).await;
+    if let Some(until_ms) = blocked? {
+        return Err(Error::Banned { until_ms });
+    }
+    let stamp_read = stamp.is_none().then(Instant::now);
+    let stamp = match stamp {
+        Some(stamp) => stamp,
+        None => revocation::current_stamp(&accounts.runtime, &account)
+            .await?
+            .ok_or(Error::WrongPassword)?,
+    };
+    if let Some(token) = &token {
+        Box::pin(token.check(accounts)).await?;
+    }
+    let class = DeviceClass(auth.termtyp.unwrap_or(0));
+    let logged_in_ms = Box::pin(devices::admit(&accounts.runtime, &account, class)).await?;
+    let grant = accounts.grants.grant(account.clone(), stamp);
+    if let Some(token) = &token {
+        Box::pin(token.claim(&accounts.runtime, auth, &grant, stamp)).await?;
+    }
+    Ok(LoggedIn {
+        account,
+        domain,
+        extend,
+        logged_in_ms,
+        grant,
+        stamp_read,
+        is_resumed: token.is_some_and(|token| token.previous.is_some()),
+    })
+}

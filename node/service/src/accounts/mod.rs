@@ -1,0 +1,103 @@
+//! Accounts: registration, login tokens, logins.
+
+mod asker;
+pub mod blocks;
+mod callback;
+pub mod deletion;
+mod devices;
+mod existing;
+pub mod grants;
+pub mod imported;
+mod jwt;
+pub mod login;
+mod login_tokens;
+pub mod online;
+pub mod password_change;
+mod passwords;
+mod registration;
+pub mod remembered;
+pub mod revocation;
+pub mod token_sessions;
+mod users;
+mod verification;
+
+use crate::address_rate::{AddressRate, AddressRates};
+use crate::error::Error;
+pub use asker::Asker;
+use aws_lc_rs::hmac;
+use blocks::BlockNews;
+use callback::Callback;
+use deletion::DeletionNews;
+pub use devices::limits as device_limits;
+use existing::Existing;
+pub use passwords::hash_once as hash_password;
+use passwords::{HashError, PasswordWorkers};
+use remembered::Remembered;
+use std::sync::Arc;
+use tim_node_runtime::Runtime;
+use users::Users;
+pub use verification::Verified;
+
+/// Longest login name, domain and password in bytes.
+const CREDENTIAL_BYTES_MAX: usize = 256;
+
+/// The account use cases, with their caches and workers.
+#[derive(Debug)]
+pub struct Accounts {
+    pub runtime: Arc<Runtime>,
+    workers: PasswordWorkers,
+    pub remembered: Remembered,
+    existing: Existing,
+    pub deletion_news: DeletionNews,
+    /// Blocks that this node was told of lately.
+    pub block_news: BlockNews,
+    /// The stamps and login tokens of this node's sessions.
+    pub grants: Arc<grants::Grants>,
+    /// Unknown login tokens per client address. Separate from wrong passwords, so that stale tokens lock out no password login.
+    token_guesses: AddressRate,
+    address_rates: AddressRates,
+    /// Tokens of another user system, where such are taken.
+    tokens: Option<jwt::Tokens>,
+    /// Whose the users are.
+    pub users: Users,
+    /// Who is asked about every login, where somebody is.
+    callback: Option<Callback>,
+}
+
+fn parameters(detail: &str) -> Error {
+    Error::Invalid(detail.to_owned())
+}
+
+impl From<HashError> for Error {
+    fn from(error: HashError) -> Self {
+        match error {
+            HashError::Busy => Self::overloaded("too many logins are waiting for a password worker"),
+            HashError::Malformed => Self::DamagedCredential,
+        }
+    }
+}
+
+impl Accounts {
+    /// `password_tags`: the key of what is remembered of passwords, the same on every node.
+    pub fn new(runtime: &Arc<Runtime>, password_tags: hmac::Key) -> anyhow::Result<Self> {
+        let (config, board) = (&runtime.config, &runtime.board);
+        let passwords = &config.accounts.passwords;
+        Ok(Self {
+            runtime: Arc::clone(runtime),
+            workers: PasswordWorkers::start(passwords)?,
+            remembered: Remembered::new(passwords, password_tags),
+            block_news: BlockNews::default(),
+            grants: Arc::default(),
+            token_guesses: AddressRate::per_minute(
+                "limits.failed_logins_per_address_per_minute",
+                config.limits.failed_logins_per_address_per_minute,
+            ),
+            address_rates: AddressRates::new(&config.limits),
+            existing: Existing::default(),
+            deletion_news: DeletionNews::default(),
+            tokens: jwt::Tokens::new(&config.accounts.jwt, Arc::clone(board)),
+            users: Users::new(config, board),
+            callback: Callback::new(&config.accounts.callback, Arc::clone(board)),
+        })
+    }
+}

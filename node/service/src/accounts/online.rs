@@ -1,0 +1,265 @@
+//! Who is online in the whole cluster, and the end of an account's sessions: every node is asked, since each knows its own
+//! for certain.
+
+use crate::accounts::Accounts;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::id::{AccountId, NodeName, SessionId};
+use tim_node_runtime::Runtime;
+use tim_node_runtime::peers::Ending;
+use tim_node_runtime::session::{Input, part_of};
+use tim_peer::online::OnlinePart;
+use tim_wire::Tid;
+use tokio::sync::oneshot;
+
+/// How long another node may take.
+const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+/// How long a client may take for a sign of life, in milliseconds: more than a mobile connection needs to wake up.
+const SIGN_OF_LIFE_LIMIT_MS: u64 = 10_000;
+
+/// The addresses of an account's devices, by node.
+pub type Devices = BTreeMap<NodeName, Vec<Arc<Tid>>>;
+
+/// A part of the list of who is online.
+#[derive(Debug, Default)]
+pub struct OnlinePage {
+    pub accounts: Vec<(AccountId, Devices)>,
+    /// Whether somebody may come after the last one.
+    pub more: bool,
+    /// Nodes that have not answered; who is there is missing.
+    pub missing: Vec<NodeName>,
+}
+
+/// What became of a forced logout.
+#[derive(Debug, Default)]
+pub struct LoggedOut {
+    pub sessions: u64,
+    /// Nodes that have not answered; sessions there may go on.
+    pub missing: Vec<NodeName>,
+}
+
+/// The sessions of an account on this node, except `kept`, are told to stay away; how many.
+pub fn log_out_here(accounts: &Accounts, account: &AccountId, kept: Option<SessionId>) -> usize {
+    // First: a login in progress either sees this, or its session is found below.
+    accounts.grants.note_revocation(account);
+    let mut sessions = accounts.runtime.local_accounts.sessions_of(account);
+    sessions.retain(|session| Some(*session) != kept);
+    for session in &sessions {
+        // It may have ended by itself.
+        let _ = accounts.runtime.sessions.post(*session, Input::LogOut);
+    }
+    sessions.len()
+}
+
+/// Ends the sessions of an account on every node, except `kept` on this one. It may log in again at once.
+pub(super) async fn log_out(accounts: &Accounts, account: &AccountId, kept: Option<SessionId>) -> LoggedOut {
+    let mut ended = LoggedOut {
+        sessions: log_out_here(accounts, account, kept) as u64,
+        missing: Vec::new(),
+    };
+    let asked = others(&accounts.runtime).into_iter().map(|name| async move {
+        let asking = accounts
+            .runtime
+            .peers
+            .end_account(&name, account, Ending::LoggedOut);
+        (within_limit(asking).await, name)
+    });
+    for (answer, name) in futures::future::join_all(asked).await {
+        match answer {
+            Some(sessions) => ended.sessions += u64::from(sessions),
+            None => ended.missing.push(name),
+        }
+    }
+    ended
+}
+
+/// The clients of accounts on this node are asked whether they are still there; how many.
+pub fn probe_here(runtime: &Runtime, accounts: &[AccountId]) -> usize {
+    let sessions = accounts
+        .iter()
+        .flat_map(|account| runtime.local_accounts.sessions_of(account));
+    let probe = || Input::Probe {
+        answer_limit_ms: SIGN_OF_LIFE_LIMIT_MS,
+    };
+    // Some may end by themselves.
+    let asked = sessions.filter(|session| runtime.sessions.post(*session, probe()).is_ok());
+    asked.count()
+}
+
+/// The same on every node. Sessions whose clients give no sign of life end soon after.
+pub async fn probe(runtime: &Runtime, accounts: &[AccountId]) {
+    probe_here(runtime, accounts);
+    let asked = others(runtime).into_iter().map(|name| async move {
+        within_limit(runtime.peers.probe_accounts(&name, accounts)).await;
+    });
+    futures::future::join_all(asked).await;
+}
+
+/// What became of a message in the name of a session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SentAs {
+    /// The session has taken it.
+    Taken,
+    /// No node has the session.
+    NoSuchSession,
+    /// No node that has answered has the session, and not all have.
+    Unknown,
+}
+
+/// Has a session of this node take a message as if its client had sent it; whether there is such a session.
+pub async fn send_as_here(runtime: &Runtime, session: SessionId, frame: Bytes) -> bool {
+    let (taken, done) = oneshot::channel();
+    let posted = runtime.sessions.post(session, Input::SendAs { frame, taken });
+    // It may end before it comes to that.
+    posted.is_ok() && done.await.is_ok()
+}
+
+/// Has a session, wherever it is, take a message as if its client had sent it.
+pub async fn send_as(runtime: &Runtime, session: SessionId, frame: Bytes) -> SentAs {
+    let here = async { Some(send_as_here(runtime, session, frame.clone()).await) };
+    if within_limit(here).await == Some(true) {
+        return SentAs::Taken;
+    }
+    let asked = others(runtime).into_iter().map(|name| {
+        let frame = frame.clone();
+        async move { within_limit(runtime.peers.send_as(&name, session, frame)).await }
+    });
+    let answers = futures::future::join_all(asked).await;
+    if answers.contains(&Some(true)) {
+        SentAs::Taken
+    } else if answers.contains(&None) {
+        SentAs::Unknown
+    } else {
+        SentAs::NoSuchSession
+    }
+}
+
+/// Who is online after another account in the list, at most so many.
+pub async fn list(runtime: &Runtime, after: Option<&AccountId>, limit: usize) -> OnlinePage {
+    let asked = others(runtime).into_iter().map(|name| async move {
+        let asking = runtime.peers.list_online(&name, after, limit);
+        (within_limit(asking).await, name)
+    });
+    let mut answers = futures::future::join_all(asked).await;
+    let own = OnlinePart::new(runtime.local_accounts.list(after, limit), limit);
+    answers.push((Some(own), runtime.name.clone()));
+    merge(answers, limit)
+}
+
+/// A device as the older interfaces list it: they say the class also where its client has not.
+pub fn listed(device: &Tid) -> Tid {
+    Tid {
+        termtyp: Some(device.termtyp.unwrap_or_default()),
+        ..device.clone()
+    }
+}
+
+fn merge(answers: Vec<(Option<OnlinePart>, NodeName)>, limit: usize) -> OnlinePage {
+    let mut page = OnlinePage::default();
+    let mut all: BTreeMap<(u64, AccountId), Devices> = BTreeMap::new();
+    // Who comes after the last account of an answer that goes on is unknown of that node.
+    let mut known_to: Option<(u64, AccountId)> = None;
+    for (answer, name) in answers {
+        let Some(part) = answer else {
+            page.missing.push(name);
+            continue;
+        };
+        page.more |= part.more;
+        let key = |account: &AccountId| (part_of(account), account.clone());
+        if let Some(last) = part.accounts.last().filter(|_| part.more) {
+            let last = key(&last.account);
+            known_to = Some(match known_to {
+                Some(known) => known.min(last),
+                None => last,
+            });
+        }
+        for online in part.accounts {
+            let devices = all.entry(key(&online.account)).or_default();
+            devices.insert(name.clone(), online.devices);
+        }
+    }
+    page.more |= all.len() > limit;
+    page.accounts = all
+        .into_iter()
+        .take_while(|(key, _)| known_to.as_ref().is_none_or(|known_to| key <= known_to))
+        .take(limit)
+        .map(|((_, account), devices)| (account, devices))
+        .collect();
+    page
+}
+
+fn others(runtime: &Runtime) -> Vec<NodeName> {
+    let members = runtime.members.borrow();
+    // Also those that leave: they have sessions until they have left.
+    let names = members.nodes().keys().filter(|name| **name != runtime.name);
+    names.cloned().collect()
+}
+
+async fn within_limit<T>(asking: impl Future<Output = Option<T>>) -> Option<T> {
+    tokio::time::timeout(ANSWER_LIMIT, asking).await.ok().flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tim_peer::online::OnlineAccount;
+
+    #[test]
+    fn pages_of_all_nodes_together_leave_nobody_out() {
+        let name = |number: usize| NodeName::new(format!("chat-{number}")).unwrap();
+        let account = |number: usize| AccountId::new(format!("account{number}")).unwrap();
+        let mut held: Vec<Vec<AccountId>> = (0..3)
+            .map(|node| {
+                (0..90)
+                    .filter(|number| number % 4 == node || number % 4 == 3)
+                    .map(account)
+                    .collect()
+            })
+            .collect();
+        for accounts in &mut held {
+            accounts.sort_by_key(|account| (part_of(account), account.clone()));
+        }
+        let mut seen: Vec<(AccountId, usize)> = Vec::new();
+        loop {
+            let after = seen
+                .last()
+                .map(|(account, _)| (part_of(account), account.clone()));
+            let answers = held.iter().enumerate().map(|(node, accounts)| {
+                // The devices of one node say so much that fewer fit into an answer.
+                let most = if node == 0 { 2 } else { 5 };
+                let page = accounts
+                    .iter()
+                    .filter(|account| {
+                        after
+                            .as_ref()
+                            .is_none_or(|after| (part_of(account), (*account).clone()) > *after)
+                    })
+                    .take(most)
+                    .map(|account| OnlineAccount {
+                        account: account.clone(),
+                        devices: vec![Arc::new(Tid::of(account.as_str()))],
+                    });
+                (Some(OnlinePart::new(page.collect(), most)), name(node))
+            });
+            let page = merge(answers.collect(), 5);
+            seen.extend(
+                page.accounts
+                    .into_iter()
+                    .map(|(account, devices)| (account, devices.len())),
+            );
+            if !page.more {
+                break;
+            }
+        }
+        let mut names: Vec<_> = seen.iter().map(|(account, _)| account.clone()).collect();
+        names.sort();
+        names.dedup();
+        assert_eq!((names.len(), seen.len()), (90, 90));
+        assert_eq!(seen.iter().filter(|(_, nodes)| *nodes == 3).count(), 22);
+        let nobody = OnlinePart::new(Vec::new(), 5);
+        let away = merge(vec![(None, name(0)), (Some(nobody), name(1))], 5);
+        assert_eq!((away.missing, away.more), (vec![name(0)], false));
+    }
+}

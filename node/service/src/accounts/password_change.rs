@@ -1,0 +1,121 @@
+//! Another password, by whom it belongs to or by an administrator. The same write revokes the account's sessions and login tokens.
+
+use super::passwords::{Stored, marks};
+use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, imported, online, parameters};
+use crate::error::Error;
+use tim_core::id::{AccountId, SessionId};
+use tim_node_runtime::clock;
+use tim_store::Account;
+
+/// Another password, asked for by whom knows the present one.
+#[derive(Debug)]
+pub struct Change<'a> {
+    pub account: &'a AccountId,
+    /// The session that requests the change, which stays open.
+    pub session: Option<SessionId>,
+    /// The domain that the account logs in with: part of what other engines have hashed.
+    pub domain: &'a str,
+    pub old: String,
+    pub new: String,
+}
+
+/// How the change of a password ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PasswordChange {
+    /// It counts from now on, on every node.
+    Changed,
+    /// The old one is not what it was said to be, or not any more.
+    WrongPassword,
+}
+
+impl Accounts {
+    /// The password of an account from now on, whatever it was; whether there is such an account.
+    pub async fn set_password(&self, account: &AccountId, new: String) -> Result<bool, Error> {
+        self.users.refuse_changes()?;
+        if new.is_empty() || new.len() > CREDENTIAL_BYTES_MAX {
+            return Err(parameters(&format!(
+                "auth.pwd: {} bytes; must be 1 to {CREDENTIAL_BYTES_MAX}",
+                new.len()
+            )));
+        }
+        let fresh = self.workers.hash(Asker::Administrator, new).await?;
+        let fresh = self.approved_by_administrator(fresh);
+        Box::pin(replace_hash(self, account, (None, &fresh), None)).await
+    }
+
+    /// Changes a password for whom knows the present one. Credentials that were verified under the old one are
+    /// forgotten by that: they are kept together with the stored form that they fitted. Wrong ones are guesses, as at a
+    /// login.
+    pub async fn change_password(&self, asker: Asker, change: Change<'_>) -> Result<PasswordChange, Error> {
+        let Change {
+            account,
+            session,
+            domain,
+            old,
+            new,
+        } = change;
+        self.users.refuse_changes()?;
+        if new.is_empty() || new.len() > CREDENTIAL_BYTES_MAX {
+            return Err(parameters(&format!(
+                "request.reqStr2: {} bytes; a password must be 1 to {CREDENTIAL_BYTES_MAX}",
+                new.len()
+            )));
+        }
+        if old.len() > CREDENTIAL_BYTES_MAX {
+            return Ok(PasswordChange::WrongPassword);
+        }
+        self.may_guess(asker)?;
+        let found = self.runtime.databases.find_account(account).await?;
+        let Some(stored) = found.map(|account| account.password_hash) else {
+            return Ok(PasswordChange::WrongPassword);
+        };
+        let present = Stored::of(stored.clone(), || {
+            imported::before_password(&self.runtime, account, domain, &stored)
+        });
+        if !self.workers.verify(asker, old, Some(present)).await? {
+            self.guessed_wrong(asker);
+            return Ok(PasswordChange::WrongPassword);
+        }
+        let fresh = marks::replacing(&stored, self.workers.hash(asker, new).await?);
+        let replaced = replace_hash(self, account, (Some(stored.as_str()), &fresh), session);
+        Ok(match Box::pin(replaced).await? {
+            true => PasswordChange::Changed,
+            false => PasswordChange::WrongPassword,
+        })
+    }
+}
+
+/// Stores the `fresh` hash and logs out every session except `kept`. Returns false, and changes nothing, if the account does
+/// not exist or no longer has the `expected` hash.
+async fn replace_hash(
+    accounts: &Accounts,
+    account: &AccountId,
+    (expected, fresh): (Option<&str>, &str),
+    kept: Option<SessionId>,
+) -> Result<bool, Error> {
+    let change = |account: &mut Account| {
+        let is_expected = expected.is_none_or(|expected| account.password_hash == expected);
+        if is_expected {
+            fresh.clone_into(&mut account.password_hash);
+            account.revoke_access(clock::wall_ms());
+        }
+        is_expected
+    };
+    let grants = &accounts.grants;
+    if let Some(session) = kept {
+        grants.begin_password_change(session);
+    }
+    let changed = accounts.runtime.databases.change_account(account, &change).await;
+    let stamp = changed.map(|account| {
+        let changed = account.filter(|account| account.password_hash == fresh);
+        changed.map(|account| account.security_stamp())
+    });
+    if let Some(session) = kept {
+        grants.end_password_change(session, stamp.as_ref().ok().copied().flatten());
+    }
+    let is_changed = stamp?.is_some();
+    if is_changed {
+        online::log_out(accounts, account, kept).await;
+    }
+    Ok(is_changed)
+}

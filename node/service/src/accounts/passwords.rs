@@ -1,0 +1,373 @@
+//! Password hashing on threads of its own: a login storm must not take the I/O threads, and memory is what argon2id
+//! costs by design (19 MiB a hash), so it is bounded by the number of workers. Who waits for them is served in [`turns`].
+
+mod hashes;
+pub(super) mod marks;
+mod turns;
+
+pub(crate) use hashes::{Stored, VERIFIABLE, is_of_2_0, is_outdated, is_verifiable, of_2_0, unlabelled};
+
+use super::Asker;
+use argon2::{Block, Params};
+use hashes::{HASH_BYTES, hash, verify};
+use parking_lot::{Condvar, Mutex};
+use std::sync::Arc;
+use std::time::Duration;
+use tim_config::Passwords;
+use tokio::sync::oneshot;
+use turns::{Purpose, Turns};
+use zeroize::Zeroizing;
+
+/// How long a worker keeps its memory after the last hash: an idle node shall be small.
+const MEMORY_KEPT: Duration = Duration::from_secs(2);
+
+/// A hash was not computed. Nothing changed; the same may work a moment later.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum HashError {
+    /// As many wait as may.
+    #[error("too many logins are waiting for a password worker")]
+    Busy,
+    /// The stored form is not one of ours, or argon2 refused its parameters.
+    #[error("the stored credential has an unknown format")]
+    Malformed,
+}
+
+enum Work {
+    Hash,
+    /// The stored form, or nothing for an account that does not exist: then as much is computed, and it never fits.
+    Verify(Option<Stored>),
+}
+
+struct Job {
+    password: Zeroizing<String>,
+    work: Work,
+    reply: oneshot::Sender<Result<Outcome, HashError>>,
+}
+
+enum Outcome {
+    Hashed(String),
+    Verified(bool),
+}
+
+/// What waits for the workers.
+#[derive(Debug)]
+struct Waiting {
+    line: Mutex<Line>,
+    /// Rung for each job, and at the end.
+    come: Condvar,
+}
+
+#[derive(Debug)]
+struct Line {
+    turns: Turns<Asker, Job>,
+    has_ended: bool,
+}
+
+/// What a worker does next.
+enum Next {
+    Job(Job),
+    /// Nothing has come for a while.
+    Rest,
+    End,
+}
+
+impl Waiting {
+    fn next(&self) -> Next {
+        let mut line = self.line.lock();
+        loop {
+            while let Some(job) = line.turns.pop() {
+                // Whoever does not wait any more costs no hash.
+                if !job.reply.is_closed() {
+                    return Next::Job(job);
+                }
+            }
+            if line.has_ended {
+                return Next::End;
+            }
+            if self.come.wait_for(&mut line, MEMORY_KEPT).timed_out() {
+                return Next::Rest;
+            }
+        }
+    }
+}
+
+/// The workers. They end when this is dropped.
+#[derive(Debug)]
+pub(crate) struct PasswordWorkers {
+    waiting: Arc<Waiting>,
+}
+
+impl Drop for PasswordWorkers {
+    fn drop(&mut self) {
+        self.waiting.line.lock().has_ended = true;
+        self.waiting.come.notify_all();
+    }
+}
+
+impl std::fmt::Debug for Job {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Job")
+    }
+}
+
+impl PasswordWorkers {
+    /// Starts the threads.
+    pub(crate) fn start(config: &Passwords) -> anyhow::Result<Self> {
+        let line = Line {
+            turns: Turns::new(config.queue_max as usize),
+            has_ended: false,
+        };
+        let workers = Self {
+            waiting: Arc::new(Waiting {
+                line: Mutex::new(line),
+                come: Condvar::new(),
+            }),
+        };
+        let params = Params::new(config.memory_kib, config.iterations, 1, Some(HASH_BYTES))
+            .map_err(|error| anyhow::anyhow!("accounts.passwords: {error}"))?;
+        for index in 0..config.workers {
+            let (waiting, params) = (Arc::clone(&workers.waiting), params.clone());
+            std::thread::Builder::new()
+                .name(format!("tim-password-{index}"))
+                .spawn(move || worker(&waiting, &params))?;
+        }
+        Ok(workers)
+    }
+
+    /// Hashes a new password into its stored form.
+    pub(crate) async fn hash(&self, asker: Asker, password: String) -> Result<String, HashError> {
+        match self.run(asker, password, Work::Hash).await? {
+            Outcome::Hashed(stored) => Ok(stored),
+            Outcome::Verified(_) => Err(HashError::Malformed),
+        }
+    }
+
+    /// Whether a password fits a stored form. Without one it takes as long and says no.
+    pub(crate) async fn verify(
+        &self,
+        asker: Asker,
+        password: String,
+        stored: Option<Stored>,
+    ) -> Result<bool, HashError> {
+        match self.run(asker, password, Work::Verify(stored)).await? {
+            Outcome::Verified(fits) => Ok(fits),
+            Outcome::Hashed(_) => Err(HashError::Malformed),
+        }
+    }
+
+    async fn run(&self, asker: Asker, password: String, work: Work) -> Result<Outcome, HashError> {
+        let (reply, outcome) = oneshot::channel();
+        let purpose = match work {
+            Work::Hash => Purpose::NewPassword,
+            Work::Verify(_) => Purpose::Login,
+        };
+        let job = Job {
+            password: Zeroizing::new(password),
+            work,
+            reply,
+        };
+        let without_place = self.waiting.line.lock().turns.push(purpose, asker, job);
+        // Whose job that is hears of it by its end.
+        drop(without_place);
+        self.waiting.come.notify_one();
+        outcome.await.map_err(|_| HashError::Busy)?
+    }
+}
+
+/// Hashes one password without workers, for a command.
+///
+/// # Errors
+/// An empty password, or one that is too long.
+pub fn hash_once(password: &str) -> anyhow::Result<String> {
+    let length = password.len();
+    anyhow::ensure!(
+        (1..=super::CREDENTIAL_BYTES_MAX).contains(&length),
+        "the first line of standard input is {length} bytes; a password must be 1 to {} bytes",
+        super::CREDENTIAL_BYTES_MAX
+    );
+    let config = Passwords::default();
+    let params = Params::new(config.memory_kib, config.iterations, 1, Some(HASH_BYTES));
+    let params = params.map_err(|error| anyhow::anyhow!("{error}"))?;
+    Ok(hash(password, &params, &mut Vec::new())?)
+}
+
+fn worker(waiting: &Waiting, params: &Params) {
+    let mut memory: Vec<Block> = Vec::new();
+    loop {
+        let job = match waiting.next() {
+            Next::Job(job) => job,
+            Next::Rest => {
+                memory = Vec::new();
+                continue;
+            }
+            Next::End => return,
+        };
+        let outcome = match &job.work {
+            Work::Hash => hash(&job.password, params, &mut memory).map(Outcome::Hashed),
+            Work::Verify(stored) => {
+                verify(&job.password, stored.as_ref(), params, &mut memory).map(Outcome::Verified)
+            }
+        };
+        // The connection that asked may be gone.
+        let _ = job.reply.send(outcome);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ASKER: Asker = Asker::Administrator;
+
+    fn small() -> Passwords {
+        Passwords {
+            memory_kib: 64,
+            iterations: 1,
+            workers: 1,
+            queue_max: 4,
+            ..Passwords::default()
+        }
+    }
+
+    #[tokio::test]
+    async fn only_the_right_password_fits() {
+        let workers = PasswordWorkers::start(&small()).unwrap();
+        let stored = workers.hash(ASKER, "correct".to_owned()).await.unwrap();
+        assert!(stored.starts_with("$argon2id$v=19$m=64,t=1,p=1$"), "{stored}");
+        assert!(
+            workers
+                .verify(ASKER, "correct".to_owned(), Some(stored.clone().into()))
+                .await
+                .unwrap()
+        );
+        assert!(
+            !workers
+                .verify(ASKER, "wrong".to_owned(), Some(stored.into()))
+                .await
+                .unwrap()
+        );
+        assert!(!workers.verify(ASKER, "correct".to_owned(), None).await.unwrap());
+        assert_eq!(
+            workers
+                .verify(ASKER, "x".to_owned(), Some("nonsense".to_owned().into()))
+                .await,
+            Err(HashError::Malformed)
+        );
+    }
+
+    #[tokio::test]
+    async fn stored_parameters_outlive_a_change_of_configuration() {
+        let before = PasswordWorkers::start(&small()).unwrap();
+        let stored = before.hash(ASKER, "correct".to_owned()).await.unwrap();
+        let raised = Passwords {
+            memory_kib: 128,
+            iterations: 2,
+            ..small()
+        };
+        let after = PasswordWorkers::start(&raised).unwrap();
+        assert!(
+            after
+                .verify(ASKER, "correct".to_owned(), Some(stored.into()))
+                .await
+                .unwrap()
+        );
+    }
+
+    #[tokio::test]
+    async fn a_full_queue_refuses_instead_of_growing() {
+        let config = Passwords {
+            memory_kib: 65_536,
+            queue_max: 1,
+            ..small()
+        };
+        let workers = Arc::new(PasswordWorkers::start(&config).unwrap());
+        let logins = (0..16).map(|_| {
+            let workers = Arc::clone(&workers);
+            tokio::spawn(async move { workers.hash(ASKER, "p".to_owned()).await })
+        });
+        let outcomes = futures::future::join_all(logins.collect::<Vec<_>>()).await;
+        let busy = outcomes
+            .iter()
+            .filter(|outcome| matches!(outcome, Ok(Err(HashError::Busy))))
+            .count();
+        assert!(busy > 0 && busy < 16, "{busy} of 16 were refused");
+    }
+
+    #[tokio::test]
+    async fn registrations_of_one_address_keep_nobody_from_logging_in() {
+        let config = Passwords {
+            memory_kib: 16_384,
+            ..small()
+        };
+        let workers = PasswordWorkers::start(&config).unwrap();
+        let [greedy, other] = [1, 2].map(|last| Asker::client([192, 0, 2, last].into()));
+        let accounts = (0..64).map(|_| workers.hash(greedy, "p".to_owned()));
+        // They come in this order.
+        let (registered, login, registration) = futures::join!(
+            futures::future::join_all(accounts),
+            workers.verify(other, "p".to_owned(), None),
+            workers.hash(other, "p".to_owned())
+        );
+        assert_eq!(login, Ok(false));
+        assert!(registration.is_ok(), "nor from registering");
+        let busy = registered.iter().filter(|outcome| outcome.is_err()).count();
+        assert!(busy > 0, "all found a place");
+    }
+
+    #[test]
+    fn whoever_does_not_wait_any_more_costs_no_hash() {
+        let line = Line {
+            turns: Turns::new(4),
+            has_ended: false,
+        };
+        let waiting = Waiting {
+            line: Mutex::new(line),
+            come: Condvar::new(),
+        };
+        let mut waits = Vec::new();
+        for password in ["given up", "waited for"] {
+            let (reply, outcome) = oneshot::channel();
+            let password = Zeroizing::new(password.to_owned());
+            let work = Work::Hash;
+            let job = Job {
+                password,
+                work,
+                reply,
+            };
+            let place = waiting.line.lock().turns.push(Purpose::NewPassword, ASKER, job);
+            assert!(place.is_none());
+            waits.push(outcome);
+        }
+        drop(waits.remove(0));
+        let Next::Job(job) = waiting.next() else {
+            panic!("a job waits");
+        };
+        assert_eq!(job.password.as_str(), "waited for");
+    }
+
+    #[tokio::test]
+    async fn a_password_of_the_reference_engine_fits() {
+        let workers = PasswordWorkers::start(&small()).unwrap();
+        let before = b"\xa3\x2a\x37\x94\x00\x81\xaf\x40salt of the cluster".to_vec();
+        let stored = bcrypt::hash([&before[..], b"secret"].concat(), 4).unwrap();
+        let fits = |password: &str, before: &[u8]| {
+            let stored = Stored::of(stored.clone(), || before.to_vec());
+            let (workers, password) = (&workers, password.to_owned());
+            async move { workers.verify(ASKER, password, Some(stored)).await }
+        };
+        assert_eq!(fits("secret", &before).await, Ok(true));
+        assert_eq!(fits("other", &before).await, Ok(false));
+        assert_eq!(fits("secret", b"of another account").await, Ok(false));
+        assert_eq!(
+            fits(&"x".repeat(80), &before).await,
+            Ok(false),
+            "bcrypt would look at its beginning alone"
+        );
+        assert_eq!(
+            workers
+                .verify(ASKER, "x".to_owned(), Some("$2y$nonsense".to_owned().into()))
+                .await,
+            Err(HashError::Malformed)
+        );
+    }
+}

@@ -1,0 +1,57 @@
+//! How accounts come to be.
+
+use super::verification::credentials;
+use super::{Accounts, Asker, remembered};
+use crate::error::Error;
+use std::net::IpAddr;
+use tim_core::id::AccountId;
+use tim_node_runtime::clock;
+use tim_store::{Account, Created};
+use tim_wire::TimAuth;
+
+impl Accounts {
+    /// Refuses if clients may not register. With an issuer, they could take its users' names.
+    pub fn refuse_registration(&self) -> Result<(), Error> {
+        self.users.refuse_changes()?;
+        match &self.tokens {
+            Some(tokens) if !tokens.allows_registration() => Err(Error::RegistrationDisabled),
+            _ => Ok(()),
+        }
+    }
+
+    pub async fn register(&self, auth: &TimAuth, from: IpAddr) -> Result<AccountId, Error> {
+        self.refuse_registration()?;
+        // Whoever names nothing that could be an account has not used up a registration.
+        credentials(&self.runtime, auth)?;
+        self.address_rates
+            .registrations
+            .take(from, &self.runtime.metrics)?;
+        self.create(auth, Asker::client(from)).await
+    }
+
+    /// Makes an account, for whoever may do so without limit.
+    pub async fn create(&self, auth: &TimAuth, asker: Asker) -> Result<AccountId, Error> {
+        self.users.refuse_changes()?;
+        let (id, password) = credentials(&self.runtime, auth)?;
+        if self.exists(&id).await? {
+            return Err(Error::AccountExists);
+        }
+        let account = Account {
+            id: id.clone(),
+            password_hash: self.workers.hash(asker, password.to_owned()).await?,
+            created_ns: clock::wall_ns(),
+            profile: Vec::new(),
+            revoked_ms: 0,
+        };
+        match self.runtime.databases.create_account(&account).await {
+            Ok(Created::New) => {
+                // Who has just chosen it logs in with it next.
+                let tag = self.remembered.tag(&id, &account.password_hash, password);
+                remembered::tell(self, &id, tag);
+                Ok(id)
+            }
+            Ok(Created::Exists) => Err(Error::AccountExists),
+            Err(report) => Err(report.into()),
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Revocation of an account's sessions and login tokens.
+//!
+//! A password change, a forced logout and a block all raise the account's [`SecurityStamp`] and then notify every node. Tokens
+//! are checked against the stamp when they are presented. Sessions are checked periodically, for nodes that missed the
+//! notification.
+
+use super::online::{self, LoggedOut};
+use crate::accounts::Accounts;
+use crate::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_core::id::{AccountId, SessionId};
+use tim_node_runtime::session::Input;
+use tim_node_runtime::{Runtime, clock, random};
+use tim_store::{Account, SecurityStamp};
+
+/// Mean interval between checks of this node's sessions.
+const CHECK_INTERVAL_MS: u64 = 30_000;
+/// Sessions per query.
+const CHECK_BATCH: usize = 256;
+
+/// Returns an account's stamp, or `None` if the account does not exist.
+pub(super) async fn current_stamp(
+    runtime: &Runtime,
+    account: &AccountId,
+) -> Result<Option<SecurityStamp>, Error> {
+    let stamps = Box::pin(runtime.databases.security_stamps(std::slice::from_ref(account))).await;
+    Ok(stamps?.pop().flatten())
+}
+
+/// Revokes everything granted to an account so far, without notifying other nodes.
+pub(super) async fn raise_stamp(runtime: &Runtime, account: &AccountId) -> Result<(), Report> {
+    let revoke = |account: &mut Account| {
+        account.revoke_access(clock::wall_ms());
+        true
+    };
+    Box::pin(runtime.databases.change_account(account, &revoke)).await?;
+    Ok(())
+}
+
+/// Revokes an account's tokens and closes its sessions on all nodes. If the database fails, the sessions are closed all the same.
+pub async fn log_out(accounts: &Accounts, account: &AccountId) -> Result<LoggedOut, Report> {
+    let raised = raise_stamp(&accounts.runtime, account).await;
+    let ended = online::log_out(accounts, account, None).await;
+    raised.map(|()| ended)
+}
+
+/// Closes sessions whose revocation this node missed, until the process ends.
+pub async fn follow(accounts: Arc<Accounts>) {
+    loop {
+        let wait_ms = random::jittered_ms(CHECK_INTERVAL_MS);
+        tokio::time::sleep(Duration::from_millis(wait_ms)).await;
+        let mut sessions = accounts.grants.sessions();
+        // In slot order a batch rarely spans databases, so an outage of one delays few sessions of the others.
+        sessions.sort_by_cached_key(|(_, account)| tim_core::placement::slot(account.as_bytes()));
+        for batch in sessions.chunks(CHECK_BATCH) {
+            if let Err(report) = Box::pin(close_revoked(&accounts, batch)).await {
+                tracing::debug!(%report, "the check for revoked sessions is postponed");
+            }
+        }
+    }
+}
+
+async fn close_revoked(accounts: &Accounts, sessions: &[(SessionId, AccountId)]) -> Result<(), Report> {
+    let ids: Vec<AccountId> = sessions.iter().map(|(_, account)| account.clone()).collect();
+    let stamps = accounts.runtime.databases.security_stamps(&ids).await?;
+    for ((session, _), stamp) in sessions.iter().zip(stamps) {
+        if stamp.is_some_and(|stamp| accounts.grants.is_revoked(*session, stamp)) {
+            // It may have closed in the meantime.
+            let _ = accounts.runtime.sessions.post(*session, Input::LogOut);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,274 @@
+//! Resumption of sessions that logged in with a token.
+//!
+//! Client libraries reconnect by repeating their login, used token included. The first login therefore makes its session the
+//! token's *holder* and turns the row's expiry into a lease, which the holder's node renews. While the lease lasts, the same
+//! device can take the token over from a holder that is gone. A logout ends the lease.
+
+use super::grants::{Grant, TokenUse};
+use super::{Accounts, Asker};
+use crate::error::Error;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tim_core::id::SessionId;
+use tim_node_runtime::databases::token_record::{DeviceDigest, Holder, TokenRecord};
+use tim_node_runtime::session::Input;
+use tim_node_runtime::{Runtime, clock};
+use tim_store::{SecurityStamp, TokenRow};
+use tim_wire::{LoginToken, TimAuth};
+use tokio::time::MissedTickBehavior;
+
+/// A holder's node that does not respond within this time counts as failed.
+const NODE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a login waits for the holder's connection to end, and how often it checks.
+const HOLDER_WAIT: Duration = Duration::from_millis(1_500);
+const HOLDER_POLL: Duration = Duration::from_millis(100);
+/// A younger holder is not probed: a second login so soon is a replay, not a change of network.
+const PROBE_AGE_MIN_MS: i64 = 10_000;
+/// Renewals per lease period.
+const RENEWALS_PER_LEASE: u32 = 3;
+/// Tokens per transaction.
+const LEASE_BATCH: usize = 64;
+/// Pause before retrying logouts that could not be stored.
+const RELEASE_RETRY: Duration = Duration::from_secs(1);
+
+/// A known token in a login that is not decided yet.
+#[derive(Debug)]
+pub(super) struct Presented {
+    pub(super) token: LoginToken,
+    /// The account's stamp has risen since the token was issued.
+    pub(super) is_revoked: bool,
+    /// The session to resume; `None` for an unused token.
+    pub(super) previous: Option<Holder>,
+}
+
+impl Accounts {
+    /// Returns the record of a used token if this device may resume its session.
+    ///
+    /// Used tokens live too long for 52 bits to stop unlimited guessing. An address over its limit gets the response for an
+    /// unknown token, so that it learns nothing.
+    pub(super) async fn find_resumable(
+        &self,
+        (auth, token): (&TimAuth, LoginToken),
+        asker: Asker,
+    ) -> Result<Option<TokenRecord>, Error> {
+        let Asker::Client(network) = asker else {
+            return Ok(None);
+        };
+        if lease(&self.runtime).is_zero() || self.token_guesses.look(network, &self.runtime.metrics).is_err()
+        {
+            return Ok(None);
+        }
+        let found = self.runtime.databases.find_used_token(token).await;
+        let device = DeviceDigest::of(auth);
+        let found = found?.filter(|record| {
+            let holder = record.state.holder.as_ref();
+            holder.is_some_and(|holder| holder.device == device)
+        });
+        if found.is_none() {
+            // Concurrent guesses may have reached the limit already.
+            let _ = self.token_guesses.take(network, &self.runtime.metrics);
+        }
+        Ok(found)
+    }
+}
+
+impl Presented {
+    /// Fails if the token is revoked or another session still uses it.
+    pub(super) async fn check(&self, accounts: &Accounts) -> Result<(), Error> {
+        if self.is_revoked {
+            return Err(Error::WrongToken);
+        }
+        let Some(holder) = &self.previous else {
+            return Ok(());
+        };
+        // After a change of network the old connection looks open until its client fails to respond to a ping.
+        let mut probe_ms = match clock::wall_ms() - holder.since_ms {
+            ..PROBE_AGE_MIN_MS => 0,
+            _ => accounts.runtime.config.sessions.login_probe_timeout_millis,
+        };
+        let deadline = Instant::now() + HOLDER_WAIT;
+        while Box::pin(is_open(accounts, holder, std::mem::take(&mut probe_ms))).await {
+            if Instant::now() >= deadline {
+                return Err(Error::WrongToken);
+            }
+            tokio::time::sleep(HOLDER_POLL).await;
+        }
+        Ok(())
+    }
+
+    /// Makes the session of `grant` the token's holder. Of concurrent logins, one succeeds.
+    pub(super) async fn claim(
+        &self,
+        runtime: &Runtime,
+        auth: &TimAuth,
+        grant: &Grant,
+        stamp: SecurityStamp,
+    ) -> Result<(), Error> {
+        if lease(runtime).is_zero() {
+            let taken = runtime.databases.take_token(self.token).await?;
+            return taken.then_some(()).ok_or(Error::WrongToken);
+        }
+        let now_ms = clock::wall_ms();
+        let previous = self.previous.as_ref();
+        let holder = Holder {
+            node: runtime.name.clone(),
+            session: grant.session(),
+            device: DeviceDigest::of(auth),
+            since_ms: now_ms,
+            first_used_ms: previous.map_or(now_ms, |previous| previous.first_used_ms),
+        };
+        let take_over = |row: &mut TokenRow| {
+            let is_available = row.used == previous.is_some() && row.expires_ms > now_ms;
+            let unchanged =
+                TokenRecord::decode(&row.owner).filter(|record| record.state.holder.as_ref() == previous);
+            let Some(mut record) = unchanged.filter(|_| is_available) else {
+                return false;
+            };
+            record.state.stamp = Some(stamp);
+            record.state.holder = Some(holder.clone());
+            *row = TokenRow {
+                owner: record.encode(),
+                expires_ms: lease_end_ms(runtime, &holder),
+                used: true,
+            };
+            true
+        };
+        // Before the write, so that a login that reads the new holder finds it open.
+        grant.set_token(TokenUse::Claiming);
+        let tokens = [self.token];
+        let rows = runtime.databases.change_tokens(&tokens, &take_over).await;
+        let row = rows?.pop().flatten();
+        if row.as_ref().and_then(holder_session) != Some(grant.session()) {
+            return Err(Error::WrongToken);
+        }
+        grant.set_token(TokenUse::Held(self.token));
+        Ok(())
+    }
+}
+
+/// Returns whether the holder's node reports it as open. With `probe_ms`, its client must respond in that time or is disconnected.
+async fn is_open(accounts: &Accounts, holder: &Holder, probe_ms: u32) -> bool {
+    let session = holder.session;
+    if holder.node == accounts.runtime.name {
+        return accounts.runtime.sessions.is_there(session, u64::from(probe_ms))
+            || accounts.grants.holds_token(session);
+    }
+    let sessions = [session];
+    let query = accounts
+        .runtime
+        .peers
+        .gone_sessions(&holder.node, &sessions, probe_ms);
+    matches!(tokio::time::timeout(NODE_TIMEOUT, query).await, Ok(Some(gone)) if gone.is_empty())
+}
+
+fn holder_session(row: &TokenRow) -> Option<SessionId> {
+    TokenRecord::decode(&row.owner)?.session()
+}
+
+fn lease(runtime: &Runtime) -> Duration {
+    Duration::from_secs(runtime.config.sessions.token_resume_seconds)
+}
+
+/// Returns when a lease that starts now ends, in Unix milliseconds.
+fn lease_end_ms(runtime: &Runtime, holder: &Holder) -> i64 {
+    let after = |start_ms: i64, seconds: u64| start_ms.saturating_add_unsigned(seconds * 1_000);
+    let sessions = &runtime.config.sessions;
+    after(clock::wall_ms(), sessions.token_resume_seconds)
+        .min(after(holder.first_used_ms, sessions.token_resume_max_age_seconds))
+}
+
+/// Renews the leases of open sessions and ends those of logged-out ones, until the process ends.
+pub async fn maintain_leases(accounts: Arc<Accounts>) {
+    if lease(&accounts.runtime).is_zero() {
+        return std::future::pending().await;
+    }
+    futures::future::join(
+        Box::pin(renew_leases(&accounts)),
+        Box::pin(release_leases(&accounts)),
+    )
+    .await;
+}
+
+async fn renew_leases(accounts: &Accounts) {
+    let mut interval = tokio::time::interval(lease(&accounts.runtime) / RENEWALS_PER_LEASE);
+    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let renew = |record: TokenRecord, row: &mut TokenRow| {
+        let end_ms = record
+            .state
+            .holder
+            .map_or(0, |holder| lease_end_ms(&accounts.runtime, &holder));
+        std::mem::replace(&mut row.expires_ms, end_ms) != end_ms
+    };
+    loop {
+        interval.tick().await;
+        for batch in batches(accounts.grants.held_tokens()) {
+            let Some(rows) = Box::pin(change_leases(&accounts.runtime, &batch, &renew)).await else {
+                continue;
+            };
+            for ((_, session), row) in batch.iter().zip(rows) {
+                // Another session took the token over while this node was unreachable.
+                if row.is_some_and(|row| holder_session(&row) != Some(*session)) {
+                    let _ = accounts.runtime.sessions.post(*session, Input::LogOut);
+                }
+            }
+        }
+    }
+}
+
+async fn release_leases(accounts: &Accounts) {
+    let grants = &accounts.grants;
+    // Without a holder, a renewal that is in progress cannot revive the lease.
+    let release = |mut record: TokenRecord, row: &mut TokenRow| {
+        record.state.holder = None;
+        row.owner = record.encode();
+        row.expires_ms = 0;
+        true
+    };
+    loop {
+        let pending = grants.pending_releases(lease(&accounts.runtime));
+        if pending.is_empty() {
+            grants.released.notified().await;
+        }
+        let mut has_failed = false;
+        for batch in batches(pending) {
+            match Box::pin(change_leases(&accounts.runtime, &batch, &release)).await {
+                Some(_) => batch
+                    .iter()
+                    .for_each(|(_, session)| grants.finish_release(*session)),
+                None => has_failed = true,
+            }
+        }
+        if has_failed {
+            tokio::time::sleep(RELEASE_RETRY).await;
+        }
+    }
+}
+
+/// Splits leases into batches in slot order, so that a batch rarely spans databases.
+fn batches(mut leases: Vec<(LoginToken, SessionId)>) -> Vec<Vec<(LoginToken, SessionId)>> {
+    leases.sort_by_cached_key(|(token, _)| tim_core::placement::slot(&token.number().to_be_bytes()));
+    leases.chunks(LEASE_BATCH).map(<[_]>::to_vec).collect()
+}
+
+/// Applies `change` to each token whose holder is still the session listed with it. Returns the rows afterwards, or `None` if a
+/// database failed.
+async fn change_leases(
+    runtime: &Runtime,
+    leases: &[(LoginToken, SessionId)],
+    change: &(dyn Fn(TokenRecord, &mut TokenRow) -> bool + Send + Sync),
+) -> Option<Vec<Option<TokenRow>>> {
+    let tokens: Vec<LoginToken> = leases.iter().map(|(token, _)| *token).collect();
+    let if_held = |row: &mut TokenRow| {
+        let is_held = |record: &TokenRecord| {
+            leases
+                .iter()
+                .any(|(_, session)| record.session() == Some(*session))
+        };
+        TokenRecord::decode(&row.owner)
+            .filter(is_held)
+            .is_some_and(|record| change(record, row))
+    };
+    let rows = runtime.databases.change_tokens(&tokens, &if_held).await;
+    rows.inspect_err(|report| tracing::debug!(%report, "the update of token leases is postponed"))
+        .ok()
+}

@@ -1,0 +1,153 @@
+//! Whose name and password these are.
+
+use super::passwords::Stored;
+use super::users::Found;
+use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, imported, parameters, remembered};
+use crate::error::Error;
+use tim_core::id::AccountId;
+use tim_node_runtime::Runtime;
+use tim_store::{Account, SecurityStamp};
+use tim_wire::TimAuth;
+
+/// An authenticated account.
+#[derive(Debug)]
+pub struct Verified {
+    pub account: AccountId,
+    /// The stamp that was read together with the password hash, so that a password change during the check revokes the result.
+    /// `None` if no password of this cluster was checked; the current stamp applies then.
+    pub stamp: Option<SecurityStamp>,
+}
+
+impl From<AccountId> for Verified {
+    fn from(account: AccountId) -> Self {
+        Self { account, stamp: None }
+    }
+}
+
+impl Accounts {
+    /// Whether a password fits a stored form; without one it takes as long and says no.
+    pub async fn fits(&self, asker: Asker, password: String, stored: Option<String>) -> Result<bool, Error> {
+        if password.len() > CREDENTIAL_BYTES_MAX {
+            return Ok(false);
+        }
+        let stored = stored.map(Stored::from);
+        Ok(self.workers.verify(asker, password, stored).await?)
+    }
+
+    /// Whose name and password these are, wherever the users are; nobody's takes as long. Who is shown logins is asked first.
+    pub async fn verify(&self, auth: &TimAuth, asker: Asker) -> Result<Option<Verified>, Error> {
+        if !self.callback_agrees(auth, asker).await? {
+            return Ok(None);
+        }
+        if self.users.are_elsewhere() {
+            let account = Box::pin(self.verify_elsewhere(auth, asker)).await?;
+            return Ok(account.map(Verified::from));
+        }
+        let (id, password) = credentials(&self.runtime, auth)?;
+        let found = self.runtime.databases.find_account(&id).await?;
+        let stamp = found.as_ref().map(Account::security_stamp);
+        let stored = found.map(|account| account.password_hash);
+        // Of nobody's password as well: who is there must not be seen by the time it takes.
+        let tag = self
+            .remembered
+            .tag(&id, stored.as_deref().unwrap_or_default(), password);
+        // Who is remembered here gets in though its address has guessed too often: many clients may have one. Other nodes are asked
+        // for nobody who has: that would be cheaper than a hash.
+        let within_limit = self.may_guess(asker);
+        let is_tried = within_limit.is_ok() || self.remembered.may_be_tried(&id);
+        if is_tried && self.remembered.knows(&id, &tag) {
+            self.runtime.metrics.password_checked("node");
+            return Ok(Some(Verified { account: id, stamp }));
+        }
+        within_limit?;
+        if Box::pin(remembered::knows(self, &id, tag)).await && stored.is_some() {
+            self.runtime.metrics.password_checked("owners");
+            return Ok(Some(Verified { account: id, stamp }));
+        }
+        self.runtime.metrics.password_checked("hash");
+        let domain = auth.domain.as_deref().unwrap_or_default();
+        let found = stored.clone().map(|text| {
+            let before = imported::before_password(&self.runtime, &id, domain, &text);
+            Stored::of(text, || before)
+        });
+        if !self.workers.verify(asker, password.to_owned(), found).await? {
+            self.guessed_wrong(asker);
+            return Ok(None);
+        }
+        if let Some(stored) = stored {
+            let stored = imported::renewed(self, &id, stored, (asker, password)).await;
+            remembered::tell(self, &id, self.remembered.tag(&id, &stored, password));
+        }
+        Ok(Some(Verified { account: id, stamp }))
+    }
+
+    /// Whose name and password these are, where others know that.
+    async fn verify_elsewhere(&self, auth: &TimAuth, asker: Asker) -> Result<Option<AccountId>, Error> {
+        self.may_guess(asker)?;
+        let password = auth.pwd.as_deref().unwrap_or_default();
+        let id = match self.users.find(self, auth).await.transpose()? {
+            Some(Found::Account(id)) => Some(id),
+            Some(Found::Stored(id, stored)) => {
+                let fits = self.fits_elsewhere(&id, stored, (asker, password)).await?;
+                fits.then_some(id)
+            }
+            Some(Found::Nobody) | None => None,
+        };
+        let Some(id) = id else {
+            self.guessed_wrong(asker);
+            return Ok(None);
+        };
+        Ok(self.ensure(&id).await?.then_some(id))
+    }
+
+    /// Whether a password fits the form that others have stored.
+    async fn fits_elsewhere(
+        &self,
+        id: &AccountId,
+        stored: String,
+        (asker, password): (Asker, &str),
+    ) -> Result<bool, Error> {
+        let tag = self.remembered.tag(id, &stored, password);
+        if self.remembered.knows(id, &tag) {
+            self.runtime.metrics.password_checked("node");
+            return Ok(true);
+        }
+        if Box::pin(remembered::knows(self, id, tag)).await {
+            self.runtime.metrics.password_checked("owners");
+            return Ok(true);
+        }
+        self.runtime.metrics.password_checked("hash");
+        let fits = self.fits(asker, password.to_owned(), Some(stored)).await?;
+        if fits {
+            remembered::tell(self, id, tag);
+        }
+        Ok(fits)
+    }
+}
+
+/// Account id and password of a request that has both.
+pub(super) fn credentials<'a>(runtime: &Runtime, auth: &'a TimAuth) -> Result<(AccountId, &'a str), Error> {
+    let text = |field: &'a Option<String>| field.as_deref().unwrap_or_default();
+    let (name, password, domain) = (text(&auth.name), text(&auth.pwd), text(&auth.domain));
+    for (field, value) in [("auth.name", name), ("auth.pwd", password)] {
+        if value.is_empty() || value.len() > CREDENTIAL_BYTES_MAX {
+            return Err(parameters(&format!(
+                "{field}: {} bytes; must be 1 to {CREDENTIAL_BYTES_MAX}",
+                value.len()
+            )));
+        }
+    }
+    if domain.len() > CREDENTIAL_BYTES_MAX {
+        return Err(parameters(&format!(
+            "auth.domain: longer than {CREDENTIAL_BYTES_MAX} bytes"
+        )));
+    }
+    let id = runtime.ids.account_id(name, domain);
+    let valid = runtime.ids.is_valid(&id);
+    match AccountId::new(id) {
+        Ok(id) if valid => Ok((id, password)),
+        _ => Err(parameters(
+            "auth.name: used as the account ID, so it must be 1 to 64 bytes without '|' or byte 131",
+        )),
+    }
+}

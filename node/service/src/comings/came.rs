@@ -1,0 +1,113 @@
+//! Reports accounts that come online.
+
+use super::{ANSWER_LIMIT, Came, Comings, record};
+use parking_lot::Mutex;
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::backlog::Backlog;
+use tim_core::id::AccountId;
+use tim_node_runtime::random;
+use tokio::sync::Notify;
+
+/// Most logins that one transaction is about.
+const AT_ONCE: usize = 200;
+/// First wait after a database did not take events; doubles up to the longest.
+const RETRY_MIN: Duration = Duration::from_millis(200);
+const RETRY_MAX: Duration = Duration::from_secs(30);
+
+/// Logins that have not been reported yet.
+#[derive(Debug)]
+pub(super) struct Logins {
+    pub(super) queue: Mutex<Backlog<Came>>,
+    pub(super) added: Notify,
+}
+
+/// Accounts whose event a database did not store. Only those with a session on this node are kept.
+#[derive(Default)]
+struct Unrecorded {
+    accounts: Mutex<HashSet<AccountId>>,
+    added: Notify,
+}
+
+pub(super) async fn tell(comings: Arc<Comings>) {
+    let unrecorded = Unrecorded::default();
+    tokio::join!(report(&comings, &unrecorded), record_later(&comings, &unrecorded));
+}
+
+async fn report(comings: &Comings, unrecorded: &Unrecorded) {
+    let logins = &comings.logins;
+    loop {
+        let batch = logins.queue.lock().take(AT_ONCE);
+        if batch.is_empty() {
+            logins.added.notified().await;
+            continue;
+        }
+        if comings.service.online_news.is_watched() {
+            tell_watchers(comings, &batch).await;
+        }
+        let mut accounts: Vec<AccountId> = batch.into_iter().map(|came| came.account).collect();
+        accounts.sort_unstable();
+        accounts.dedup();
+        unrecorded.add(comings, Box::pin(record(comings, accounts, true)).await);
+        // Nothing above waits if only watchers are notified.
+        tokio::task::yield_now().await;
+    }
+}
+
+impl Unrecorded {
+    fn add(&self, comings: &Comings, failed: Vec<AccountId>) {
+        if failed.is_empty() {
+            return;
+        }
+        let mut accounts = self.accounts.lock();
+        accounts.extend(failed);
+        if accounts.len() > 2 * comings.runtime.sessions.count() + AT_ONCE {
+            accounts.retain(|account| has_session(comings, account));
+        }
+        self.added.notify_one();
+    }
+}
+
+fn has_session(comings: &Comings, account: &AccountId) -> bool {
+    !comings.runtime.local_accounts.sessions_of(account).is_empty()
+}
+
+/// Retries as long as an account is online: afterwards there is nothing to report.
+async fn record_later(comings: &Comings, unrecorded: &Unrecorded) {
+    let mut wait = RETRY_MIN;
+    loop {
+        let is_empty = unrecorded.accounts.lock().is_empty();
+        if is_empty {
+            wait = RETRY_MIN;
+            unrecorded.added.notified().await;
+        }
+        let millis = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
+        tokio::time::sleep(Duration::from_millis(random::jittered_ms(millis))).await;
+        wait = (wait * 2).min(RETRY_MAX);
+        let accounts = Vec::from_iter(std::mem::take(&mut *unrecorded.accounts.lock()));
+        for chunk in accounts.chunks(AT_ONCE) {
+            let online = chunk.iter().filter(|account| has_session(comings, account));
+            let online: Vec<AccountId> = online.cloned().collect();
+            unrecorded.add(comings, Box::pin(record(comings, online, true)).await);
+        }
+    }
+}
+
+/// An account that had a session before is no news.
+async fn tell_watchers(comings: &Comings, batch: &[Came]) {
+    let accounts = batch.iter().map(|came| came.account.clone()).collect();
+    let found = tokio::time::timeout(ANSWER_LIMIT, comings.runtime.look_up_all(accounts)).await;
+    // Who cannot be asked about is told: once too often is better than never.
+    let found = found.unwrap_or_default();
+    for came in batch {
+        let sessions = found.iter().filter(|(account, _)| *account == came.account);
+        let mut sessions = sessions.flat_map(|(_, sessions)| sessions);
+        let was_there = came
+            .login
+            .is_some_and(|own| sessions.any(|entry| (entry.logged_in_ms, entry.session) < own));
+        if !was_there {
+            comings.service.online_news.tell(&came.account, true);
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Accounts that come and go: told to others outside, to administrators who watch, and to friends.
+//!
+//! That an account comes is noticed by the node where it logs in. That it has gone is noticed by the owners of its
+//! presence shard, whichever node dies: they have everybody told until that is done. Where they die as well, whom the
+//! outboxes still hold for online is looked for ([`forgotten`]).
+
+mod came;
+mod forgotten;
+mod gone;
+
+use crate::service::Service;
+use crate::webhooks::Webhooks;
+use parking_lot::Mutex;
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::backlog::Backlog;
+use tim_core::id::{AccountId, SessionId};
+use tim_core::presence::{Departure, Registration};
+use tim_node_runtime::engine::Departures;
+use tim_node_runtime::{Runtime, clock};
+use tim_store::Recipient;
+use tokio::sync::{Notify, mpsc};
+
+/// How long it may take to find out where accounts are.
+const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+/// Smallest limit of the login queue.
+const LOGINS_MIN: usize = 10_000;
+
+/// An account has a session.
+#[derive(Debug)]
+struct Came {
+    account: AccountId,
+    /// When the session logged in, and which it is: of several that came together the first is news. Nothing where it is news
+    /// whoever else is there: the account was told to be gone.
+    login: Option<(u64, SessionId)>,
+}
+
+/// Takes what others notice.
+#[derive(Debug)]
+pub struct Comings {
+    runtime: Arc<Runtime>,
+    service: Arc<Service>,
+    webhooks: Arc<Webhooks>,
+    logins: came::Logins,
+    gone: mpsc::UnboundedSender<Departure>,
+    /// Accounts that wait to be told as gone: the owners say it again.
+    waiting: Mutex<HashSet<AccountId>>,
+}
+
+/// The receiving end, until it is started. It holds at most one departure per account.
+#[derive(Debug)]
+pub struct Inputs {
+    gone: mpsc::UnboundedReceiver<Departure>,
+}
+
+/// Both ends.
+pub fn channel(service: &Arc<Service>, webhooks: &Arc<Webhooks>) -> (Arc<Comings>, Inputs) {
+    let limits = &service.runtime.config.limits;
+    let (gone, going) = mpsc::unbounded_channel();
+    // The login of every open session fits, even after a quarter of the queue was freed.
+    let logins = came::Logins {
+        queue: Mutex::new(Backlog::new(
+            (2 * limits.connections_max as usize).max(LOGINS_MIN),
+        )),
+        added: Notify::new(),
+    };
+    let comings = Comings {
+        runtime: Arc::clone(&service.runtime),
+        service: Arc::clone(service),
+        webhooks: Arc::clone(webhooks),
+        logins,
+        gone,
+        waiting: Mutex::default(),
+    };
+    (Arc::new(comings), Inputs { gone: going })
+}
+
+/// Tells, until the process ends.
+pub async fn run(comings: Arc<Comings>, inputs: Inputs) {
+    tokio::join!(
+        came::tell(Arc::clone(&comings)),
+        gone::tell(Arc::clone(&comings), inputs.gone),
+        forgotten::look(comings),
+    );
+}
+
+impl Comings {
+    /// A session has logged in.
+    pub fn logged_in(&self, account: &AccountId, login: (u64, SessionId)) {
+        if self.webhooks.tells_presence() || self.service.online_news.is_watched() {
+            let is_open = |came: &Came| {
+                came.login
+                    .is_none_or(|(_, session)| self.runtime.sessions.contains(session))
+            };
+            self.enqueue(account.clone(), Some(login), is_open);
+        }
+    }
+
+    fn has_come(&self, account: AccountId) {
+        self.enqueue(account, None, |_| true);
+    }
+
+    fn enqueue(
+        &self,
+        account: AccountId,
+        login: Option<(u64, SessionId)>,
+        is_current: impl Fn(&Came) -> bool,
+    ) {
+        let dropped = self.logins.queue.lock().push(Came { account, login }, is_current);
+        self.logins.added.notify_one();
+        if dropped > 0 {
+            tracing::warn!(
+                dropped,
+                "the login event queue is full; events were dropped, first those of closed sessions"
+            );
+        }
+    }
+
+    /// Returns the length and the limit of the login queue.
+    pub fn login_queue(&self) -> (u64, u64) {
+        let (length, limit) = self.logins.queue.lock().usage();
+        (length as u64, limit as u64)
+    }
+}
+
+impl Departures for Comings {
+    fn back(&self, sessions: Vec<Registration>) {
+        for session in sessions {
+            self.has_come(session.account);
+        }
+    }
+
+    fn gone(&self, departures: Vec<Departure>) {
+        let mut waiting = self.waiting.lock();
+        for departure in departures {
+            if waiting.insert(departure.account.clone()) {
+                let _ = self.gone.send(departure);
+            }
+        }
+    }
+}
+
+/// Leaves an event for each account of which others outside do not know it yet; those for which that failed.
+async fn record(comings: &Comings, accounts: Vec<AccountId>, online: bool) -> Vec<AccountId> {
+    if !comings.webhooks.tells_presence() {
+        return Vec::new();
+    }
+    let to: &[Recipient] = &comings.webhooks.told_of_presence(online);
+    let at_ns = clock::wall_ns();
+    // A database that does not answer keeps nobody of another one waiting.
+    let parts = comings.runtime.databases.by_database(accounts).into_iter();
+    let parts = parts.map(|accounts| async move {
+        let put = comings
+            .runtime
+            .databases
+            .put_presence_events(&accounts, online, to, at_ns);
+        match put.await {
+            Ok(_) => Vec::new(),
+            Err(_) => accounts,
+        }
+    });
+    futures::future::join_all(parts).await.concat()
+}

@@ -1,0 +1,94 @@
+//! An authorised entry, ready for its conversation's home.
+
+use crate::command::Body;
+use crate::error::Error;
+use crate::principal::Principal;
+use bytes::Bytes;
+use tim_core::conversation::{Operation, RoomOperation, Submission};
+use tim_core::id::{AccountId, ContentHash, ConversationId, RoomId};
+use tim_core::placement;
+use tim_node_runtime::random;
+use tim_node_runtime::session::Envelope;
+use tim_wire::Tid;
+
+/// A submission, and the room that it is for.
+#[derive(Debug)]
+pub struct Draft {
+    pub submission: Submission,
+    pub room: Option<RoomId>,
+}
+
+impl Draft {
+    pub(crate) fn new(
+        from: &Principal,
+        (conversation, peer): (ConversationId, AccountId),
+        operation: Operation,
+        (body, content_hash): (Bytes, ContentHash),
+    ) -> Self {
+        let submission = Submission {
+            key: random::message_key(),
+            conversation,
+            sender: from.account.clone(),
+            peer,
+            sender_class: from.class,
+            operation,
+            client_id: None,
+            content_hash,
+            attempt: 1,
+            vouched: false,
+            body,
+        };
+        Self {
+            submission,
+            room: None,
+        }
+    }
+
+    /// A message or notice between two accounts.
+    pub(crate) fn direct(from: &Principal, to: AccountId, operation: Operation, body: Body) -> Self {
+        let client_id = body.client_id();
+        let sealed = Envelope::seal(
+            *body.0,
+            &from.address,
+            Some(address(from, &to)),
+            operation.target(),
+        );
+        let conversation = placement::direct_conversation(&from.account, &to);
+        Self::new(from, (conversation, to), operation, sealed).with_client_id(client_id)
+    }
+
+    /// An entry in a room that concerns `target`.
+    pub(crate) fn in_room(
+        from: &Principal,
+        (room, target): (RoomId, AccountId),
+        operation: RoomOperation,
+        sealed: (Bytes, ContentHash),
+    ) -> Self {
+        let conversation = placement::room_conversation(&room);
+        Self {
+            room: Some(room),
+            ..Self::new(from, (conversation, target), Operation::Room(operation), sealed)
+        }
+    }
+
+    pub(crate) fn with_client_id(mut self, client_id: Option<i64>) -> Self {
+        self.submission.client_id = client_id;
+        self
+    }
+
+    /// Rejects an oversized body before it can fail a group commit.
+    pub fn check_size(&self) -> Result<(), Error> {
+        match self.submission.body.len() {
+            ..=tim_store::MAX_BODY_BYTES => Ok(()),
+            bytes => Err(Error::TooLarge { bytes }),
+        }
+    }
+}
+
+/// The recipient's address. It takes the sender's domain, as in upstream tim.
+pub(crate) fn address(from: &Principal, to: &AccountId) -> Tid {
+    Tid {
+        domain: from.address.domain.clone(),
+        ..Tid::of(to.as_str())
+    }
+}

@@ -1,0 +1,123 @@
+//! Why a use case fails.
+
+mod reasons;
+
+pub use reasons::Explanation;
+
+use tim_catalogue::{Cause, Report, node, protocol, storage};
+use tim_core::conversation::{Operation, Refusal, RoomOperation};
+
+/// A configured limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Limit {
+    pub key: &'static str,
+    pub value: u32,
+}
+
+/// The error of every use case. It displays as a detail for the user, without a code.
+#[derive(Debug, Clone, PartialEq, thiserror::Error)]
+pub enum Error {
+    /// A field is invalid: `path: problem`.
+    #[error("{0}")]
+    Invalid(String),
+    /// A field holds an ID that no account or room of this cluster can have: `path: problem`.
+    #[error("{0}")]
+    InvalidId(String),
+    #[error("message.roomTid: missing; required for room messages")]
+    RoomNotNamed,
+    /// A rule of the conversation forbids the operation.
+    #[error(transparent)]
+    Rule(#[from] Refusal),
+    /// With the membership or profile operation that was attempted, if any.
+    #[error("no room has this ID")]
+    NoSuchRoom(Option<RoomOperation>),
+    #[error("no account has this ID")]
+    NoSuchAccount,
+    #[error("the name is taken")]
+    AccountExists,
+    #[error("wrong name or password")]
+    WrongPassword,
+    #[error("wrong token")]
+    WrongToken,
+    #[error("the login callback rejected the login")]
+    RejectedByCallback,
+    #[error("the stored password hash is damaged")]
+    DamagedCredential,
+    #[error("the external user database does not allow messages between these accounts")]
+    DeniedByPolicy,
+    #[error("this data is managed in the external user database (accounts.database)")]
+    ManagedExternally,
+    #[error("registration is disabled because users come from a JWT issuer (accounts.jwt.issuer)")]
+    RegistrationDisabled,
+    #[error("accounts cannot be registered or changed because accounts.users is \"anyone\"")]
+    NoLocalAccounts,
+    #[error("the account is blocked until {} (Unix seconds)", .until_ms / 1_000)]
+    Banned { until_ms: i64 },
+    #[error(
+        "the message is {bytes} bytes; the storage limit is {}",
+        tim_store::MAX_BODY_BYTES
+    )]
+    TooLarge { bytes: usize },
+    #[error("{} is {}; try again in {wait_ms} ms", .limit.key, .limit.value)]
+    RateLimited { limit: Limit, wait_ms: u64 },
+    #[error("{} is {}, and the account has just logged in; try again in {wait_ms} ms", .limit.key, .limit.value)]
+    TooManyDevices { limit: Limit, wait_ms: u64 },
+    /// Holds only the cause, because the full report names hosts and database users.
+    #[error("{}", .0.what)]
+    Database(&'static Cause),
+    /// The node or an external system cannot serve the request now.
+    #[error("{1}")]
+    Unavailable(&'static Cause, String),
+}
+
+impl From<Report> for Error {
+    fn from(report: Report) -> Self {
+        Self::Database(report.cause())
+    }
+}
+
+impl Error {
+    pub fn overloaded(detail: &str) -> Self {
+        Self::Unavailable(&node::OVERLOADED, detail.to_owned())
+    }
+
+    /// A home's refusal of an operation.
+    pub fn rejected(operation: Operation, refusal: Refusal) -> Self {
+        match (operation, refusal) {
+            (Operation::Room(operation), Refusal::NoSuchRoom) => Self::NoSuchRoom(Some(operation)),
+            _ => Self::Rule(refusal),
+        }
+    }
+
+    /// Whether a retry may succeed without any change.
+    pub fn is_temporary(&self) -> bool {
+        matches!(
+            self,
+            Self::Database(_) | Self::Unavailable(..) | Self::RateLimited { .. }
+        )
+    }
+
+    /// The catalogue entry. Failed logins have none, so that they reveal nothing about the account.
+    pub fn cause(&self) -> Option<&'static Cause> {
+        Some(match self {
+            Self::Invalid(_) | Self::InvalidId(_) | Self::RoomNotNamed => &protocol::INVALID_FIELD,
+            Self::Banned { .. } => &protocol::ACCOUNT_BLOCKED,
+            Self::TooLarge { .. } => &storage::TOO_LARGE,
+            Self::RateLimited { .. } => &protocol::TOO_FAST,
+            Self::TooManyDevices { .. } => &protocol::TOO_MANY_DEVICES,
+            Self::Database(cause) | Self::Unavailable(cause, _) => cause,
+            _ => self.explanation()?.cause,
+        })
+    }
+
+    /// The value of the `error.type` attribute in telemetry.
+    pub fn name(&self) -> &'static str {
+        match (self, self.explanation()) {
+            (_, Some(explanation)) => explanation.name,
+            (Self::WrongToken, _) => "wrong_token",
+            (Self::RejectedByCallback, _) => "refused_by_callback",
+            (Self::DamagedCredential, _) => "damaged_credential",
+            _ => self.cause().map_or("wrong_password", |cause| cause.name),
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Explains why a well-formed request is refused, and what would help.
+
+use super::Error;
+use tim_catalogue::{Cause, protocol};
+use tim_core::conversation::Refusal;
+
+/// A violated rule or a missing object.
+#[derive(Debug, Clone, Copy)]
+pub struct Explanation {
+    pub cause: &'static Cause,
+    pub(super) name: &'static str,
+    pub what: &'static str,
+    /// For client developers; the numbers are those of tim's commands and fields.
+    pub remedy: &'static str,
+}
+
+fn rule(name: &'static str, what: &'static str, remedy: &'static str) -> Explanation {
+    Explanation {
+        cause: &protocol::REFUSED_BY_A_RULE,
+        name,
+        what,
+        remedy,
+    }
+}
+
+fn object(name: &'static str, what: &'static str, remedy: &'static str) -> Explanation {
+    Explanation {
+        cause: &protocol::NO_SUCH_OBJECT,
+        ..rule(name, what, remedy)
+    }
+}
+
+impl Error {
+    pub fn explanation(&self) -> Option<Explanation> {
+        Some(match self {
+            Self::Rule(refusal) => of_conversation(*refusal),
+            Self::NoSuchRoom(_) => of_conversation(Refusal::NoSuchRoom),
+            Self::DeniedByPolicy => rule(
+                "strangers_elsewhere",
+                "the external user database does not allow messages between these accounts",
+                "grant permission in that database; see accounts.database.may_message",
+            ),
+            Self::ManagedExternally => rule(
+                "users_are_elsewhere",
+                "this data is managed in the external user database (accounts.database)",
+                "make the change in that database",
+            ),
+            Self::RegistrationDisabled => rule(
+                "users_have_an_issuer",
+                "registration is disabled because users come from a JWT issuer (accounts.jwt.issuer)",
+                "log in with a token from the issuer, or ask an administrator to set accounts.jwt.allow_registration",
+            ),
+            Self::NoLocalAccounts => rule(
+                "no_accounts_here",
+                "accounts cannot be registered or changed because accounts.users is \"anyone\"",
+                "log in with any name, without a password",
+            ),
+            Self::NoSuchAccount => object(
+                "no_such_account",
+                "no account has this ID",
+                "use the account ID, n in the registration or login response",
+            ),
+            Self::AccountExists => object(
+                "account_exists",
+                "the name is taken",
+                "log in with its password, or register another name",
+            ),
+            _ => return None,
+        })
+    }
+}
+
+#[expect(clippy::too_many_lines, reason = "a table of texts")]
+fn of_conversation(refusal: Refusal) -> Explanation {
+    match refusal {
+        Refusal::OwnAccount => rule(
+            "own_account",
+            "an account cannot target itself",
+            "specify another account; your own ID is n in the login response",
+        ),
+        Refusal::NotFriends => rule(
+            "not_friends",
+            "the accounts are not friends",
+            "both accounts must add each other first: command 41 with rtype 4",
+        ),
+        Refusal::AlreadyFriends => rule(
+            "already_friends",
+            "the accounts are already friends",
+            "no action is needed",
+        ),
+        Refusal::NotRelated => rule(
+            "not_related",
+            "the accounts have no relationship to remove",
+            "no action is needed",
+        ),
+        Refusal::Blocked => rule(
+            "blocked",
+            "blocked by the other account or the room",
+            "ask the other side to remove the block: command 41 with rtype 6 for an account, or rtype 12 (add member) for a room",
+        ),
+        Refusal::NoSuchMessage => object(
+            "no_such_message",
+            "the message does not exist in this conversation or was deleted",
+            "identify the message by its mid",
+        ),
+        Refusal::NotTheirs => object(
+            "not_theirs",
+            "the account is not allowed to erase this message",
+            "the sender can revoke it with command 92; the recipient can burn it with command 93",
+        ),
+        Refusal::NotAMember => rule(
+            "not_a_member",
+            "the account is not in the room",
+            "join it first: command 41 with rtype 9",
+        ),
+        Refusal::NotAllowed => rule(
+            "not_allowed",
+            "the account's role or the room's state does not allow this operation",
+            "ask a manager or the founder; command 42 with ntype 5 lists them. A founder must \
+             transfer ownership before leaving, and can cancel a room only as its last member",
+        ),
+        Refusal::AlreadyMember => rule(
+            "already_member",
+            "the account is already in the room",
+            "no action is needed",
+        ),
+        Refusal::AlreadyApplied => rule(
+            "already_applied",
+            "the account sent the same join request less than a minute ago",
+            "wait for a decision, or repeat the request after a minute to notify the founder and managers again",
+        ),
+        Refusal::Cancelled => rule(
+            "cancelled",
+            "the room was cancelled",
+            "create a new room: command 41 with rtype 8",
+        ),
+        Refusal::NothingPending => rule(
+            "nothing_pending",
+            "the account has no pending join request or is not in the room",
+            "list the members: command 41 with rtype 3",
+        ),
+        Refusal::OtherwiseRelated => rule(
+            "otherwise_related",
+            "the account has no pending join request; it already has another status in the room",
+            "list the members (command 41 with rtype 3) or the banned accounts (rtype 20)",
+        ),
+        Refusal::RoomFull => rule(
+            "room_full",
+            "the room is full (limits.room_members_max)",
+            "retry after a member leaves",
+        ),
+        Refusal::BannedFromPrivate => rule(
+            "banned_from_private",
+            "the account is banned from the room",
+            "ask a manager or the founder to add the account again: command 41 with rtype 12",
+        ),
+        Refusal::Malformed => rule(
+            "malformed",
+            "the new founder or a manager is not a member, or there are too many managers",
+            "specify only members, and at most 256 managers",
+        ),
+        Refusal::NoSuchRoom => object(
+            "no_such_room",
+            "no room has this ID",
+            "use the room ID, n in the response to command 41 with rtype 8",
+        ),
+    }
+}

@@ -1,0 +1,102 @@
+//! Reads stored messages: history, and what has not been delivered yet.
+
+use crate::error::Error;
+use crate::principal::Principal;
+use crate::service::Service;
+use std::collections::HashSet;
+use std::sync::Arc;
+use tim_core::conversation::{Entry, Refusal};
+use tim_core::id::{AccountId, RoomId, Seq};
+use tim_core::placement;
+use tim_node_runtime::databases::Waiting;
+
+/// Maximum messages in one page.
+const PAGE_MESSAGES_MAX: u32 = 100;
+/// Maximum undelivered messages read from one conversation.
+const WAITING_MAX: u32 = 1_000;
+
+/// Whose history.
+#[derive(Debug)]
+pub enum Of {
+    /// Of the chat with another account.
+    Peer(AccountId),
+    /// Of a room, for its members.
+    Room(RoomId),
+    /// Of a room, for who may see everything.
+    AnyRoom(RoomId),
+}
+
+/// Which part of a history.
+#[derive(Debug, Clone, Copy)]
+pub struct Asked {
+    newest: Option<Seq>,
+    not_after_ns: Option<i64>,
+    limit: u32,
+}
+
+impl Asked {
+    /// What is not above 0 says nothing; a number counts before a time, in Unix nanoseconds.
+    pub fn new(newest: i64, not_after_ns: Option<i64>, limit: i64) -> Self {
+        let newest = u64::try_from(newest).ok().filter(|newest| *newest > 0).map(Seq);
+        Self {
+            newest,
+            not_after_ns: not_after_ns.filter(|time| *time > 0 && newest.is_none()),
+            limit: u32::try_from(limit.max(0))
+                .unwrap_or(PAGE_MESSAGES_MAX)
+                .min(PAGE_MESSAGES_MAX),
+        }
+    }
+}
+
+impl Service {
+    /// Returns a page of entries, newest first.
+    pub async fn history(&self, viewer: &AccountId, of: &Of, asked: Asked) -> Result<Vec<Entry>, Error> {
+        let conversation = match of {
+            Of::Peer(peer) => placement::direct_conversation(viewer, peer),
+            Of::Room(room) if !self.is_member(room, viewer).await? => return Err(Refusal::NotAMember.into()),
+            Of::Room(room) | Of::AnyRoom(room) => placement::room_conversation(room),
+        };
+        let databases = &self.runtime.databases;
+        Ok(databases
+            .history(&conversation, asked.newest, asked.not_after_ns, asked.limit)
+            .await?)
+    }
+
+    /// Returns the entries that the principal's device class has not confirmed, oldest first.
+    pub async fn undelivered(&self, principal: &Principal) -> Result<Vec<Arc<Entry>>, Error> {
+        let waiting = self.waiting(principal).await?.into_iter();
+        let entries = waiting.flat_map(|waiting| waiting.entries);
+        let mut entries: Vec<_> = entries
+            .filter(|entry| entry.shown_to(&principal.account))
+            .collect();
+        // The sort is stable and a conversation's timestamps never decrease, so each conversation keeps its order.
+        entries.sort_by_key(|entry| entry.timestamp_ns);
+        Ok(entries)
+    }
+
+    /// Confirms undelivered messages by ID. A cursor stops at the first message of its conversation that is not among them.
+    pub async fn confirm(&self, principal: &Principal, ids: &HashSet<i64>) -> Result<(), Error> {
+        let Principal { account, class, .. } = principal;
+        for waiting in self.waiting(principal).await? {
+            let is_confirmed =
+                |entry: &&Arc<Entry>| !entry.shown_to(account) || ids.contains(&entry.wire_id());
+            if let Some(last) = waiting.entries.iter().take_while(is_confirmed).last() {
+                let moved = (waiting.cursor, last.seq);
+                self.runtime
+                    .databases
+                    .confirm(account, *class, &waiting.conversation, moved)
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn waiting(&self, principal: &Principal) -> Result<Vec<Waiting>, Error> {
+        self.accounts.require(&principal.account).await?;
+        Ok(self
+            .runtime
+            .databases
+            .waiting(&principal.account, principal.class, WAITING_MAX)
+            .await?)
+    }
+}

@@ -1,0 +1,40 @@
+//! The use cases of a node, independent of any client protocol or connection.
+//!
+//! Adapters change conversations through [`Service::submit`], or through its two halves if they pipeline requests. Events leave the
+//! cluster through the transactional [`outbox`]. [`tim`] holds the translations that the adapters for tim's protocols share.
+
+#![allow(missing_docs, reason = "only the node's own crates use this API")]
+
+pub mod accounts;
+pub mod address_rate;
+mod audience;
+pub mod comings;
+mod command;
+mod draft;
+mod error;
+pub mod history;
+mod listing;
+mod messaging;
+pub mod online_news;
+pub mod outbox;
+mod outgoing;
+pub mod presence;
+mod principal;
+pub mod profiles;
+pub mod retention;
+mod rooms;
+mod roster;
+mod service;
+mod submit;
+pub mod tim;
+mod transient;
+pub mod webhooks;
+
+pub use command::{Body, Command, Transient};
+pub use draft::Draft;
+pub use error::{Error, Explanation, Limit};
+pub use principal::Principal;
+pub use rooms::names_another;
+pub use service::Service;
+pub use submit::{Outcome, Prepared};
+pub use transient::Relay;

@@ -1,0 +1,29 @@
+//! Adds conversations to accounts' conversation lists. A list is a superset, so it is written before the conversation is.
+
+use crate::error::Error;
+use tim_core::id::{AccountId, RoomId};
+use tim_core::placement;
+use tim_node_runtime::databases::Databases;
+use tim_store::{Listed, ListedConversation, Listing};
+
+/// Lists a direct conversation for both accounts. The sender comes first, so that a deleted sender enters nobody's list.
+pub(crate) async fn list_both(databases: &Databases, from: &AccountId, to: &AccountId) -> Result<(), Error> {
+    let conversation = placement::direct_conversation(from, to);
+    for (owner, peer) in [(from, to), (to, from)] {
+        let what = Listed::Direct(peer.clone());
+        list(databases, owner, ListedConversation { conversation, what }).await?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn list_room(databases: &Databases, owner: &AccountId, room: &RoomId) -> Result<(), Error> {
+    let (conversation, what) = (placement::room_conversation(room), Listed::Room(room.clone()));
+    list(databases, owner, ListedConversation { conversation, what }).await
+}
+
+async fn list(databases: &Databases, owner: &AccountId, listed: ListedConversation) -> Result<(), Error> {
+    match databases.list_conversation(owner, &listed).await? {
+        Listing::Listed => Ok(()),
+        Listing::Deleted => Err(Error::NoSuchAccount),
+    }
+}

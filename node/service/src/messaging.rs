@@ -1,0 +1,150 @@
+//! Stored messages: direct, to rooms, and from the system.
+
+use crate::command::Body;
+use crate::draft::Draft;
+use crate::error::Error;
+use crate::listing::list_both;
+use crate::principal::Principal;
+use crate::service::Service;
+use tim_core::authorisation::{self, Basis};
+use tim_core::conversation::{Entry, Operation, Refusal, RoomOperation};
+use tim_core::id::{AccountId, RoomId, Seq};
+use tim_core::placement;
+use tim_node_runtime::session::Envelope;
+use tim_wire::Tid;
+
+impl Service {
+    pub(crate) async fn send_direct(
+        &self,
+        from: &Principal,
+        (to, within): (AccountId, Option<RoomId>),
+        operation: Operation,
+        body: Body,
+    ) -> Result<Draft, Error> {
+        let burnt = match operation {
+            Operation::Burn(seq) if !from.is_administered => Some(seq),
+            _ => None,
+        };
+        let vouched = self.authorise(from, &to, within.as_ref(), burnt).await?;
+        let mut draft = Draft::direct(from, to, operation, body);
+        draft.submission.vouched = vouched;
+        self.if_available(draft)
+    }
+
+    /// Verifies the basis of a direct message. Returns `false` if it is friendship, which the caller must leave to the
+    /// conversation's state.
+    pub(crate) async fn authorise(
+        &self,
+        from: &Principal,
+        to: &AccountId,
+        within: Option<&RoomId>,
+        burnt: Option<Seq>,
+    ) -> Result<bool, Error> {
+        let sender = &from.account;
+        if sender == to {
+            return Err(Refusal::OwnAccount.into());
+        }
+        let request = authorisation::Request {
+            by_administrator: from.is_administered,
+            names_room: within.is_some(),
+            burns_room_message: match burnt {
+                Some(seq) => Some(Box::pin(self.was_sent_within_room(sender, to, seq)).await),
+                None => None,
+            },
+            has_policy: self.accounts.users.judge_messages(),
+        };
+        match authorisation::basis(request) {
+            Basis::Friendship => return Ok(false),
+            Basis::EarlierMessage => {}
+            Basis::Policy => Box::pin(self.accounts.may_message(sender, to)).await?,
+            Basis::SharedRoom => Box::pin(self.require_members(within, sender, to)).await?,
+            Basis::Administrator => Box::pin(self.introduce(sender, to)).await?,
+        }
+        Ok(true)
+    }
+
+    /// A database error counts as `false`: a friend's burn is retried later and must not fail here.
+    async fn was_sent_within_room(&self, from: &AccountId, to: &AccountId, seq: Seq) -> bool {
+        let conversation = placement::direct_conversation(from, to);
+        let page = self
+            .runtime
+            .databases
+            .history(&conversation, Some(seq), None, 1)
+            .await;
+        let is_match = |entry: &Entry| entry.seq == seq && Envelope::is_within_room(entry);
+        page.is_ok_and(|entries| entries.iter().any(is_match))
+    }
+
+    /// A message that has passed this check can still overtake a removal from the room.
+    async fn require_members(
+        &self,
+        room: Option<&RoomId>,
+        from: &AccountId,
+        to: &AccountId,
+    ) -> Result<(), Error> {
+        let room = room.ok_or(Refusal::NotAMember)?;
+        let exists = self.accounts.align_room(room).await?;
+        let standings = self
+            .runtime
+            .databases
+            .standings(room, &[from.clone(), to.clone()])
+            .await?;
+        if !exists || !standings.iter().all(|standing| standing.is_member()) {
+            return Err(Refusal::NotAMember.into());
+        }
+        list_both(&self.runtime.databases, from, to).await
+    }
+
+    /// Lists the conversation for two accounts. Friends have it already.
+    async fn introduce(&self, from: &AccountId, to: &AccountId) -> Result<(), Error> {
+        let databases = &self.runtime.databases;
+        let state = databases
+            .conversation_state(&placement::direct_conversation(from, to))
+            .await?;
+        if state.relations.are_friends() {
+            return Ok(());
+        }
+        self.accounts.require(to).await?;
+        list_both(databases, from, to).await
+    }
+
+    /// The room's home checks membership.
+    pub(crate) async fn send_to_room(
+        &self,
+        from: &Principal,
+        room: RoomId,
+        operation: RoomOperation,
+        mut body: Body,
+    ) -> Result<Draft, Error> {
+        if !self.accounts.align_room(&room).await? {
+            return Err(Error::NoSuchRoom(None));
+        }
+        body.0.room_tid = Some(Tid::of(room.as_str()));
+        let client_id = body.client_id();
+        let sealed = Envelope::seal(*body.0, &from.address, None, Operation::Room(operation).target());
+        let draft = Draft::in_room(from, (room, from.account.clone()), operation, sealed);
+        self.if_available(draft.with_client_id(client_id))
+    }
+
+    pub(crate) async fn notify(&self, from: &Principal, to: AccountId, body: Body) -> Result<Draft, Error> {
+        if from.account != AccountId::system() {
+            return Err(Refusal::NotAllowed.into());
+        }
+        self.accounts.require(&to).await?;
+        let client_id = body.client_id();
+        let sealed = Envelope::seal_system(*body.0, Tid::of(to.as_str()));
+        let draft = Draft::new(
+            from,
+            (placement::system_conversation(&to), to),
+            Operation::System,
+            sealed,
+        );
+        Ok(draft.with_client_id(client_id))
+    }
+
+    /// Fails fast while the conversation's database is down.
+    pub(crate) fn if_available(&self, draft: Draft) -> Result<Draft, Error> {
+        let trouble = self.runtime.databases.trouble_of(&draft.submission.conversation);
+        trouble.map_or(Ok(draft), |report| Err(report.into()))
+    }
+}

@@ -1,0 +1,242 @@
+//! The transactional outbox: the one way for events to leave the cluster.
+//!
+//! An event is written in the transaction that causes it. For each database, one node passes the events to each [`Consumer`] and
+//! removes those that it accepts. After a failover or a lost response, an event is delivered again with the same ID.
+//! [`tim_core::webhook`] decides the batches and retries.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tim_core::id::DatabaseName;
+use tim_core::webhook::{Failure, Kind, Outcome, POLL_MS, Schedule, Step, backoff_ms};
+use tim_node_runtime::random::jittered_ms;
+use tim_node_runtime::{Runtime, clock};
+use tim_store::{Event, MAX_EVENTS_READ, Recipient};
+
+/// How often the length of a non-empty outbox is checked against its limit.
+const COUNT_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum events that are dropped after one count.
+const EXCESS_MAX: u32 = 100_000;
+
+/// An event's place in the outbox: its time and ID.
+type Position = (i64, [u8; 16]);
+
+/// A destination for outbox events.
+#[async_trait::async_trait]
+pub trait Consumer: Send + Sync {
+    /// The queue that it reads.
+    fn recipient(&self) -> Recipient;
+
+    fn limits(&self) -> Limits;
+
+    /// Delivers a batch. Returns why not if it cannot even try.
+    async fn deliver(&self, events: Vec<Event>, kind: Kind) -> Result<Delivery, String>;
+
+    /// Receives the state of one database's queue after each step.
+    fn report(&self, database: &DatabaseName, waiting: Waiting);
+
+    /// The oldest events were dropped to enforce [`Limits::waiting_max`].
+    fn dropped(&self, database: &DatabaseName, count: u64);
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    pub batch_max: u32,
+    /// Maximum queued events per database; 0 for no limit.
+    pub waiting_max: u32,
+}
+
+/// The result of one attempt.
+#[derive(Debug)]
+pub struct Delivery {
+    pub accepted: Vec<Event>,
+    /// The size of the request, or how and why it failed.
+    pub result: Result<usize, (Failure, String)>,
+}
+
+/// The events of one database for one consumer.
+#[derive(Debug, Clone, Default)]
+pub struct Waiting {
+    /// When the oldest event that is not deferred happened, in Unix nanoseconds.
+    pub oldest_ns: Option<i64>,
+    /// Why the last request was not accepted.
+    pub refusal: Option<String>,
+    /// Why events are deferred, if any are.
+    pub deferred: Option<String>,
+}
+
+impl Waiting {
+    fn is_empty(&self) -> bool {
+        self.oldest_ns.is_none() && self.deferred.is_none()
+    }
+}
+
+/// Serves the consumers until the process ends.
+pub async fn run(runtime: Arc<Runtime>, consumers: Vec<Arc<dyn Consumer>>) {
+    if consumers.is_empty() {
+        return std::future::pending().await;
+    }
+    let mut served = BTreeSet::new();
+    loop {
+        // Databases may be added while the node runs.
+        for database in runtime.databases.migrated() {
+            for consumer in &consumers {
+                if served.insert((database.clone(), consumer.recipient())) {
+                    let outbox = Outbox {
+                        runtime: Arc::clone(&runtime),
+                        consumer: Arc::clone(consumer),
+                        database: database.clone(),
+                    };
+                    tokio::spawn(Box::pin(outbox.serve()));
+                }
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
+    }
+}
+
+/// Whether this node serves the outbox of a database.
+pub(crate) fn is_our_turn(runtime: &Runtime, database: &DatabaseName) -> bool {
+    runtime.owns(&[b"webhook\0", database.as_bytes()].concat())
+}
+
+/// One consumer's queue in one database.
+struct Outbox {
+    runtime: Arc<Runtime>,
+    consumer: Arc<dyn Consumer>,
+    database: DatabaseName,
+}
+
+async fn pause(millis: u64) {
+    if millis > 0 {
+        tokio::time::sleep(Duration::from_millis(jittered_ms(millis))).await;
+    }
+}
+
+impl Outbox {
+    async fn serve(self) {
+        loop {
+            self.deliver().await;
+            self.consumer.report(&self.database, Waiting::default());
+            pause(POLL_MS).await;
+        }
+    }
+
+    /// Returns when another node owns the outbox.
+    async fn deliver(&self) {
+        let mut schedule = Schedule::new(self.consumer.limits().batch_max.min(MAX_EVENTS_READ));
+        let (mut waiting, mut counted, mut errors) = (Waiting::default(), Instant::now(), 0);
+        loop {
+            let (due, step) = schedule.next_step();
+            pause(due.since_ms(clock::now())).await;
+            if !is_our_turn(&self.runtime, &self.database) {
+                return;
+            }
+            let outcome = self.step(step, &mut waiting).await;
+            if let Some(outcome) = outcome {
+                errors = 0;
+                schedule.finish(clock::now(), step.kind, outcome);
+            }
+            if !schedule.has_deferred() {
+                waiting.deferred = None;
+            }
+            self.consumer.report(&self.database, waiting.clone());
+            if !waiting.is_empty() && counted.elapsed() >= COUNT_INTERVAL {
+                self.drop_excess().await;
+                counted = Instant::now();
+            }
+            if outcome.is_none() {
+                pause(backoff_ms(errors)).await;
+                errors = errors.saturating_add(1);
+            }
+        }
+    }
+
+    /// Runs a step and updates `waiting`. Returns `None` if the database cannot be read or the consumer cannot try.
+    async fn step(&self, step: Step<Position>, waiting: &mut Waiting) -> Option<Outcome<Position>> {
+        if self.runtime.databases.trouble_at(&self.database).is_some() {
+            // Reported elsewhere.
+            return None;
+        }
+        let database = self.runtime.databases.store().database(&self.database).ok()?;
+        let read = database
+            .waiting_events_after(self.consumer.recipient(), step.after, step.limit)
+            .await;
+        let mut events = read.ok()?;
+        events.retain(|event| step.until.is_none_or(|until| event.position() <= until));
+        if step.kind == Kind::Head {
+            waiting.oldest_ns = events.first().map(|oldest| oldest.at_ns);
+            waiting.refusal.take_if(|_| events.is_empty());
+        }
+        let Some(last_read) = events.last().map(Event::position) else {
+            return Some(Outcome::Empty);
+        };
+        if step.kind == Kind::Peek {
+            return Some(Outcome::Found);
+        }
+        let first_id = event_id(events.first()?);
+        events.retain(|event| event.happened.is_some());
+        let Some(last) = events.last().map(Event::position) else {
+            waiting.deferred = Some(format!(
+                "event {first_id} is damaged or was written by a newer version"
+            ));
+            return Some(Outcome::Unreadable { last: last_read });
+        };
+        let count = u32::try_from(events.len()).unwrap_or(u32::MAX);
+        let delivery = self.consumer.deliver(events, step.kind).await;
+        let Delivery { accepted, result } = delivery.map_err(|reason| waiting.refusal = Some(reason)).ok()?;
+        if !accepted.is_empty() {
+            database.remove_events(&accepted).await.ok()?;
+        }
+        let reason = result.as_ref().err().map(|(_, reason)| reason.clone());
+        match (step.kind, reason) {
+            (Kind::Head, reason) => waiting.refusal = reason,
+            // Only the first cause is kept, so that the status and the log do not change with every retry.
+            (Kind::Retry, Some(reason)) => {
+                waiting
+                    .deferred
+                    .get_or_insert_with(|| format!("event {first_id}: {reason}"));
+            }
+            _ => {}
+        }
+        Some(match result {
+            Ok(bytes) => Outcome::Accepted { last, count, bytes },
+            Err((failure, _)) => Outcome::Failed { last, count, failure },
+        })
+    }
+
+    /// Drops the oldest events beyond the consumer's limit.
+    async fn drop_excess(&self) {
+        let waiting_max = self.consumer.limits().waiting_max;
+        let mut dropped = 0;
+        while waiting_max > 0 && self.drop_counted(waiting_max, &mut dropped).await == Some(true) {}
+        if dropped > 0 {
+            self.consumer.dropped(&self.database, dropped);
+        }
+    }
+
+    /// Counts the outbox and drops the excess. Returns whether more may remain, or `None` after a database error.
+    async fn drop_counted(&self, waiting_max: u32, dropped: &mut u64) -> Option<bool> {
+        let database = self.runtime.databases.store().database(&self.database).ok()?;
+        let count =
+            database.count_waiting_events(self.consumer.recipient(), waiting_max.saturating_add(EXCESS_MAX));
+        let excess = u32::try_from(count.await.ok()?).ok()?.saturating_sub(waiting_max);
+        let mut remaining = excess;
+        while remaining > 0 {
+            let oldest = database
+                .waiting_events(self.consumer.recipient(), remaining)
+                .await
+                .ok()?;
+            let count = u32::try_from(oldest.len()).ok().filter(|count| *count > 0)?;
+            database.remove_events(&oldest).await.ok()?;
+            *dropped += u64::from(count);
+            remaining = remaining.saturating_sub(count);
+        }
+        Some(excess > EXCESS_MAX)
+    }
+}
+
+/// Returns an event's ID as consumers show it.
+pub(crate) fn event_id(event: &Event) -> String {
+    event.id.iter().map(|byte| format!("{byte:02x}")).collect()
+}

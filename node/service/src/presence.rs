@@ -1,0 +1,119 @@
+//! Presence updates, which go to open sessions and are not stored.
+
+use crate::error::Error;
+use crate::principal::Principal;
+use crate::service::Service;
+use std::sync::Arc;
+use tim_core::id::{AccountId, DeviceClass};
+use tim_core::presence::SessionEntry;
+use tim_node_runtime::random;
+use tim_node_runtime::session::Relayed;
+use tim_wire::{Encoding, Tid, TimPresence, WireStruct};
+
+/// The recipients of a user's presence.
+#[derive(Debug)]
+pub enum Targets {
+    Friends,
+    Named(Vec<AccountId>),
+}
+
+type Found = Vec<(AccountId, Vec<SessionEntry>)>;
+
+impl Service {
+    /// Sends a user's presence. An unknown recipient is an error after the others have received it.
+    pub async fn send_presence(
+        &self,
+        from: &Principal,
+        targets: Targets,
+        presence: TimPresence,
+    ) -> Result<(), Error> {
+        let presence = TimPresence {
+            id: matches!(targets, Targets::Named(_)).then(id),
+            offline: None,
+            from_tid: Some(Tid::clone(&from.address)),
+            ..presence
+        };
+        let Targets::Named(accounts) = targets else {
+            return self.send_to_friends(&from.account, &presence).await;
+        };
+        let found = self.runtime.look_up_all(accounts).await;
+        // An account that is online exists.
+        let offline = found.iter().filter(|(_, sessions)| sessions.is_empty());
+        let offline = offline.map(|(account, _)| account.clone()).collect();
+        self.fan_out(found, Some(&from.account), &presence).await?;
+        self.accounts
+            .all_exist(offline)
+            .await?
+            .then_some(())
+            .ok_or(Error::NoSuchAccount)
+    }
+
+    /// Sends a presence that an administrator wrote.
+    pub async fn broadcast_presence(
+        &self,
+        accounts: Vec<AccountId>,
+        presence: &TimPresence,
+    ) -> Result<(), Error> {
+        let sender = presence
+            .from_tid
+            .as_ref()
+            .and_then(|tid| AccountId::new(&tid.node).ok());
+        self.fan_out(
+            self.runtime.look_up_all(accounts).await,
+            sender.as_ref(),
+            presence,
+        )
+        .await
+    }
+
+    /// Tells an account's friends that its last session has ended. Returns whether that succeeded.
+    pub(crate) async fn send_offline_notice(&self, account: &AccountId, class: Option<DeviceClass>) -> bool {
+        let presence = TimPresence {
+            id: Some(id()),
+            offline: Some(true),
+            from_tid: Some(Tid {
+                termtyp: class.map(|class| class.0),
+                ..Tid::of(account.as_str())
+            }),
+            ..TimPresence::default()
+        };
+        self.send_to_friends(account, &presence).await.is_ok()
+    }
+
+    async fn send_to_friends(&self, account: &AccountId, presence: &TimPresence) -> Result<(), Error> {
+        let found = self.runtime.look_up_all(self.friends(account).await?).await;
+        // A block ends a friendship, but not one that an external user database defines.
+        let may_be_blocked = self.accounts.users.refuse_friends().is_err();
+        self.fan_out(found, may_be_blocked.then_some(account), presence)
+            .await
+    }
+
+    /// Sends one frame per recipient, except to those that have blocked `sender`. Skipping them is not an error, because some clients
+    /// exit when a presence fails.
+    async fn fan_out(
+        &self,
+        mut found: Found,
+        sender: Option<&AccountId>,
+        presence: &TimPresence,
+    ) -> Result<(), Error> {
+        found.retain(|(_, sessions)| !sessions.is_empty());
+        if let Some(sender) = sender {
+            let online: Vec<AccountId> = found.iter().map(|(account, _)| account.clone()).collect();
+            let blockers = Box::pin(self.runtime.databases.blockers_of(sender, &online)).await?;
+            found.retain(|(account, _)| !blockers.contains(account));
+        }
+        let mut presence = presence.clone();
+        presence.to_list = None;
+        for (account, sessions) in found {
+            presence.to_tid = Some(Tid::of(account.as_str()));
+            let relayed = Relayed::Presence(presence.encode_payload(Encoding::Thrift));
+            self.runtime
+                .relay(&sessions.into_iter().collect(), &[], &Arc::new(relayed));
+        }
+        Ok(())
+    }
+}
+
+fn id() -> i64 {
+    i64::try_from(random::number() >> 1).unwrap_or(1)
+}

@@ -1,0 +1,46 @@
+//! On whose behalf a command runs.
+
+use std::sync::Arc;
+use tim_core::id::{AccountId, DeviceClass};
+use tim_node_runtime::session::Sender;
+use tim_wire::Tid;
+
+/// An authenticated sender.
+#[derive(Debug, Clone)]
+pub struct Principal {
+    pub account: AccountId,
+    /// The sender's address as recipients see it.
+    pub(crate) address: Arc<Tid>,
+    pub(crate) class: DeviceClass,
+    /// An administrator acts for the account, which may therefore not exist.
+    pub(crate) is_administered: bool,
+}
+
+impl Principal {
+    /// A logged-in user.
+    pub fn user(account: AccountId, sender: &Sender, class: DeviceClass) -> Self {
+        Self {
+            account,
+            address: Arc::clone(&sender.tid),
+            class,
+            is_administered: false,
+        }
+    }
+
+    /// An account that an administrator acts for.
+    pub fn administered(account: AccountId, domain: Option<String>) -> Self {
+        let sender = Sender::new(Tid {
+            domain,
+            ..Tid::of(account.as_str())
+        });
+        Self {
+            is_administered: true,
+            ..Self::user(account, &sender, DeviceClass(0))
+        }
+    }
+
+    /// The sender of system messages.
+    pub fn system() -> Self {
+        Self::user(AccountId::system(), &Sender::new(Tid::default()), DeviceClass(0))
+    }
+}

@@ -1,0 +1,86 @@
+//! Account profiles.
+
+use crate::error::Error;
+use crate::service::Service;
+use tim_core::id::AccountId;
+use tim_store::Account;
+use tim_wire::{Encoding, TimUserBean, WireStruct};
+
+/// Largest profile in its stored form.
+const PROFILE_BYTES_MAX: usize = 64 << 10;
+
+/// The stored profile, and when the account was made. One that cannot be read counts as empty: it can be written anew.
+pub fn profile(account: &Account) -> TimUserBean {
+    let stored = TimUserBean::decode_payload(&account.profile.clone().into(), Encoding::Thrift);
+    TimUserBean {
+        create_time: Some(account.created_ns),
+        ..stored.unwrap_or_default()
+    }
+}
+
+impl Service {
+    /// Replaces the fields that `given` has and keeps the others.
+    pub async fn update_profile(&self, account: &AccountId, given: &TimUserBean) -> Result<(), Error> {
+        let change = |account: &mut Account| {
+            let merged = merged(profile(account), given).encode_payload(Encoding::Thrift);
+            let fits = merged.len() <= PROFILE_BYTES_MAX;
+            if fits {
+                account.profile = merged.to_vec();
+            }
+            fits
+        };
+        let changed = self.runtime.databases.change_account(account, &change).await?;
+        let now = profile(&changed.ok_or(Error::NoSuchAccount)?);
+        if merged(now.clone(), given) != now {
+            return Err(Error::Invalid(format!(
+                "nodes.usermap: the profile would exceed {PROFILE_BYTES_MAX} bytes"
+            )));
+        }
+        Ok(())
+    }
+}
+
+fn merged(present: TimUserBean, given: &TimUserBean) -> TimUserBean {
+    let given = given.clone();
+    TimUserBean {
+        name: given.name.or(present.name),
+        nick_name: given.nick_name.or(present.nick_name),
+        birthday: given.birthday.or(present.birthday),
+        gender: given.gender.or(present.gender),
+        cover: given.cover.or(present.cover),
+        area: given.area.or(present.area),
+        // The account's own, whatever a client says.
+        create_time: present.create_time,
+        photo_tid_album: given.photo_tid_album.or(present.photo_tid_album),
+        extend: given.extend.or(present.extend),
+        extra: given.extra.or(present.extra),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn given_fields_replace_and_absent_ones_stay() {
+        let text = |text: &str| Some(text.to_owned());
+        let present = TimUserBean {
+            name: text("Alice"),
+            area: text("here"),
+            create_time: Some(7),
+            ..TimUserBean::default()
+        };
+        let given = TimUserBean {
+            area: text("there"),
+            gender: Some(1),
+            create_time: Some(99),
+            ..TimUserBean::default()
+        };
+        let wanted = TimUserBean {
+            area: text("there"),
+            gender: Some(1),
+            ..present.clone()
+        };
+        assert_eq!(merged(present, &given), wanted);
+    }
+}

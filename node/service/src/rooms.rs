@@ -1,0 +1,240 @@
+//! Rooms and their members. The room's home decides whether an operation is allowed; this module checks only what lies outside the
+//! room: that accounts exist, and blocks between them.
+
+use crate::draft::Draft;
+use crate::error::Error;
+use crate::listing::list_room;
+use crate::principal::Principal;
+use crate::service::Service;
+use futures::{StreamExt, TryStreamExt};
+use std::sync::Arc;
+use tim_core::conversation::{
+    Rank, Refusal, Relation, Room, RoomBody, RoomChange, RoomCreation, RoomOperation, RoomProfile, Standing,
+};
+use tim_core::id::{AccountId, ContentHash, RoomId};
+use tim_node_runtime::random;
+use tim_node_runtime::session::Envelope;
+use tim_wire::structs::operation::BUSINESS;
+use tim_wire::{Tid, TimMessage};
+
+/// Maximum size of a room's encoded profile.
+const PROFILE_BYTES_MAX: usize = 64 << 10;
+/// Rooms of one query that are synchronised with the external user database concurrently.
+const ALIGNED_AT_ONCE: usize = 4;
+
+/// Whether an operation applies to an account other than its sender.
+pub fn names_another(operation: RoomOperation) -> bool {
+    use RoomOperation::{Ban, Kick, Pull, Refuse};
+    matches!(operation, Refuse | Pull | Kick | Ban)
+}
+
+impl Service {
+    pub(crate) async fn create_room(
+        &self,
+        from: &Principal,
+        topic: String,
+        private: bool,
+    ) -> Result<Draft, Error> {
+        self.accounts.users.refuse_room_changes()?;
+        let domain = from.address.domain.as_deref().unwrap_or_default();
+        let id = self.runtime.ids.room_id(random::bytes(), domain);
+        let room = RoomId::new(id).map_err(|error| Error::Invalid(format!("request.node: {error}")))?;
+        let profile = RoomProfile {
+            topic: Some(topic),
+            ..RoomProfile::default()
+        };
+        let body = RoomCreation {
+            id: room.clone(),
+            private,
+            profile,
+        }
+        .to_body();
+        if body.len() > PROFILE_BYTES_MAX {
+            return Err(Error::Invalid(format!(
+                "request.node: the room data would exceed {PROFILE_BYTES_MAX} bytes"
+            )));
+        }
+        list_room(&self.runtime.databases, &from.account, &room).await?;
+        let sealed = (body, ContentHash::default());
+        Ok(Draft::in_room(
+            from,
+            (room, from.account.clone()),
+            RoomOperation::Create,
+            sealed,
+        ))
+    }
+
+    pub(crate) fn update_room(
+        &self,
+        from: &Principal,
+        room: RoomId,
+        change: &RoomChange,
+    ) -> Result<Draft, Error> {
+        self.accounts.users.refuse_room_changes()?;
+        let body = change.to_body();
+        if body.len() > PROFILE_BYTES_MAX {
+            return Err(Error::Invalid(format!(
+                "nodes.roommap: the update exceeds {PROFILE_BYTES_MAX} bytes"
+            )));
+        }
+        let sealed = (body, ContentHash::default());
+        Ok(Draft::in_room(
+            from,
+            (room, from.account.clone()),
+            RoomOperation::Modify,
+            sealed,
+        ))
+    }
+
+    pub(crate) async fn change_membership(
+        &self,
+        from: &Principal,
+        (room, target): (RoomId, Option<AccountId>),
+        operation: RoomOperation,
+        mut text: String,
+    ) -> Result<Draft, Error> {
+        use RoomOperation::{Ban, Block, Join, Kick, Pull, Refuse};
+        self.accounts.users.refuse_room_changes()?;
+        let target = target.unwrap_or_else(|| from.account.clone());
+        if matches!(operation, Pull | Ban) {
+            self.accounts.require(&target).await?;
+        }
+        if matches!(operation, Join | Block | Pull | Ban)
+            || (matches!(operation, Kick | Refuse) && !text.is_empty())
+        {
+            // A room that does not exist must not enter a conversation list.
+            let found = self
+                .runtime
+                .databases
+                .rooms(std::slice::from_ref(&room))
+                .await?
+                .pop();
+            let found = found.flatten().ok_or(Error::NoSuchRoom(Some(operation)))?;
+            if self
+                .is_blocked(&from.account, (&found, &target), operation)
+                .await?
+            {
+                text.clear();
+            }
+        }
+        if matches!(operation, Join | Block | Pull) {
+            list_room(&self.runtime.databases, &target, &room).await?;
+        }
+        let mut notice = TimMessage::direct(target.as_str(), BUSINESS);
+        notice.room_tid = Some(Tid::of(room.as_str()));
+        notice.data_string = (!text.is_empty()).then_some(text);
+        let sealed = Envelope::seal(notice, &from.address, Some(Tid::of(target.as_str())), None);
+        Ok(Draft::in_room(from, (room, target), operation, sealed))
+    }
+
+    /// Whether any recipient of the operation's notice has blocked the sender. An invitation or join request fails if all have.
+    /// Otherwise a block only removes the sender's text: a member cannot avoid removal by blocking a manager, and one manager's block
+    /// does not close the room.
+    async fn is_blocked(
+        &self,
+        sender: &AccountId,
+        (room, target): (&Room, &AccountId),
+        operation: RoomOperation,
+    ) -> Result<bool, Error> {
+        use RoomOperation::{Join, Kick, Pull, Refuse};
+        let recipients = match operation {
+            Join if room.private && !room.cancelled => room.leaders(),
+            Pull | Kick | Refuse => vec![target.clone()],
+            _ => return Ok(false),
+        };
+        let blockers = self.runtime.databases.blockers_of(sender, &recipients).await?;
+        if matches!(operation, Pull | Join) && !blockers.is_empty() && blockers.len() == recipients.len() {
+            return Err(Refusal::Blocked.into());
+        }
+        Ok(!blockers.is_empty())
+    }
+
+    /// Returns a room that exists and has not been cancelled.
+    pub async fn room(&self, room: &RoomId) -> Result<Option<Arc<Room>>, Error> {
+        let exists = self.accounts.align_room(room).await?;
+        Ok(self.runtime.databases.room(room).await?.filter(|_| exists))
+    }
+
+    /// Like [`Self::room`], for several rooms in any order.
+    pub async fn rooms(&self, rooms: Vec<RoomId>) -> Result<Vec<Arc<Room>>, Error> {
+        let aligned = rooms.into_iter().map(|room| async move {
+            Ok::<_, Error>(self.accounts.align_room(&room).await?.then_some(room))
+        });
+        let existing: Vec<_> = futures::stream::iter(aligned)
+            .buffer_unordered(ALIGNED_AT_ONCE)
+            .try_collect()
+            .await?;
+        let existing: Vec<RoomId> = existing.into_iter().flatten().collect();
+        let found = self.runtime.databases.rooms(&existing).await?;
+        Ok(found
+            .into_iter()
+            .flatten()
+            .filter(|room| !room.cancelled)
+            .collect())
+    }
+
+    pub(crate) async fn room_of_member(
+        &self,
+        room: &RoomId,
+        account: &AccountId,
+    ) -> Result<Arc<Room>, Error> {
+        let found = self.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
+        match self.runtime.databases.is_member(room, account).await? {
+            true => Ok(found),
+            false => Err(Refusal::NotAMember.into()),
+        }
+    }
+
+    pub async fn is_member(&self, room: &RoomId, account: &AccountId) -> Result<bool, Error> {
+        Ok(self.accounts.align_room(room).await? && self.runtime.databases.is_member(room, account).await?)
+    }
+
+    /// Returns a room's members to one of them.
+    pub async fn members(&self, room: &RoomId, viewer: &AccountId) -> Result<Vec<AccountId>, Error> {
+        let count = self.room_of_member(room, viewer).await?.members;
+        let _turn = self.runtime.databases.turn_for(count).await;
+        Ok(self
+            .runtime
+            .databases
+            .room_accounts(room, &[Standing::MEMBER])
+            .await?)
+    }
+
+    /// Returns the accounts banned from a room. A viewer who does not manage the room sees none.
+    pub async fn banned(&self, room: &RoomId, viewer: Option<&AccountId>) -> Result<Vec<AccountId>, Error> {
+        let databases = &self.runtime.databases;
+        if let Some(viewer) = viewer
+            && databases
+                .room(room)
+                .await?
+                .is_none_or(|room| room.rank(viewer) < Rank::Manager)
+        {
+            return Ok(Vec::new());
+        }
+        let banned = [Relation::None, Relation::Blocked].map(|account| Standing {
+            room: Relation::Blocked,
+            account,
+        });
+        Ok(databases.room_accounts(room, &banned).await?)
+    }
+
+    /// Returns the rooms that an account is in.
+    pub async fn joined_rooms(&self, account: &AccountId) -> Result<Vec<RoomId>, Error> {
+        match self.accounts.users.rooms_of(&self.runtime, account).await {
+            Some(external) => external,
+            None => self.rooms_of(account, Standing::is_member).await,
+        }
+    }
+
+    pub async fn blocked_rooms(&self, account: &AccountId) -> Result<Vec<RoomId>, Error> {
+        self.rooms_of(account, Standing::has_blocked).await
+    }
+
+    async fn rooms_of(&self, account: &AccountId, keep: fn(Standing) -> bool) -> Result<Vec<RoomId>, Error> {
+        let known = self.runtime.databases.rooms_of(account).await?.into_iter();
+        Ok(known
+            .filter(|(_, standing)| keep(*standing))
+            .map(|(room, _)| room)
+            .collect())
+    }
+}

@@ -1,0 +1,71 @@
+//! Friends and blocked accounts.
+
+use crate::command::Body;
+use crate::draft::Draft;
+use crate::error::Error;
+use crate::listing::list_both;
+use crate::principal::Principal;
+use crate::service::Service;
+use tim_core::conversation::{Operation, Refusal};
+use tim_core::id::AccountId;
+use tim_core::placement;
+use tim_node_runtime::databases::Acquaintance;
+use tim_wire::TimMessage;
+use tim_wire::structs::operation::BUSINESS;
+
+impl Service {
+    pub(crate) async fn change_roster(
+        &self,
+        from: &Principal,
+        peer: AccountId,
+        operation: Operation,
+        text: String,
+    ) -> Result<Draft, Error> {
+        self.accounts.users.refuse_friends()?;
+        // An account that can be removed is in both conversation lists already.
+        if operation != Operation::RemoveFriend {
+            if from.account == peer {
+                return Err(Refusal::OwnAccount.into());
+            }
+            self.accounts.require(&peer).await?;
+            list_both(&self.runtime.databases, &from.account, &peer).await?;
+        }
+        let mut notice = TimMessage::direct(peer.as_str(), BUSINESS);
+        notice.data_string = (operation == Operation::AddFriend && !text.is_empty()).then_some(text);
+        Ok(Draft::direct(from, peer, operation, Body(Box::new(notice))))
+    }
+
+    /// Returns an account's friends, from the external user database if that defines them.
+    pub async fn friends(&self, account: &AccountId) -> Result<Vec<AccountId>, Error> {
+        match self.accounts.users.roster(account).await {
+            Some(external) => external,
+            None => self.acquaintances(account, Acquaintance::is_friend).await,
+        }
+    }
+
+    pub async fn blocked_accounts(&self, account: &AccountId) -> Result<Vec<AccountId>, Error> {
+        self.acquaintances(account, Acquaintance::is_blocked).await
+    }
+
+    pub async fn are_friends(&self, one: &AccountId, other: &AccountId) -> Result<bool, Error> {
+        if let Some(friends) = self.accounts.users.roster(one).await {
+            return Ok(friends?.contains(other));
+        }
+        let conversation = placement::direct_conversation(one, other);
+        let state = self.runtime.databases.conversation_state(&conversation).await?;
+        Ok(state.relations.are_friends())
+    }
+
+    async fn acquaintances(
+        &self,
+        account: &AccountId,
+        keep: fn(&Acquaintance) -> bool,
+    ) -> Result<Vec<AccountId>, Error> {
+        let known = self.runtime.databases.acquaintances(account).await?;
+        Ok(known
+            .into_iter()
+            .filter(keep)
+            .map(|known| known.account)
+            .collect())
+    }
+}

@@ -1,0 +1,27 @@
+//! The handles that the use cases share.
+
+use crate::accounts::Accounts;
+use crate::audience::Audiences;
+use crate::online_news::OnlineNews;
+use std::sync::Arc;
+use tim_node_runtime::Runtime;
+
+/// The entry point for adapters. Each module of this crate adds its use cases as methods.
+#[derive(Debug)]
+pub struct Service {
+    pub runtime: Arc<Runtime>,
+    pub accounts: Arc<Accounts>,
+    pub online_news: Arc<OnlineNews>,
+    pub(crate) audiences: Audiences,
+}
+
+impl Service {
+    pub fn new(runtime: Arc<Runtime>, accounts: Accounts) -> Self {
+        Self {
+            accounts: Arc::new(accounts),
+            online_news: Arc::new(OnlineNews::new(Arc::clone(&runtime))),
+            runtime,
+            audiences: Audiences::default(),
+        }
+    }
+}

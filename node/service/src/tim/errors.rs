@@ -1,0 +1,68 @@
+//! tim's error numbers and texts for the service's errors.
+
+use crate::error::Error;
+use tim_core::conversation::RoomOperation;
+use tim_wire::ErrorCode;
+
+/// Returns the number that upstream tim reports.
+pub fn error_code(error: &Error) -> ErrorCode {
+    match error {
+        Error::Invalid(_) | Error::TooLarge { .. } | Error::NoSuchRoom(Some(RoomOperation::Join)) => {
+            ErrorCode::Parameters
+        }
+        Error::InvalidId(_)
+        | Error::NoSuchAccount
+        | Error::NoSuchRoom(None | Some(RoomOperation::Message | RoomOperation::Revoke(_))) => {
+            ErrorCode::Account
+        }
+        Error::WrongPassword
+        | Error::RoomNotNamed
+        | Error::RejectedByCallback
+        | Error::DeniedByPolicy
+        | Error::Banned { .. }
+        | Error::NoSuchRoom(Some(RoomOperation::Modify)) => ErrorCode::PermissionDenied,
+        Error::NoSuchRoom(Some(_)) => ErrorCode::NotExist,
+        Error::Rule(refusal) => {
+            ErrorCode::from_number(refusal.wire_code()).unwrap_or(ErrorCode::PermissionDenied)
+        }
+        Error::AccountExists => ErrorCode::HasExist,
+        Error::WrongToken => ErrorCode::Token,
+        Error::ManagedExternally | Error::RegistrationDisabled => ErrorCode::Interface,
+        Error::TooManyDevices { .. } => ErrorCode::OverEntry,
+        Error::Database(_) | Error::DamagedCredential | Error::NoLocalAccounts => ErrorCode::Database,
+        Error::RateLimited { .. } | Error::Unavailable(..) => ErrorCode::Overload,
+    }
+}
+
+/// Returns the catalogue code and the detail, or upstream tim's text if the error has no code.
+pub fn error_text(error: &Error) -> String {
+    match (error.cause(), error.explanation()) {
+        (_, Some(told)) => format!("{} {}: {}", told.cause.code, told.what, told.remedy),
+        (Some(cause), None) => format!("{} {error}", cause.code),
+        (None, None) => error_code(error).info().to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tim_core::conversation::{Operation, Refusal};
+
+    #[test]
+    fn the_code_for_a_missing_room_depends_on_the_operation() {
+        let code = |operation| error_code(&Error::rejected(Operation::Room(operation), Refusal::NoSuchRoom));
+        assert_eq!(code(RoomOperation::Join), ErrorCode::Parameters);
+        assert_eq!(code(RoomOperation::Modify), ErrorCode::PermissionDenied);
+        assert_eq!(code(RoomOperation::Message), ErrorCode::Account);
+        assert_eq!(code(RoomOperation::Kick), ErrorCode::NotExist);
+    }
+
+    #[test]
+    fn a_failed_login_reveals_nothing_about_the_account() {
+        assert_eq!(
+            error_text(&Error::WrongPassword),
+            ErrorCode::PermissionDenied.info()
+        );
+        assert_eq!(error_text(&Error::WrongToken), ErrorCode::Token.info());
+    }
+}

@@ -1,0 +1,184 @@
+//! Translates `TimMessage`. Its `odType` selects the operation, whichever frame carries it.
+
+use super::{account, room};
+use crate::command::{Body, Command, Transient};
+use crate::error::Error;
+use tim_core::conversation::{Entry, Operation, RoomOperation};
+use tim_core::id::{AccountId, MAX_NAME_BYTES, Seq};
+use tim_node_runtime::session::{Envelope, Receiver};
+use tim_wire::structs::{message_kind, operation};
+use tim_wire::{IdScheme, Tid, TimMessage};
+
+/// Whether a message goes only to open sessions and is not stored.
+pub fn is_relayed(message: &TimMessage) -> bool {
+    message.od_type == operation::STREAM || is_stream_without_kinds(message)
+}
+
+/// One client library never sets the kinds of its stream messages.
+fn is_stream_without_kinds(message: &TimMessage) -> bool {
+    message.ms_type == 0 && message.od_type == 0 && message.data_binary.is_some() && message.to_tid.is_some()
+}
+
+/// Translates a message from an account.
+pub fn message_command(ids: &IdScheme, mut message: TimMessage) -> Result<Command, Error> {
+    if is_stream_without_kinds(&message) {
+        (message.ms_type, message.od_type) = (message_kind::DIRECT, operation::STREAM);
+    }
+    match message.ms_type {
+        message_kind::DIRECT => direct(ids, message),
+        message_kind::ROOM => to_room(ids, message),
+        other => Err(Error::Invalid(format!(
+            "message.msType: {other}; a client may send 2 (to an account) and 3 (to a room)"
+        ))),
+    }
+}
+
+fn direct(ids: &IdScheme, message: TimMessage) -> Result<Command, Error> {
+    let invalid = |problem: &str| Error::Invalid(format!("message.odType: {}; {problem}", message.od_type));
+    let operation = match message.od_type {
+        operation::STREAM => None,
+        operation::NORMAL => Some(Operation::Message),
+        operation::REVOKE => Some(Operation::Revoke(target(&message)?)),
+        operation::BURN => Some(Operation::Burn(target(&message)?)),
+        operation::APPLICATION_FIRST.. => Some(Operation::Application),
+        operation::BUSINESS => return Err(invalid("only the server can send notices")),
+        _ => return Err(invalid("valid: 1, 2, 3, 5, 31 to 127")),
+    };
+    let to = account(ids, message.to_node(), "message.to")?;
+    let within = message
+        .room_tid
+        .as_ref()
+        .map(|tid| room(ids, Some(&tid.node), "message.roomTid", Error::InvalidId));
+    let within = match operation {
+        // A burn need not name the room correctly.
+        Some(Operation::Burn(_)) => within.and_then(Result::ok),
+        _ => within.transpose()?,
+    };
+    let body = Body(Box::new(message));
+    Ok(match operation {
+        Some(operation) => Command::SendDirect {
+            to,
+            within,
+            operation,
+            body,
+        },
+        None => Command::Relay {
+            to: Receiver::Account(to),
+            within,
+            content: Transient::Message(body),
+        },
+    })
+}
+
+fn to_room(ids: &IdScheme, mut message: TimMessage) -> Result<Command, Error> {
+    if message.od_type == 0 && message.data_binary.is_some() {
+        message.od_type = operation::STREAM;
+    }
+    let operation = match message.od_type {
+        operation::NORMAL => Some(RoomOperation::Message),
+        operation::REVOKE => Some(RoomOperation::Revoke(target(&message)?)),
+        operation::STREAM => None,
+        other => {
+            return Err(Error::Invalid(format!(
+                "message.odType: {other}; valid in a room: 1, 2, 5"
+            )));
+        }
+    };
+    let tid = message.room_tid.as_ref().ok_or(Error::RoomNotNamed)?;
+    let room = room(ids, Some(&tid.node), "message.roomTid", Error::InvalidId)?;
+    let body = Body(Box::new(message));
+    Ok(match operation {
+        Some(operation) => Command::SendToRoom {
+            room,
+            operation,
+            body,
+        },
+        None => Command::Relay {
+            to: Receiver::Room(room),
+            within: None,
+            content: Transient::Message(body),
+        },
+    })
+}
+
+/// The number of the message to revoke or burn.
+fn target(message: &TimMessage) -> Result<Seq, Error> {
+    let number = message.mid.and_then(|mid| u64::try_from(mid).ok());
+    number.filter(|number| *number > 0).map(Seq).ok_or_else(|| {
+        Error::Invalid(
+            "message.mid: missing; the number of the message to revoke or burn is required".to_owned(),
+        )
+    })
+}
+
+/// Validates the `odType` of a system message; 0 selects the default. The caller adds the field's name to the error.
+pub fn system_operation(given: i8) -> Result<i8, String> {
+    match given {
+        0 | operation::NORMAL => Ok(operation::NORMAL),
+        application @ operation::APPLICATION_FIRST.. => Ok(application),
+        other => Err(format!("{other}; valid: 1, 31 to 127")),
+    }
+}
+
+/// Translates a system message, ignoring any sender and room that it names.
+pub fn system_message(mut message: TimMessage) -> Result<Body, Error> {
+    message.ms_type = message_kind::SYSTEM;
+    message.od_type = system_operation(message.od_type)
+        .map_err(|problem| Error::Invalid(format!("message.odType: {problem}")))?;
+    (message.from_tid, message.room_tid) = (None, None);
+    let bytes = Envelope::seal_system(message.clone(), Tid::default()).0.len();
+    // The recipient's ID is added later.
+    if bytes + MAX_NAME_BYTES > tim_store::MAX_BODY_BYTES {
+        return Err(Error::TooLarge { bytes });
+    }
+    Ok(Body(Box::new(message)))
+}
+
+/// Returns a stored message or notice as `viewer` sees it, or `None` if it cannot be decoded.
+pub fn stored_message(entry: &Entry, viewer: &AccountId, offline: bool) -> Option<TimMessage> {
+    let (body, stamp) = Envelope::open(&entry.body)
+        .ok()?
+        .listed(entry, viewer, offline)
+        .ok()?;
+    body.message(stamp).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_caller_says_of_sender_and_kind_does_not_count() {
+        let mut message = TimMessage::direct("bob", 0);
+        message.from_tid = Some(Tid::of("alice"));
+        message.room_tid = Some(Tid::of("room"));
+        let checked = system_message(message).unwrap().0;
+        assert_eq!(
+            (checked.ms_type, checked.od_type),
+            (message_kind::SYSTEM, operation::NORMAL)
+        );
+        assert_eq!((checked.from_tid, checked.room_tid), (None, None));
+    }
+
+    #[test]
+    fn only_kinds_that_stand_for_themselves_are_sent() {
+        for (kind, fits) in [
+            (1, true),
+            (31, true),
+            (127, true),
+            (2, false),
+            (4, false),
+            (5, false),
+            (-1, false),
+        ] {
+            assert_eq!(
+                system_message(TimMessage::direct("bob", kind)).is_ok(),
+                fits,
+                "{kind}"
+            );
+        }
+        let mut large = TimMessage::direct("bob", 1);
+        large.data_string = Some("x".repeat(tim_store::MAX_BODY_BYTES));
+        assert_eq!(system_message(large).unwrap_err().name(), "row_too_large");
+    }
+}

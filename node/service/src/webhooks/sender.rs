@@ -1,0 +1,189 @@
+//! The outbox consumer for one HTTP endpoint.
+
+use super::request::{Poster, Refusal, secret, signature};
+use super::{Webhooks, body, name};
+use crate::outbox::{Consumer, Delivery, Limits, Waiting, event_id};
+use futures::StreamExt as _;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tim_catalogue::node as causes;
+use tim_core::id::{DatabaseName, Slot};
+use tim_core::webhook::Kind;
+use tim_node_runtime::board::{Effect, Place};
+use tim_node_runtime::{Runtime, clock};
+use tim_store::{Event, Happened, Recipient};
+
+/// Requests side by side where each holds one event.
+const STATES_AT_ONCE: usize = 8;
+const CONTENT_TOO_LARGE: u16 = 413;
+
+/// Returns a consumer for each configured endpoint.
+pub fn consumers(runtime: &Arc<Runtime>, webhooks: &Arc<Webhooks>) -> Vec<Arc<dyn Consumer>> {
+    let endpoint = |to| -> Arc<dyn Consumer> {
+        Arc::new(Endpoint {
+            runtime: Arc::clone(runtime),
+            webhooks: Arc::clone(webhooks),
+            poster: Poster::new(Duration::from_millis(webhooks.config.timeout_millis)),
+            to,
+        })
+    };
+    webhooks.recipients().into_iter().map(endpoint).collect()
+}
+
+struct Endpoint {
+    runtime: Arc<Runtime>,
+    webhooks: Arc<Webhooks>,
+    poster: Poster,
+    to: Recipient,
+}
+
+#[async_trait::async_trait]
+impl Consumer for Endpoint {
+    fn recipient(&self) -> Recipient {
+        self.to
+    }
+
+    fn limits(&self) -> Limits {
+        let tim_config::Webhooks {
+            batch_max,
+            waiting_max,
+            ..
+        } = self.webhooks.config;
+        Limits {
+            batch_max,
+            waiting_max,
+        }
+    }
+
+    async fn deliver(&self, events: Vec<Event>, kind: Kind) -> Result<Delivery, String> {
+        let file = &self.webhooks.config.secret_file;
+        let secret = match file.as_os_str().is_empty() {
+            true => None,
+            false => Some(secret(file).await?),
+        };
+        let (accepted, result) = match self.to {
+            Recipient::Webhook => self.send_batch(events, secret.as_deref()).await,
+            Recipient::LoginStates => self.send_states(events, secret.as_deref(), kind).await,
+        };
+        if !accepted.is_empty() {
+            self.runtime
+                .metrics
+                .webhook_events(accepted.len() as u64, "accepted");
+        }
+        let result = result.map_err(|refusal| (refusal.failure(), refusal.to_string()));
+        Ok(Delivery { accepted, result })
+    }
+
+    fn report(&self, database: &DatabaseName, waiting: Waiting) {
+        let trouble = self.webhooks.note(database, self.to, waiting);
+        self.runtime
+            .board
+            .observe(Place::Webhook(name(self.to)), Effect::Told, trouble);
+    }
+
+    fn dropped(&self, database: &DatabaseName, dropped: u64) {
+        self.runtime.metrics.webhook_events(dropped, "dropped");
+        tracing::warn!(
+            code = causes::WEBHOOK_BEHIND.code,
+            database = database.as_str(),
+            endpoint = name(self.to),
+            dropped,
+            "the webhook backlog exceeds webhooks.waiting_max; the oldest events were dropped"
+        );
+    }
+}
+
+impl Endpoint {
+    /// Returns the accepted events, and the request's size or why it failed.
+    async fn send_batch(
+        &self,
+        events: Vec<Event>,
+        secret: Option<&[u8]>,
+    ) -> (Vec<Event>, Result<usize, Refusal>) {
+        let (config, cluster) = (
+            &self.runtime.config.webhooks,
+            &self.runtime.config.node.cluster_id,
+        );
+        let mut answer = self
+            .post(&config.url, secret, Vec::new(), body::batch(cluster, &events))
+            .await;
+        if let (Err(Refusal::Status(CONTENT_TOO_LARGE)), [event]) = (&answer, events.as_slice())
+            && let Some(body) = body::without_content(cluster, event)
+        {
+            answer = self.post(&config.url, secret, Vec::new(), body).await;
+            if answer.is_ok() {
+                self.runtime.metrics.webhook_events(1, "content_omitted");
+                tracing::warn!(
+                    event = event_id(event),
+                    "the webhook endpoint returned 413, so the event was delivered without its content"
+                );
+            }
+        }
+        (if answer.is_ok() { events } else { Vec::new() }, answer)
+    }
+
+    /// One request each, those of one account one after the other.
+    async fn send_states(
+        &self,
+        events: Vec<Event>,
+        secret: Option<&[u8]>,
+        kind: Kind,
+    ) -> (Vec<Event>, Result<usize, Refusal>) {
+        let mut by_account: BTreeMap<Slot, Vec<Event>> = BTreeMap::new();
+        for event in events {
+            by_account.entry(event.slot()).or_default().push(event);
+        }
+        let posted = futures::stream::iter(by_account.into_values()).map(|events| async move {
+            let mut accepted = Vec::with_capacity(events.len());
+            for event in events {
+                if let Some(body) = body::login_state(&event)
+                    && !self.is_outdated(&event, kind).await
+                {
+                    let headers = vec![("tim-event-id", event_id(&event))];
+                    let url = &self.runtime.config.webhooks.login_states_url;
+                    if let Err(trouble) = self.post(url, secret, headers, body).await {
+                        return (accepted, Err(trouble));
+                    }
+                }
+                accepted.push(event);
+            }
+            (accepted, Ok(0))
+        });
+        let posted = posted.buffer_unordered(STATES_AT_ONCE).collect::<Vec<_>>();
+        let (accepted, answers): (Vec<_>, Vec<_>) = Box::pin(posted).await.into_iter().unzip();
+        let answer = answers.into_iter().find(Result::is_err);
+        (accepted.concat(), answer.unwrap_or(Ok(0)))
+    }
+
+    /// Whether who had gone is back. A backend of tim 2.0 forgets whom it hears to have gone, and has begun to remember a user again
+    /// before the login that brings them back.
+    async fn is_outdated(&self, event: &Event, kind: Kind) -> bool {
+        let Some(Happened::Presence { account, online }) = &event.happened else {
+            return false;
+        };
+        match online {
+            // The logout may have overtaken a deferred login, and this format has no timestamps.
+            true => kind == Kind::Retry && self.runtime.is_absent(account).await,
+            false => !self.runtime.look_up(account).await.is_empty(),
+        }
+    }
+
+    /// Returns the size of the accepted body.
+    async fn post(
+        &self,
+        url: &str,
+        secret: Option<&[u8]>,
+        mut headers: Vec<(&'static str, String)>,
+        body: Vec<u8>,
+    ) -> Result<usize, Refusal> {
+        if let Some(secret) = secret {
+            headers.extend(signature(secret, clock::wall_ms() / 1_000, &body));
+        }
+        let (begun, bytes) = (Instant::now(), body.len());
+        let posted = self.poster.post(url, headers, body).await;
+        let outcome = if posted.is_ok() { "accepted" } else { "failed" };
+        self.runtime.metrics.webhook_request(begun.elapsed(), outcome);
+        posted.map(|()| bytes)
+    }
+}
