@@ -4,10 +4,12 @@ use futures::Stream;
 use std::pin::Pin;
 use std::sync::Arc;
 use tim_cluster::links::MESSAGE_BYTES_MAX;
-use tim_core::id::{AccountId, SessionId};
-use tim_core::presence::OwnerEvent;
-use tim_node_runtime::engine::{Engine, Input, OwnerAnswer, hand_over};
+use tim_core::engine::PeerMessage;
+use tim_core::id::{AccountId, SessionId, ViewHash};
+use tim_node_runtime::engine::{Engine, Input};
+use tim_node_runtime::engine_task::hand_over;
 use tim_node_runtime::peers::{Peers, caller, convert, malformed};
+use tim_node_runtime::random;
 use tim_node_runtime::session::{Input as SessionInput, SessionTable};
 use tim_node_service::Service;
 use tim_node_service::accounts::{blocks, deletion, online};
@@ -67,8 +69,10 @@ impl Home for Services {
         let (engine, mut requests) = (self.engine.clone(), request.into_inner());
         tokio::spawn(async move {
             while let Some(Ok(request)) = requests.next().await {
-                match convert::append_request(&from, request) {
-                    Some(input) => engine.post(input),
+                match convert::append_request(request) {
+                    Some((message, trace)) => {
+                        engine.post_traced(Input::Received(from.clone(), message), trace)
+                    }
                     None => tracing::warn!(peer = %from, "dropping a malformed submission"),
                 }
             }
@@ -86,13 +90,12 @@ impl Presence for Services {
     ) -> Result<Response<peer::RegisterReply>, Status> {
         let from = caller(&request)?;
         let registrations = presence::registrations(request.into_inner().entries).ok_or_else(malformed)?;
-        let event = OwnerEvent::Register {
-            from,
-            request: 0,
-            registrations,
-        };
-        match self.engine.ask(event).await {
-            Some(OwnerAnswer::Registered(refused)) => Ok(Response::new(peer::RegisterReply {
+        match self
+            .engine
+            .call(from, PeerMessage::Register(0, registrations))
+            .await
+        {
+            Some(PeerMessage::Registered(_, refused)) => Ok(Response::new(peer::RegisterReply {
                 refused_sessions: refused.into_iter().map(|session| session.0).collect(),
             })),
             _ => Err(Status::unavailable("the node is shutting down")),
@@ -105,15 +108,14 @@ impl Presence for Services {
     ) -> Result<Response<peer::HeartbeatReply>, Status> {
         let from = caller(&request)?;
         let heartbeat = request.into_inner();
-        let event = OwnerEvent::Heartbeat {
-            from,
+        let message = PeerMessage::Heartbeat {
             request: 0,
-            view: tim_core::id::ViewHash(heartbeat.view_hash),
+            view: ViewHash(heartbeat.view_hash),
             whole: heartbeat.whole,
             sessions: presence::sessions(heartbeat.sessions),
         };
-        match self.engine.ask(event).await {
-            Some(OwnerAnswer::Heartbeat(missing)) => Ok(Response::new(peer::HeartbeatReply {
+        match self.engine.call(from, message).await {
+            Some(PeerMessage::HeartbeatAnswer(_, missing)) => Ok(Response::new(peer::HeartbeatReply {
                 missing_sessions: missing.into_iter().map(|session| session.0).collect(),
             })),
             _ => Err(Status::unavailable("the node is shutting down")),
@@ -124,10 +126,12 @@ impl Presence for Services {
         &self,
         request: Request<peer::UnregisterRequest>,
     ) -> Result<Response<peer::PresenceDone>, Status> {
-        caller(&request)?;
+        let from = caller(&request)?;
         let registrations = presence::registrations(request.into_inner().entries).ok_or_else(malformed)?;
+        // The caller's next look-up may run on another shard, and must not find these sessions.
         self.engine
-            .post(Input::Owner(OwnerEvent::Unregister { registrations }));
+            .call(from, PeerMessage::Unregister(registrations))
+            .await;
         Ok(Response::new(peer::PresenceDone {}))
     }
 
@@ -136,9 +140,14 @@ impl Presence for Services {
         request: Request<peer::LookupRequest>,
     ) -> Result<Response<peer::LookupReply>, Status> {
         let from = caller(&request)?;
-        let accounts = presence::accounts(&request.into_inner().accounts).ok_or_else(malformed)?;
-        let lookups = self.engine.look_up(from, accounts).await;
-        Ok(Response::new(presence::lookup_reply(lookups)))
+        let request = request.into_inner();
+        let accounts = presence::accounts(&request.accounts).ok_or_else(malformed)?;
+        // A random request number spreads look-ups over the shards.
+        let message = PeerMessage::Lookup(random::number(), ViewHash(request.view_hash), accounts);
+        match self.engine.call(from, message).await {
+            Some(PeerMessage::LookupAnswer(_, lookups)) => Ok(Response::new(presence::lookup_reply(lookups))),
+            _ => Err(Status::unavailable("the node is shutting down")),
+        }
     }
 
     async fn replicate(
@@ -148,7 +157,7 @@ impl Presence for Services {
         let from = caller(&request)?;
         let changes = presence::replication(request.into_inner()).ok_or_else(malformed)?;
         self.engine
-            .post(Input::Owner(OwnerEvent::Replicate { from, changes }));
+            .post(Input::Received(from, PeerMessage::Replicate(changes)));
         Ok(Response::new(peer::PresenceDone {}))
     }
 
@@ -159,7 +168,7 @@ impl Presence for Services {
         let from = caller(&request)?;
         let shards = presence::shards(&request.into_inner().shards).ok_or_else(malformed)?;
         self.engine
-            .post(Input::Owner(OwnerEvent::SnapshotAsked { from, shards }));
+            .post(Input::Received(from, PeerMessage::AskSnapshot(shards)));
         Ok(Response::new(peer::PresenceDone {}))
     }
 
@@ -170,7 +179,7 @@ impl Presence for Services {
         let from = caller(&request)?;
         let snapshots = presence::snapshots(request.into_inner()).ok_or_else(malformed)?;
         self.engine
-            .post(Input::Owner(OwnerEvent::SnapshotArrived { from, snapshots }));
+            .post(Input::Received(from, PeerMessage::Snapshots(snapshots)));
         Ok(Response::new(peer::PresenceDone {}))
     }
 }

@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use crate::conversation::{
+    BatchResult, ConversationBatch, ConversationOutcome, ConversationState, Decision, Found, Relations,
+    decide,
+};
 use crate::id::{AccountId, Generation, NodeName};
 use crate::view::{NodeInfo, View};
 
@@ -27,4 +31,24 @@ pub(crate) fn view(names: &[&str]) -> Arc<View> {
 pub(crate) fn view_with_leaving(names: &[&str], leaving: &[&str]) -> Arc<View> {
     let view = View::clone(&view(names));
     Arc::new(view.with_leaving(leaving.iter().map(|name| node(name))))
+}
+
+/// What a database with friends in it would commit.
+pub(crate) fn commit(batches: &[ConversationBatch]) -> BatchResult {
+    let outcomes = batches.iter().map(|batch| {
+        let state = ConversationState {
+            relations: Relations::FRIENDS,
+            version: batch.expected_version,
+            ..ConversationState::default()
+        };
+        match decide(&state, Found::default(), batch, 1) {
+            Decision::Apply { verdicts, state, .. } => ConversationOutcome::Done {
+                verdicts,
+                version: state.version,
+                cursors: Vec::new(),
+            },
+            Decision::Conflict { known } => ConversationOutcome::Conflict { known },
+        }
+    });
+    BatchResult::Committed(outcomes.collect())
 }

@@ -4,7 +4,7 @@
 //!
 //! * **Functions over values**: [`placement`], [`view`], [`map`], [`conversation`].
 //! * **State machines**: `home`, `submit`, `delivery`, `session`, `presence`, `stream`, `drain`, `repartition`,
-//!   `control`.
+//!   `control`. [`engine`] connects those of the message path.
 //!
 //! # The pattern of the state machines
 //!
@@ -30,6 +30,7 @@ pub mod conversation;
 pub mod cursor_sets;
 pub mod delivery;
 pub mod drain;
+pub mod engine;
 #[cfg(test)]
 mod fixture;
 pub mod home;

@@ -128,15 +128,6 @@ pub enum OwnerEvent {
         /// The sessions.
         sessions: Vec<SessionId>,
     },
-    /// A home asks.
-    Lookup {
-        /// Which node.
-        from: NodeName,
-        /// Its question's number.
-        request: u64,
-        /// For whom.
-        accounts: Vec<AccountId>,
-    },
     /// The other owner's writes.
     Replicate {
         /// Which node.
@@ -188,15 +179,6 @@ pub enum OwnerEffect {
         request: u64,
         /// Sessions that are not here: register them anew.
         missing: Vec<SessionId>,
-    },
-    /// Answer a look-up.
-    LookupAnswer {
-        /// To whom.
-        to: NodeName,
-        /// Which question.
-        request: u64,
-        /// One per account.
-        lookups: Vec<Lookup>,
     },
     /// Pass writes on to the other owner.
     Replicate {

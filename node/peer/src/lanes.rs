@@ -5,8 +5,9 @@ use crate::{
 };
 use std::sync::Arc;
 use tim_core::conversation::{Entry, KnownEntry, Operation, RoomOperation, Submission};
-use tim_core::id::{AccountId, ContentHash, DeviceClass, MessageKey, NodeName, Seq, SessionId, Tenure};
-use tim_core::submit::{Answer, Event, LaneId, LaneStamp, OpenRefusal};
+use tim_core::engine::PeerMessage;
+use tim_core::id::{AccountId, ContentHash, DeviceClass, MessageKey, Seq, SessionId, Tenure};
+use tim_core::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
 use tim_proto::peer::v1 as peer;
 use tim_proto::peer::v1::answer::Answer as AnswerKind;
 use tim_proto::peer::v1::append_reply::Reply;
@@ -27,39 +28,35 @@ fn lane(lane: &peer::Lane) -> Option<LaneId> {
     })
 }
 
-/// A request to open.
-pub fn open(lane: LaneId, attempt: u64) -> peer::AppendRequest {
-    peer::AppendRequest {
-        lane: to_lane(lane, attempt),
-        request: Some(Request::Open(peer::Open {})),
-        trace: None,
-    }
+/// Encodes a lane's message to a home. Returns `None` for any other message.
+pub fn to_request(message: &PeerMessage, trace: Option<peer::TraceContext>) -> Option<peer::AppendRequest> {
+    let (lane, request) = match message {
+        PeerMessage::Open(lane, attempt) => (to_lane(*lane, *attempt), Request::Open(peer::Open {})),
+        PeerMessage::Submit(stamp, submission) => (
+            to_lane(stamp.lane, stamp.attempt),
+            Request::Submit(to_submit(stamp, submission)),
+        ),
+        _ => return None,
+    };
+    let request = Some(request);
+    Some(peer::AppendRequest { lane, request, trace })
 }
 
-/// A submission.
-pub fn submit(
-    stamp: &LaneStamp,
-    submission: &Submission,
-    trace: Option<peer::TraceContext>,
-) -> peer::AppendRequest {
-    peer::AppendRequest {
-        lane: to_lane(stamp.lane, stamp.attempt),
-        request: Some(Request::Submit(peer::Submit {
-            tenure: stamp.tenure.0,
-            index: stamp.index,
-            operation: to_operation(submission.operation).into(),
-            sender: submission.sender.as_str().to_owned(),
-            recipient: submission.peer.as_str().to_owned(),
-            sender_class: i32::from(submission.sender_class.0),
-            message_key: to_bytes(submission.key.0),
-            client_id: submission.client_id,
-            content_hash: to_bytes(submission.content_hash.0),
-            body: submission.body.clone(),
-            sent: submission.attempt,
-            target: submission.operation.target().map_or(0, |target| target.0),
-            vouched: submission.vouched,
-        })),
-        trace,
+fn to_submit(stamp: &LaneStamp, submission: &Submission) -> peer::Submit {
+    peer::Submit {
+        tenure: stamp.tenure.0,
+        index: stamp.index,
+        operation: to_operation(submission.operation).into(),
+        sender: submission.sender.as_str().to_owned(),
+        recipient: submission.peer.as_str().to_owned(),
+        sender_class: i32::from(submission.sender_class.0),
+        message_key: to_bytes(submission.key.0),
+        client_id: submission.client_id,
+        content_hash: to_bytes(submission.content_hash.0),
+        body: submission.body.clone(),
+        sent: submission.attempt,
+        target: submission.operation.target().map_or(0, |target| target.0),
+        vouched: submission.vouched,
     }
 }
 
@@ -121,44 +118,23 @@ fn operation(operation: peer::Operation, target: u64) -> Option<Operation> {
     }
 }
 
-/// What a peer asks of a home.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Asked {
-    /// To open a lane.
-    Open {
-        /// Which.
-        lane: LaneId,
-        /// The sender's number of the opening.
-        attempt: u64,
-    },
-    /// To take a submission.
-    Submit {
-        /// Its place in the lane.
-        stamp: LaneStamp,
-        /// It.
-        submission: Arc<Submission>,
-        /// The trace it belongs to.
-        trace: Option<peer::TraceContext>,
-    },
-}
-
-/// A peer's request.
-pub fn append_request(request: peer::AppendRequest) -> Option<Asked> {
+/// Decodes a lane's message to a home, with its trace context.
+pub fn append_request(request: peer::AppendRequest) -> Option<(PeerMessage, Option<peer::TraceContext>)> {
     let header = request.lane.as_ref()?;
     let (lane, attempt) = (lane(header)?, header.attempt);
-    Some(match request.request? {
-        Request::Open(_) => Asked::Open { lane, attempt },
-        Request::Submit(submit) => Asked::Submit {
-            stamp: LaneStamp {
+    let message = match request.request? {
+        Request::Open(_) => PeerMessage::Open(lane, attempt),
+        Request::Submit(submit) => {
+            let stamp = LaneStamp {
                 lane,
                 tenure: Tenure(submit.tenure),
                 attempt,
                 index: submit.index,
-            },
-            submission: Arc::new(submission(lane, submit)?),
-            trace: request.trace,
-        },
-    })
+            };
+            PeerMessage::Submit(stamp, Arc::new(submission(lane, submit)?))
+        }
+    };
+    Some((message, request.trace))
 }
 
 fn submission(lane: LaneId, submit: peer::Submit) -> Option<Submission> {
@@ -177,28 +153,30 @@ fn submission(lane: LaneId, submit: peer::Submit) -> Option<Submission> {
     })
 }
 
-/// The home has opened a lane.
-pub fn opened(lane: LaneId, attempt: u64, tenure: Tenure) -> peer::AppendReply {
-    reply(lane, attempt, Reply::Opened(peer::Opened { tenure: tenure.0 }))
-}
-
-/// The home does not open a lane.
-pub fn open_refused(lane: LaneId, attempt: u64, reason: OpenRefusal) -> peer::AppendReply {
-    let busy = reason == OpenRefusal::Busy;
-    reply(lane, attempt, Reply::OpenRefused(peer::OpenRefused { busy }))
-}
-
-/// What has become of a submission.
-pub fn answered(lane: LaneId, attempt: u64, index: u32, answer: Answer) -> peer::AppendReply {
-    let answer = Some(to_answer(answer));
-    reply(lane, attempt, Reply::Answer(peer::Answer { index, answer }))
-}
-
-fn reply(lane: LaneId, attempt: u64, reply: Reply) -> peer::AppendReply {
-    peer::AppendReply {
-        lane: to_lane(lane, attempt),
-        reply: Some(reply),
-    }
+/// Encodes a home's message to a lane. Returns `None` for any other message.
+pub fn to_reply(message: PeerMessage) -> Option<peer::AppendReply> {
+    let (lane, reply) = match message {
+        PeerMessage::Opened(lane, attempt, Tenure(tenure)) => {
+            (to_lane(lane, attempt), Reply::Opened(peer::Opened { tenure }))
+        }
+        PeerMessage::OpenRefused(lane, attempt, reason) => {
+            let busy = reason == OpenRefusal::Busy;
+            (
+                to_lane(lane, attempt),
+                Reply::OpenRefused(peer::OpenRefused { busy }),
+            )
+        }
+        PeerMessage::Answer(lane, attempt, index, answer) => {
+            let answer = Some(to_answer(answer));
+            (
+                to_lane(lane, attempt),
+                Reply::Answer(peer::Answer { index, answer }),
+            )
+        }
+        _ => return None,
+    };
+    let reply = Some(reply);
+    Some(peer::AppendReply { lane, reply })
 }
 
 fn to_answer(answer: Answer) -> AnswerKind {
@@ -232,33 +210,19 @@ fn to_answer(answer: Answer) -> AnswerKind {
     }
 }
 
-/// A home's answer, for the lanes.
-pub fn append_reply(from: &NodeName, reply: peer::AppendReply) -> Option<Event> {
+/// Decodes a home's message to a lane.
+pub fn append_reply(reply: peer::AppendReply) -> Option<PeerMessage> {
     let header = reply.lane.as_ref()?;
     let (lane, attempt) = (lane(header)?, header.attempt);
     Some(match reply.reply? {
-        Reply::Opened(opened) => Event::Opened {
-            from: from.clone(),
-            lane,
-            attempt,
-            tenure: Tenure(opened.tenure),
-        },
-        Reply::OpenRefused(refused) => Event::OpenRefused {
-            from: from.clone(),
-            lane,
-            attempt,
-            reason: if refused.busy {
-                OpenRefusal::Busy
-            } else {
-                OpenRefusal::NotHome
-            },
-        },
-        Reply::Answer(answer) => Event::Answered {
-            lane,
-            attempt,
-            index: answer.index,
-            answer: from_answer(answer.answer?)?,
-        },
+        Reply::Opened(opened) => PeerMessage::Opened(lane, attempt, Tenure(opened.tenure)),
+        Reply::OpenRefused(refused) if refused.busy => {
+            PeerMessage::OpenRefused(lane, attempt, OpenRefusal::Busy)
+        }
+        Reply::OpenRefused(_) => PeerMessage::OpenRefused(lane, attempt, OpenRefusal::NotHome),
+        Reply::Answer(answer) => {
+            PeerMessage::Answer(lane, attempt, answer.index, from_answer(answer.answer?)?)
+        }
     })
 }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::deliveries::{deliver_request, in_calls, pushes};
-use crate::lanes::{Asked, answered, append_reply, append_request, submit};
+use crate::lanes::{append_reply, append_request, to_reply, to_request};
 use crate::passwords::{TAGS_MAX, is_remembered_request, remember_request, tag, tags};
 use crate::presence::{
     lookup_reply, lookups, put_snapshot_request, register_request, registrations, replicate_request,
@@ -11,11 +11,12 @@ use crate::presence::{
 use std::sync::Arc;
 use tim_core::conversation::{Entry, KnownEntry, Operation, RoomOperation, Submission};
 use tim_core::delivery::Push;
+use tim_core::engine::PeerMessage;
 use tim_core::id::{
     AccountId, ContentHash, Generation, MessageKey, NodeName, Seq, SessionId, ShardId, Tenure,
 };
 use tim_core::presence::{Departure, Lookup, Registration, Replication, SessionEntry, Snapshot};
-use tim_core::submit::{Answer, Event, LaneId, LaneStamp};
+use tim_core::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
 
 fn account(name: &str) -> AccountId {
     AccountId::new(name).unwrap()
@@ -62,15 +63,9 @@ fn submissions() {
             attempt: 4,
             index: 2,
         };
-        let trace = Some(trace());
-        let request = submit(&stamp, &submission, trace.clone());
-        let submission = Arc::new(submission);
-        let sent = Asked::Submit {
-            stamp,
-            submission,
-            trace,
-        };
-        assert_eq!(append_request(request), Some(sent));
+        let sent = PeerMessage::Submit(stamp, Arc::new(submission));
+        let request = to_request(&sent, Some(trace())).unwrap();
+        assert_eq!(append_request(request), Some((sent, Some(trace()))));
     }
 }
 
@@ -110,18 +105,16 @@ fn every_operation_arrives() {
             attempt: 4,
             index: 2,
         };
-        match append_request(submit(&stamp, &submission, None)) {
-            Some(Asked::Submit {
-                submission: arrived, ..
-            }) => assert_eq!(*arrived, submission),
-            other => panic!("{other:?}"),
-        }
+        let sent = PeerMessage::Submit(stamp, Arc::new(submission));
+        assert_eq!(
+            append_request(to_request(&sent, None).unwrap()),
+            Some((sent, None))
+        );
     }
 }
 
 #[test]
 fn answers() {
-    let from = NodeName::new("chat-1").unwrap();
     let known = KnownEntry {
         key: MessageKey([1; 16]),
         sender: account("alice"),
@@ -155,20 +148,16 @@ fn answers() {
         known: known.clone(),
         cursor,
     }));
-    for sent in all {
-        let reply = answered(lane(), 5, 6, sent.clone());
-        match append_reply(&from, reply).unwrap() {
-            Event::Answered {
-                lane: arrived,
-                attempt: 5,
-                index: 6,
-                answer,
-            } => {
-                assert_eq!(arrived, lane());
-                assert_eq!(answer, sent);
-            }
-            other => panic!("{other:?}"),
-        }
+    let openings = [
+        PeerMessage::Opened(lane(), 5, Tenure(9)),
+        PeerMessage::OpenRefused(lane(), 5, OpenRefusal::Busy),
+        PeerMessage::OpenRefused(lane(), 5, OpenRefusal::NotHome),
+    ];
+    let answers = all
+        .into_iter()
+        .map(|answer| PeerMessage::Answer(lane(), 5, 6, answer));
+    for sent in answers.chain(openings) {
+        assert_eq!(append_reply(to_reply(sent.clone()).unwrap()), Some(sent));
     }
 }
 

@@ -7,6 +7,7 @@ pub mod board;
 pub mod clock;
 pub mod databases;
 pub mod engine;
+pub mod engine_task;
 pub mod listener;
 pub mod log_limit;
 pub mod metrics;

@@ -4,6 +4,7 @@
 //! between. What can be judged at once is judged at once, the rest at the end of the run.
 
 mod departures;
+mod devices;
 mod end;
 mod handing;
 mod rights;
@@ -12,12 +13,13 @@ mod trouble;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use tim_core::conversation::{EntryKind, Operation};
-use tim_core::id::{ConversationId, Seq, SessionId};
+use tim_core::id::{ConversationId, DeviceClass, Seq, SessionId};
+use tim_core::presence::DeviceLimits;
 
 use crate::checker::departures::Told;
 use crate::checker::rights::Relations;
 use crate::checker::trouble::Trouble;
-use crate::event::Member;
+use crate::event::{Member, Said};
 use crate::options::SECOND;
 
 /// Most entries a session may hold in memory: window, offline batch and what is held ahead of a gap.
@@ -110,6 +112,7 @@ struct Conversation {
 #[derive(Debug)]
 struct SessionHistory {
     member: Member,
+    device: DeviceClass,
     from: u64,
     until: Option<u64>,
     dropped_at: Option<u64>,
@@ -124,6 +127,7 @@ struct Tag {
     conversation: ConversationId,
     member: Member,
     operation: Operation,
+    vouched: bool,
     sessions: Vec<SessionId>,
     refused: usize,
     stored: Option<u64>,
@@ -160,6 +164,8 @@ pub struct Checker {
     violations: Vec<Violation>,
     stored: u64,
     delivered: u64,
+    pub(crate) evictions: u64,
+    pub(crate) vouched: u64,
 }
 
 impl Checker {
@@ -192,22 +198,17 @@ impl Checker {
         self.trouble.add(from, until);
     }
 
-    pub(crate) fn said(
-        &mut self,
-        tag: u64,
-        member: Member,
-        conversation: ConversationId,
-        operation: Operation,
-    ) {
+    pub(crate) fn said(&mut self, member: Member, conversation: ConversationId, said: &Said) {
         let tag_history = Tag {
             conversation,
             member,
-            operation,
+            operation: said.operation,
+            vouched: said.vouched,
             sessions: Vec::new(),
             refused: 0,
             stored: None,
         };
-        self.tags.insert(tag, tag_history);
+        self.tags.insert(said.tag, tag_history);
     }
 
     pub(crate) fn sent(&mut self, send: Send) {
@@ -222,22 +223,43 @@ impl Checker {
         self.answers.entry((session, tag)).or_insert(now);
     }
 
-    pub(crate) fn refused(&mut self, tag: u64) {
-        if let Some(tag) = self.tags.get_mut(&tag) {
-            tag.refused += 1;
+    /// Only a block is a reason to refuse a pre-authorised message.
+    pub(crate) fn refused(&mut self, now: u64, tag: u64) {
+        self.busy(tag);
+        let was_blocked = |id| {
+            self.conversations
+                .get(id)
+                .is_some_and(|held| held.relations.was_blocked)
+        };
+        if self
+            .tags
+            .get(&tag)
+            .is_some_and(|tag| tag.vouched && !was_blocked(&tag.conversation))
+        {
+            self.violate("rights", now, format!("t{tag} was pre-authorised and refused"));
         }
     }
 
     /// Nothing was sent, so nothing may be stored: as a refusal.
     pub(crate) fn busy(&mut self, tag: u64) {
-        self.refused(tag);
+        if let Some(tag) = self.tags.get_mut(&tag) {
+            tag.refused += 1;
+        }
     }
 
-    pub(crate) fn logged_in(&mut self, now: u64, session: SessionId, member: Member, confirms: bool) {
+    pub(crate) fn logged_in(
+        &mut self,
+        now: u64,
+        session: SessionId,
+        member: Member,
+        device: DeviceClass,
+        confirms: bool,
+    ) {
         self.members.insert(member);
         self.by_id.insert(session, self.sessions.len());
         self.sessions.push(SessionHistory {
             member,
+            device,
             from: now,
             until: None,
             dropped_at: None,
@@ -279,7 +301,8 @@ impl Checker {
         let conversation = self.conversations.entry(stored.conversation).or_default();
         conversation.pair = stored.pair;
         let said = self.tags.get(&stored.tag);
-        let wrong = said.and_then(|tag| conversation.forbids(stored.sender, tag.operation));
+        let wrong = said.and_then(|tag| conversation.forbids(stored.sender, tag));
+        self.vouched += u64::from(said.is_some_and(|tag| tag.vouched));
         let of_room = conversation.told(stored);
         let expected = conversation.entries.len() as u64 + 1;
         let last_ns = conversation
@@ -418,7 +441,7 @@ impl Checker {
         self.violate("I3", now, what);
     }
 
-    pub(crate) fn probed(&mut self, now: u64, probe: &Probe) {
+    pub(crate) fn probed(&mut self, now: u64, probe: &Probe, limits: DeviceLimits) {
         if probe.in_memory > MAX_IN_MEMORY {
             self.violate(
                 "I3",
@@ -429,6 +452,7 @@ impl Checker {
         let settled = now.saturating_sub(probe.view_changed_at) > 12 * SECOND
             && self.trouble.is_quiet(now.saturating_sub(12 * SECOND), now);
         if settled {
+            self.check_device_limits(now, limits);
             let lost = probe.sessions.iter().find(|(session, found)| {
                 !found
                     && self

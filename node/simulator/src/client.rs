@@ -276,9 +276,10 @@ impl World {
         if peer != me {
             let burst = if self.chance(0.2) { self.between(3, 12) } else { 1 };
             // Strangers are sometimes written to: that is refused.
-            if self.are_friends(me, peer) || self.chance(0.05) {
+            let vouched = self.chance(0.1);
+            if vouched || self.are_friends(me, peer) || self.chance(0.05) {
                 for _ in 0..burst {
-                    self.say_new(client, peer, Operation::Message);
+                    self.say_to(client, None, peer, Operation::Message, vouched);
                 }
             }
         }
@@ -331,7 +332,7 @@ impl World {
             _ => 1,
         };
         for _ in 0..burst {
-            self.say_to(client, Some(room), target, Operation::Room(operation));
+            self.say_to(client, Some(room), target, Operation::Room(operation), false);
         }
     }
 
@@ -348,7 +349,7 @@ impl World {
                 (None, true) => Operation::Revoke(seen.seq),
                 (None, false) => Operation::Burn(seen.seq),
             };
-            self.say_to(client, seen.room, seen.peer, operation);
+            self.say_to(client, seen.room, seen.peer, operation, false);
         }
     }
 
@@ -374,10 +375,17 @@ impl World {
     }
 
     pub(crate) fn say_new(&mut self, client: ClientIndex, peer: usize, operation: Operation) {
-        self.say_to(client, None, peer, operation);
+        self.say_to(client, None, peer, operation, false);
     }
 
-    fn say_to(&mut self, client: ClientIndex, room: Option<usize>, peer: usize, operation: Operation) {
+    fn say_to(
+        &mut self,
+        client: ClientIndex,
+        room: Option<usize>,
+        peer: usize,
+        operation: Operation,
+        vouched: bool,
+    ) {
         self.last_tag += 1;
         let tag = self.last_tag;
         let one = &self.clients[client];
@@ -388,9 +396,10 @@ impl World {
             room,
             operation,
             client_id,
+            vouched,
         };
         let conversation = self.conversation_said(one.member.account, &said);
-        self.checker.said(tag, one.member, conversation, operation);
+        self.checker.said(one.member, conversation, &said);
         self.say(client, said);
     }
 
@@ -411,7 +420,7 @@ impl World {
                 Operation::System => true,
                 _ if self.is_fickle(me, said.peer) => false,
                 Operation::AddFriend => true,
-                Operation::Message => self.are_friends(me, said.peer),
+                Operation::Message => said.vouched || self.are_friends(me, said.peer),
                 // Somebody else may have been faster.
                 _ => false,
             };

@@ -2,27 +2,15 @@
 
 use std::sync::Arc;
 
-use tim_core::conversation::{BatchResult, ConversationBatch, Entry, Operation, Submission};
-use tim_core::delivery::Push;
+use tim_core::conversation::{BatchResult, ConversationBatch, Entry, Operation};
+use tim_core::engine::{Input, PeerMessage};
 use tim_core::home::{Load, RequestId};
-use tim_core::id::{AccountId, ConversationId, Epoch, Seq, SessionId, ShardId, Tenure, ViewHash};
-use tim_core::presence::{Lookup, Registration, Replication, Snapshot};
+use tim_core::id::{ConversationId, Epoch, Seq, SessionId};
 use tim_core::session::Position;
-use tim_core::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
 
 pub(crate) type NodeIndex = usize;
 pub(crate) type ClientIndex = usize;
 pub(crate) type DatabaseIndex = usize;
-
-/// The machines of a node that have a timer of their own.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Machine {
-    Home,
-    Submitter,
-    Delivery,
-    Owner,
-    Registrar,
-}
 
 #[derive(Debug, Clone)]
 pub(crate) enum Event {
@@ -39,10 +27,12 @@ pub(crate) enum Event {
         boot: u64,
         node: NodeIndex,
     },
-    Timer {
+    /// A shard of a node's engine handles an input.
+    Engine {
         node: NodeIndex,
         boot: u64,
-        machine: Machine,
+        shard: usize,
+        input: Box<Input>,
     },
     SessionTimer {
         node: NodeIndex,
@@ -88,88 +78,6 @@ pub(crate) enum Event {
     },
     Fault(Fault),
     Probe,
-}
-
-#[derive(Debug, Clone)]
-pub(crate) enum PeerMessage {
-    // On ordered streams:
-    Open {
-        lane: LaneId,
-        attempt: u64,
-    },
-    Opened {
-        lane: LaneId,
-        attempt: u64,
-        tenure: Tenure,
-    },
-    OpenRefused {
-        lane: LaneId,
-        attempt: u64,
-        reason: OpenRefusal,
-    },
-    Submit {
-        stamp: LaneStamp,
-        submission: Arc<Submission>,
-    },
-    Answer {
-        lane: LaneId,
-        attempt: u64,
-        index: u32,
-        answer: Answer,
-    },
-    // Each for itself:
-    Push(Vec<Push>),
-    Ask {
-        request: u64,
-        accounts: Vec<AccountId>,
-    },
-    AskAnswer {
-        request: u64,
-        lookups: Vec<Lookup>,
-    },
-    Register {
-        request: u64,
-        registrations: Vec<Registration>,
-    },
-    Registered {
-        request: u64,
-        refused: Vec<SessionId>,
-    },
-    Unregister {
-        registrations: Vec<Registration>,
-    },
-    Heartbeat {
-        request: u64,
-        view: ViewHash,
-        whole: bool,
-        sessions: Vec<SessionId>,
-    },
-    HeartbeatAnswer {
-        request: u64,
-        missing: Vec<SessionId>,
-    },
-    Replicate {
-        changes: Replication,
-    },
-    AskSnapshot {
-        shards: Vec<ShardId>,
-    },
-    SendSnapshot {
-        snapshots: Vec<Snapshot>,
-    },
-}
-
-impl PeerMessage {
-    pub(crate) fn is_streamed(&self) -> bool {
-        matches!(
-            self,
-            Self::Open { .. }
-                | Self::Opened { .. }
-                | Self::OpenRefused { .. }
-                | Self::Submit { .. }
-                | Self::Answer { .. }
-        )
-    }
 }
 
 /// Who asks a database; the answer goes to this life of the node only.
@@ -307,6 +215,8 @@ pub(crate) struct Said {
     pub(crate) room: Option<usize>,
     pub(crate) operation: Operation,
     pub(crate) client_id: Option<i64>,
+    /// Pre-authorised by the node, for example because the two share a room: needs no friendship.
+    pub(crate) vouched: bool,
 }
 
 #[derive(Debug, Clone)]

@@ -2,6 +2,7 @@
 
 use rand::Rng;
 use tim_core::conversation::Operation;
+use tim_core::engine::Input;
 
 use crate::client::Line;
 use crate::event::{ClientAction, ClientIndex, DatabaseIndex, Event, Fault, NodeIndex};
@@ -121,7 +122,7 @@ impl World {
         self.nodes[node].boot = boot;
         self.join(node, boot);
         self.nodes[node] = self.new_node(node, boot);
-        self.schedule_timers(node);
+        self.post(node, Input::Timer);
         self.reachability_changed();
     }
 
@@ -161,12 +162,12 @@ impl World {
         let notices = self.random.random_range(0..=held_up.len());
         for (place, event) in held_up.into_iter().enumerate() {
             if late && place == notices {
-                self.give_up(node);
+                self.post(node, Input::GiveUp);
             }
             self.handle(event);
         }
         if late && notices == 0 {
-            self.give_up(node);
+            self.post(node, Input::GiveUp);
         }
         self.reachability_changed();
         for subject in 0..self.nodes.len() {

@@ -2,8 +2,9 @@
 //! or overtaken.
 
 use rand::Rng;
+use tim_core::engine::{Input, PeerMessage};
 
-use crate::event::{Event, NodeIndex, PeerMessage};
+use crate::event::{Event, NodeIndex};
 use crate::node::Status;
 use crate::options::{MILLISECOND, SECOND};
 use crate::world::World;
@@ -70,10 +71,7 @@ impl Network {
 impl World {
     pub(crate) fn send(&mut self, from: NodeIndex, to: NodeIndex, message: PeerMessage) {
         let unreachable = self.network.is_cut(from, to) || self.nodes[to].status == Status::Down;
-        if from == to {
-            let after = self.between(5, 50);
-            self.send_in_order(from, to, after, message);
-        } else if !message.is_streamed() {
+        if message.lane().is_none() {
             self.send_alone(from, to, unreachable, message);
         } else if unreachable {
             self.tell_of_break(from, to, SECOND);
@@ -102,6 +100,10 @@ impl World {
     }
 
     fn send_alone(&mut self, from: NodeIndex, to: NodeIndex, unreachable: bool, message: PeerMessage) {
+        if unreachable && self.chance(0.5) {
+            // The connection is refused; otherwise the call times out.
+            return self.post(from, Input::SendFailed(self.names[to].clone(), message));
+        }
         if unreachable || (self.storm && self.chance(0.03)) {
             return;
         }
@@ -154,7 +156,7 @@ impl World {
     ) {
         let lost = self.nodes[to].boot != boot
             || self.nodes[to].status == Status::Down
-            || (from != to && self.network.is_cut(from, to))
+            || self.network.is_cut(from, to)
             || epoch.is_some_and(|epoch| self.network.stream(from, to).epoch != epoch);
         if lost {
             return;
@@ -172,7 +174,7 @@ impl World {
         self.trace.note(&[1, self.now, from as u64, to as u64]);
         self.trace
             .line(self.now, || format!("n{from}->n{to} {message:?}"));
-        self.node_receives(from, to, message);
+        self.post(to, Input::Received(self.names[from].clone(), message));
     }
 
     pub(crate) fn stream_broke(&mut self, at: NodeIndex, boot: u64, node: NodeIndex) {
@@ -189,12 +191,12 @@ impl World {
         self.trace.note(&[2, self.now, at as u64, node as u64]);
         self.trace
             .line(self.now, || format!("n{at}: stream to n{node} broke"));
-        self.lanes_lose(at, node);
+        self.post(at, Input::StreamBroken(self.names[node].clone()));
     }
 
     /// By how much a replica lags with a change.
     fn lag(&mut self, message: &PeerMessage) -> u64 {
-        let may = self.options.has_lagging_replicas() && matches!(message, PeerMessage::Replicate { .. });
+        let may = self.options.has_lagging_replicas() && matches!(message, PeerMessage::Replicate(_));
         match may && self.random.random_range(0..100) < LATE_CHANGES {
             true => self.between(MILLISECOND, LATE_MAX),
             false => 0,

@@ -1,6 +1,6 @@
 //! A node: the machines, and the shell that carries their effects between them.
 
-mod home_shell;
+mod engine_shell;
 mod line;
 mod presence_shell;
 mod session_shell;
@@ -9,17 +9,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use rand::Rng;
-use tim_core::delivery::{self, Delivery};
-use tim_core::home::{self, Home};
-use tim_core::id::{AccountId, ConversationId, MessageKey, NodeName, Seq, SessionId};
-use tim_core::presence::{self, Owner, OwnerEvent, Registrar, RegistrarEvent};
+use tim_core::engine::{self, Input, Shard};
+use tim_core::id::{AccountId, ConversationId, MessageKey, Seq, SessionId};
 use tim_core::session::{Position, Session};
-use tim_core::submit::{self, Submitter};
 use tim_core::time::Moment;
 use tim_core::view::View;
 
 use crate::client;
-use crate::event::{ClientFrame, ClientIndex, Event, Machine, Member, NodeIndex, PeerMessage, Said};
+use crate::event::{ClientFrame, ClientIndex, Event, Member, NodeIndex, Said};
+use crate::node::engine_shell::Worker;
 use crate::world::World;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,17 +69,12 @@ pub(crate) struct Node {
     pub(crate) stopped_at: u64,
     pub(crate) skew_ns: i64,
     pub(crate) view: Arc<View>,
-    pub(crate) home: Home,
-    pub(crate) submitter: Submitter,
-    pub(crate) delivery: Delivery,
-    pub(crate) owner: Owner,
-    pub(crate) registrar: Registrar,
+    workers: Vec<Worker>,
     pub(crate) sessions: BTreeMap<SessionId, NodeSession>,
     /// Which text a submission under way is.
     pub(crate) tags: BTreeMap<MessageKey, u64>,
     pub(crate) searches: BTreeMap<u64, Search>,
     pub(crate) last_search: u64,
-    timers: [Option<Moment>; 5],
     /// What reaches a stopped node is handled when it wakes.
     pub(crate) held_up: Vec<Event>,
 }
@@ -91,43 +84,30 @@ impl World {
     pub(crate) fn new_node(&mut self, index: NodeIndex, boot: u64) -> Node {
         let now = self.moment();
         let view = self.view_of(index);
-        let name = self.names[index].clone();
-        let mutations = self.options.core_mutations();
+        let mut config = engine::Config::default();
         // Few conversations are simulated: on half of the nodes two of them are enough for transactions side by side.
-        let usual = home::Config::default();
-        let ready_for_another = if index.is_multiple_of(2) {
-            1
-        } else {
-            usual.ready_for_another
-        };
-        let home = home::Config {
-            mutations,
-            ready_for_another,
-            cursor_sets: client::cursor_sets(),
-            ..usual
-        };
-        let delivery = delivery::Config {
-            mutations,
-            cursor_sets: client::cursor_sets(),
-            ..delivery::Config::default()
-        };
-        let presence = presence::Config::default();
+        if index.is_multiple_of(2) {
+            config.home.ready_for_another = 1;
+        }
+        config.home.mutations = self.options.core_mutations();
+        config.home.cursor_sets = client::cursor_sets();
+        config.delivery.mutations = self.options.core_mutations();
+        config.delivery.cursor_sets = client::cursor_sets();
+        config.presence.devices = Some(self.options.device_limits());
+        // Nodes differ in their number of shards, and a restart changes it.
+        let (count, seed) = (1 + (index + boot as usize) % 3, self.random.random());
+        let shards = Shard::all(count, &config, &self.names[index], &view, &self.map, now, seed);
         Node {
             boot,
             status: Status::Up,
             stopped_at: 0,
             skew_ns: self.random.random_range(-2_000_000_000..2_000_000_000),
-            home: Home::new(home, name.clone(), view.clone(), self.map.clone()),
-            submitter: Submitter::new(submit::Config::default(), view.clone(), self.map.clone()),
-            delivery: Delivery::new(delivery, view.clone()),
-            owner: Owner::new(presence, name.clone(), view.clone(), now),
-            registrar: Registrar::new(presence, name, view.clone(), now),
+            workers: shards.into_iter().map(Worker::from).collect(),
             view,
             sessions: BTreeMap::new(),
             tags: BTreeMap::new(),
             searches: BTreeMap::new(),
             last_search: 0,
-            timers: [None; 5],
             held_up: Vec::new(),
         }
     }
@@ -145,60 +125,9 @@ impl World {
         true
     }
 
-    pub(crate) fn node_receives(&mut self, from: NodeIndex, to: NodeIndex, message: PeerMessage) {
-        let sender = self.names[from].clone();
-        match message {
-            PeerMessage::Open { lane, attempt } => {
-                let tenure = tim_core::id::Tenure(self.random.random());
-                self.home_event(
-                    to,
-                    home::Event::Open {
-                        from: sender,
-                        lane,
-                        attempt,
-                        tenure,
-                    },
-                );
-            }
-            PeerMessage::Submit { stamp, submission } => {
-                self.home_event(
-                    to,
-                    home::Event::Submit {
-                        from: sender,
-                        stamp,
-                        submission,
-                    },
-                );
-            }
-            PeerMessage::Push(pushes) => self.pushed(to, pushes),
-            PeerMessage::AskAnswer { request, lookups } => {
-                self.delivery_event(to, delivery::Event::Answered { request, lookups });
-            }
-            PeerMessage::Registered { request, refused } => {
-                self.registrar_event(to, RegistrarEvent::Registered { request, refused });
-            }
-            PeerMessage::HeartbeatAnswer { request, missing } => {
-                self.registrar_event(to, RegistrarEvent::HeartbeatAnswered { request, missing });
-            }
-            other => {
-                if other.is_streamed() {
-                    if let Some(event) = lane_event_of(sender, other) {
-                        self.submit_event(to, event);
-                    }
-                } else if let Some(event) = owner_event_of(sender, other) {
-                    self.owner_event(to, event);
-                }
-            }
-        }
-    }
-
     pub(crate) fn view_changed(&mut self, node: NodeIndex, view: Arc<View>) {
         self.nodes[node].view = view.clone();
-        self.home_event(node, home::Event::ViewChanged(view.clone()));
-        self.submit_event(node, submit::Event::ViewChanged(view.clone()));
-        self.delivery_event(node, delivery::Event::ViewChanged(view.clone()));
-        self.owner_event(node, OwnerEvent::ViewChanged(view.clone()));
-        self.registrar_event(node, RegistrarEvent::ViewChanged(view));
+        self.post(node, Input::View(view));
         let sessions: Vec<SessionId> = self.nodes[node].sessions.keys().copied().collect();
         for session in sessions {
             let check_after_ms = self.between(0, 2_000);
@@ -206,70 +135,6 @@ impl World {
                 node,
                 session,
                 tim_core::session::Event::ViewChanged { check_after_ms },
-            );
-        }
-    }
-
-    /// The node finds itself late.
-    pub(crate) fn give_up(&mut self, node: NodeIndex) {
-        self.home_event(node, home::Event::GiveUp);
-        self.owner_event(node, OwnerEvent::GiveUp);
-    }
-
-    pub(crate) fn lanes_lose(&mut self, at: NodeIndex, node: NodeIndex) {
-        let node = self.names[node].clone();
-        self.submit_event(at, submit::Event::StreamBroken { node });
-    }
-
-    pub(crate) fn timer(&mut self, node: NodeIndex, boot: u64, machine: Machine) {
-        if !self.is_awake(node, boot, || Event::Timer { node, boot, machine }) {
-            return;
-        }
-        self.nodes[node].timers[machine as usize] = None;
-        match machine {
-            Machine::Home => self.home_event(node, home::Event::Timer),
-            Machine::Submitter => self.submit_event(node, submit::Event::Timer),
-            Machine::Delivery => self.delivery_event(node, delivery::Event::Timer),
-            Machine::Owner => self.owner_event(node, OwnerEvent::Timer),
-            Machine::Registrar => self.registrar_event(node, RegistrarEvent::Timer),
-        }
-    }
-
-    pub(crate) fn schedule_timers(&mut self, node: NodeIndex) {
-        for machine in [
-            Machine::Home,
-            Machine::Submitter,
-            Machine::Delivery,
-            Machine::Owner,
-            Machine::Registrar,
-        ] {
-            self.schedule_timer(node, machine);
-        }
-    }
-
-    /// Makes sure that a machine's deadline is met.
-    fn schedule_timer(&mut self, index: NodeIndex, machine: Machine) {
-        let node = &mut self.nodes[index];
-        let deadline = match machine {
-            Machine::Home => node.home.deadline(),
-            Machine::Submitter => node.submitter.deadline(),
-            Machine::Delivery => node.delivery.deadline(),
-            Machine::Owner => node.owner.deadline(),
-            Machine::Registrar => node.registrar.deadline(),
-        };
-        let Some(deadline) = deadline else { return };
-        let scheduled = &mut node.timers[machine as usize];
-        if scheduled.is_none_or(|at| at > deadline) {
-            *scheduled = Some(deadline);
-            let boot = node.boot;
-            let at = (deadline.0 * 1_000).max(self.now + 1);
-            self.queue.push(
-                at,
-                Event::Timer {
-                    node: index,
-                    boot,
-                    machine,
-                },
             );
         }
     }
@@ -285,78 +150,4 @@ impl World {
     pub(crate) fn pair_of(&self, conversation: &ConversationId) -> (usize, usize) {
         self.pairs.get(conversation).copied().unwrap_or_default()
     }
-}
-
-/// What a message says to the lanes.
-fn lane_event_of(from: NodeName, message: PeerMessage) -> Option<submit::Event> {
-    Some(match message {
-        PeerMessage::Opened {
-            lane,
-            attempt,
-            tenure,
-        } => submit::Event::Opened {
-            from,
-            lane,
-            attempt,
-            tenure,
-        },
-        PeerMessage::OpenRefused {
-            lane,
-            attempt,
-            reason,
-        } => submit::Event::OpenRefused {
-            from,
-            lane,
-            attempt,
-            reason,
-        },
-        PeerMessage::Answer {
-            lane,
-            attempt,
-            index,
-            answer,
-        } => submit::Event::Answered {
-            lane,
-            attempt,
-            index,
-            answer,
-        },
-        _ => return None,
-    })
-}
-
-/// What a message says to an owner of presence shards.
-fn owner_event_of(from: NodeName, message: PeerMessage) -> Option<OwnerEvent> {
-    Some(match message {
-        PeerMessage::Ask { request, accounts } => OwnerEvent::Lookup {
-            from,
-            request,
-            accounts,
-        },
-        PeerMessage::Register {
-            request,
-            registrations,
-        } => OwnerEvent::Register {
-            from,
-            request,
-            registrations,
-        },
-        PeerMessage::Unregister { registrations } => OwnerEvent::Unregister { registrations },
-        PeerMessage::Heartbeat {
-            request,
-            view,
-            whole,
-            sessions,
-        } => OwnerEvent::Heartbeat {
-            from,
-            request,
-            view,
-            whole,
-            sessions,
-        },
-        PeerMessage::Replicate { changes } => OwnerEvent::Replicate { from, changes },
-        PeerMessage::AskSnapshot { shards } => OwnerEvent::SnapshotAsked { from, shards },
-        PeerMessage::SendSnapshot { snapshots } => OwnerEvent::SnapshotArrived { from, snapshots },
-        _ => return None,
-    })
 }

@@ -1,6 +1,7 @@
 //! What a run is made of, apart from its seed.
 
 use tim_core::mutation::Mutations;
+use tim_core::presence::DeviceLimits;
 
 /// One second in the simulator's unit, microseconds.
 pub const SECOND: u64 = 1_000_000;
@@ -43,6 +44,12 @@ pub enum Mutation {
     ForgetClasses,
     /// Any frame of a client counts as the confirmation of what the account wrote on its other devices.
     BelieveAnyFrame,
+    /// A node keeps the sessions that exceed the device limits.
+    IgnoreEvictions,
+    /// A node does not mark pre-authorised messages.
+    NeverVouch,
+    /// A node marks every message as pre-authorised.
+    AlwaysVouch,
 }
 
 /// What a run can be about.
@@ -58,7 +65,7 @@ pub enum Part {
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 19] = [
         Self::AcknowledgeBeforeCommit,
         Self::RetryInHome,
         Self::RefuseWithoutVersion,
@@ -75,6 +82,9 @@ impl Mutation {
         Self::ForgetEchoes,
         Self::ForgetClasses,
         Self::BelieveAnyFrame,
+        Self::IgnoreEvictions,
+        Self::NeverVouch,
+        Self::AlwaysVouch,
     ];
 
     /// Its name on the command line.
@@ -97,6 +107,9 @@ impl Mutation {
             Self::ForgetEchoes => "forget-echoes",
             Self::ForgetClasses => "forget-classes",
             Self::BelieveAnyFrame => "believe-any-frame",
+            Self::IgnoreEvictions => "ignore-evictions",
+            Self::NeverVouch => "never-vouch",
+            Self::AlwaysVouch => "always-vouch",
         }
     }
 
@@ -196,6 +209,16 @@ impl Options {
     #[must_use]
     pub(crate) fn has_lagging_replicas(&self) -> bool {
         self.mutation.is_none() || self.mutation == Some(Mutation::OtherReplica)
+    }
+
+    /// An account has at most three devices, so only a connection that its client has abandoned exceeds these limits. Odd
+    /// seeds reach the limit per class, even ones also that per account.
+    pub(crate) fn device_limits(&self) -> DeviceLimits {
+        DeviceLimits {
+            per_account: 3,
+            per_class: if self.seed.is_multiple_of(2) { 2 } else { 1 },
+            login_interval_ms: 0,
+        }
     }
 
     /// When the run ends.

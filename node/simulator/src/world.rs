@@ -3,6 +3,7 @@
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tim_core::conversation::{QuietRuns, Relations, Room, RoomMember, RoomProfile, Standing};
+use tim_core::engine::Input;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, NodeName, RoomId, Seq};
 use tim_core::map::{HomePlacement, PartitionMap};
 use tim_core::placement;
@@ -55,6 +56,10 @@ pub struct Report {
     pub delivered: u64,
     /// Faults that struck.
     pub faults: u64,
+    /// Sessions evicted for exceeding the device limits.
+    pub evictions: u64,
+    /// Pre-authorised messages that were stored.
+    pub vouched: u64,
 }
 
 /// Runs one seed.
@@ -225,7 +230,7 @@ impl World {
 
     fn start(&mut self) {
         for node in 0..self.nodes.len() {
-            self.schedule_timers(node);
+            self.post(node, Input::Timer);
         }
         for client in 0..self.clients.len() {
             let is_new =
@@ -265,6 +270,8 @@ impl World {
             stored: self.checker.stored(),
             delivered: self.checker.delivered(),
             faults: self.faults,
+            evictions: self.checker.evictions,
+            vouched: self.checker.vouched,
             violations: self.checker.into_violations(),
         }
     }
@@ -279,7 +286,12 @@ impl World {
                 message,
             } => self.peer_arrived(from, to, epoch, boot, message),
             Event::StreamBroken { at, boot, node } => self.stream_broke(at, boot, node),
-            Event::Timer { node, boot, machine } => self.timer(node, boot, machine),
+            Event::Engine {
+                node,
+                boot,
+                shard,
+                input,
+            } => self.engine_input(node, boot, shard, input),
             Event::SessionTimer { node, boot, session } => self.session_timer(node, boot, session),
             Event::Opinion { observer, subject } => self.opinion(observer, subject),
             Event::Database { database, event } => self.database_event(database, event),

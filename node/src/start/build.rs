@@ -1,6 +1,6 @@
 //! The parts of a node, put together.
 
-use super::derived::{config_hash, cursor_sets, guessed_map, id_scheme};
+use super::derived::{config_hash, cursor_sets, engine_shards, guessed_map, id_scheme};
 use super::secrets::secrets;
 use super::tasks::{Running, run_tasks};
 use crate::drain;
@@ -79,7 +79,7 @@ pub(super) async fn build(
     let links = Links::new(trust.clone(), handshaker.clone(), members.clone());
     let control = open_control(&config, &name, &links, &membership).await?;
     let password_tags = keys.password_tags().clone();
-    let (engine, inputs) = engine::channel();
+    let (engine, inputs) = engine::channel(engine_shards(&config));
     let (streams, stream_inputs) = streams::channel(links.clone(), &config.limits);
     let runtime = Arc::new(Runtime::from(Handles {
         addresses: Addresses {

@@ -9,6 +9,18 @@ use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
 use tim_wire::IdScheme;
 
+/// The number of engine shards. A DSN that cannot be read yet counts as a database server.
+pub(super) fn engine_shards(config: &NodeConfig) -> usize {
+    let is_sqlite = |name: &String| {
+        let dsn = std::fs::read_to_string(config.storage.dsn_directory.join(name));
+        dsn.is_ok_and(|dsn| dsn.trim_start().starts_with("sqlite:"))
+    };
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    config
+        .node
+        .engine_shards_for(cores, config.storage.databases.iter().all(is_sqlite))
+}
+
 /// What the configuration says a new cluster begins with; a guess until the fences have been read.
 pub(super) fn guessed_map(config: &NodeConfig) -> anyhow::Result<Arc<PartitionMap>> {
     let mut ranges = Vec::new();

@@ -12,7 +12,7 @@ use tim_cluster::links::{Handshaker, PeerServer};
 use tim_cluster::membership;
 use tim_core::map::PartitionMap;
 use tim_node_runtime::supervisor::Supervisor;
-use tim_node_runtime::{databases, engine, streams};
+use tim_node_runtime::{databases, engine, engine_task, streams};
 use tim_node_service::accounts::{blocks, deletion, device_limits, remembered, revocation, token_sessions};
 use tim_node_service::{comings, online_news, outbox, retention, webhooks};
 use tokio::net::TcpListener;
@@ -34,7 +34,7 @@ pub(super) struct Running {
 
 /// Starts all of them.
 pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Supervisor) {
-    let parts = engine::Parts {
+    let parts = engine_task::Parts {
         name: node.name.clone(),
         view: node.view.load_full(),
         map: running.map,
@@ -48,7 +48,10 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
         cursor_sets: node.session_cursors,
         need_map: Arc::clone(&node.databases.need_map),
     };
-    supervisor.run("engine", engine::run(node.engine.clone(), parts, running.inputs));
+    supervisor.run(
+        "engine",
+        engine_task::run(node.engine.clone(), parts, running.inputs),
+    );
     let stream_parts = streams::Parts {
         name: node.name.clone(),
         view: node.view.load_full(),

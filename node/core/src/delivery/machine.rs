@@ -109,6 +109,11 @@ impl Delivery {
         self.pending
     }
 
+    /// Changes [`Config::max_pending`].
+    pub(crate) fn set_max_pending(&mut self, limit: usize) {
+        self.config.max_pending = limit;
+    }
+
     fn committed(&mut self, now: Moment, all: Vec<Committed>, effects: &mut Vec<Effect>) {
         let mut questions = Questions::default();
         for committed in all {

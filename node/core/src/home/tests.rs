@@ -6,10 +6,10 @@ use bytes::Bytes;
 
 use super::*;
 use crate::conversation::{
-    ConversationOutcome, ConversationState, Decision, Entry, EntryKind, FenceRefusal, Found, KnownEntry,
-    Operation, Relations, RoomMove, RoomOperation, Verdict, decide,
+    ConversationOutcome, Entry, EntryKind, FenceRefusal, KnownEntry, Operation, RoomMove, RoomOperation,
+    Verdict,
 };
-use crate::fixture::{account, node, view};
+use crate::fixture::{account, commit, node, view};
 use crate::id::{ContentHash, DeviceClass, MessageKey, RoomId, SessionId};
 use crate::map::HomePlacement;
 use crate::placement::direct_conversation;
@@ -128,26 +128,6 @@ fn numbers(batch: &ConversationBatch) -> Vec<u8> {
         .iter()
         .map(|submission| submission.key.0[0])
         .collect()
-}
-
-/// What a database with friends in it would commit.
-fn commit(batches: &[ConversationBatch]) -> BatchResult {
-    let outcomes = batches.iter().map(|batch| {
-        let state = ConversationState {
-            relations: Relations::FRIENDS,
-            version: batch.expected_version,
-            ..ConversationState::default()
-        };
-        match decide(&state, Found::default(), batch, 1) {
-            Decision::Apply { verdicts, state, .. } => ConversationOutcome::Done {
-                verdicts,
-                version: state.version,
-                cursors: Vec::new(),
-            },
-            Decision::Conflict { known } => ConversationOutcome::Conflict { known },
-        }
-    });
-    BatchResult::Committed(outcomes.collect())
 }
 
 /// (index, answer) of every answer.

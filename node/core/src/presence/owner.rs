@@ -92,18 +92,6 @@ impl Owner {
                     missing,
                 });
             }
-            OwnerEvent::Lookup {
-                from,
-                request,
-                accounts,
-            } => {
-                let lookups = accounts.iter().map(|account| self.lookup(now, account)).collect();
-                effects.push(OwnerEffect::LookupAnswer {
-                    to: from,
-                    request,
-                    lookups,
-                });
-            }
             OwnerEvent::Replicate { from, changes } => self.replicated(now, from, changes),
             OwnerEvent::SnapshotAsked { from, shards } => {
                 let snapshots = self.snapshots(now, &from, &shards);

@@ -2,9 +2,8 @@
 //! byte chooses. What can be read must come back when it is sent on.
 
 use prost::Message;
-use tim_core::id::NodeName;
 use tim_peer::deliveries::{deliver_request, pushes};
-use tim_peer::lanes::{Asked, append_reply, append_request, open, submit};
+use tim_peer::lanes::{append_reply, append_request, to_request};
 use tim_peer::online::{list_reply, part};
 use tim_peer::passwords::{TAGS_MAX, is_remembered_request, remember_request, tag, tags};
 use tim_peer::presence::{
@@ -25,10 +24,7 @@ pub(super) fn check(input: &[u8]) {
     };
     match kind % 12 {
         0 => lanes(read(bytes)),
-        1 => {
-            let from = NodeName::new("chat-1").expect("a name");
-            let _ = append_reply(&from, read(bytes));
-        }
+        1 => drop(append_reply(read(bytes))),
         2 => {
             if let Some(read) = registrations(read::<peer::RegisterRequest>(bytes).entries) {
                 assert_eq!(registrations(register_request(&read).entries), Some(read));
@@ -85,16 +81,9 @@ pub(super) fn check(input: &[u8]) {
 }
 
 fn lanes(request: peer::AppendRequest) {
-    let Some(asked) = append_request(request) else {
+    let Some((message, trace)) = append_request(request) else {
         return;
     };
-    let again = match &asked {
-        Asked::Open { lane, attempt } => open(*lane, *attempt),
-        Asked::Submit {
-            stamp,
-            submission,
-            trace,
-        } => submit(stamp, submission, trace.clone()),
-    };
-    assert_eq!(append_request(again), Some(asked));
+    let again = to_request(&message, trace.clone()).expect("a lane's message");
+    assert_eq!(append_request(again), Some((message, trace)));
 }

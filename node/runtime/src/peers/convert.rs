@@ -1,14 +1,10 @@
-//! What [`tim_peer`] does not know: the engine's inputs, and traces.
+//! What [`tim_peer`] does not know: traces.
 
 use super::ToPeer;
-use crate::engine::Input;
 use crate::session::Traces;
 use bytes::Bytes;
-use tim_core::conversation::Submission;
 use tim_core::delivery::Push;
-use tim_core::home;
-use tim_core::id::{NodeName, Tenure};
-use tim_core::submit::LaneStamp;
+use tim_core::engine::PeerMessage;
 use tim_peer::{deliveries, lanes};
 use tim_proto::peer::v1 as peer;
 use tim_telemetry::TraceContext;
@@ -28,57 +24,24 @@ fn trace(trace: &peer::TraceContext) -> Option<TraceContext> {
     TraceContext::from_parts(&trace.trace_id, &trace.span_id, trace.flags)
 }
 
-/// A submission.
-pub fn submit(
-    stamp: &LaneStamp,
-    submission: &Submission,
-    trace: Option<TraceContext>,
-) -> peer::AppendRequest {
-    lanes::submit(stamp, submission, trace.map(to_trace))
+/// Encodes a lane's message to a home.
+pub(super) fn to_request(message: &ToPeer) -> Option<peer::AppendRequest> {
+    let ToPeer::Engine(message, traces) = message else {
+        return None;
+    };
+    lanes::to_request(message, traces.first().map(|(_, trace)| to_trace(*trace)))
 }
 
-/// A peer's request, for the engine.
-pub fn append_request(from: &NodeName, request: peer::AppendRequest) -> Option<Input> {
-    let from = from.clone();
-    Some(match lanes::append_request(request)? {
-        lanes::Asked::Open { lane, attempt } => Input::Home(home::Event::Open {
-            from,
-            lane,
-            attempt,
-            tenure: Tenure(crate::random::number()),
-        }),
-        lanes::Asked::Submit {
-            stamp,
-            submission,
-            trace: context,
-        } => Input::RemoteSubmit {
-            from,
-            stamp,
-            submission,
-            trace: context.as_ref().and_then(trace),
-        },
-    })
+/// Decodes a lane's message to a home.
+pub fn append_request(request: peer::AppendRequest) -> Option<(PeerMessage, Option<TraceContext>)> {
+    let (message, context) = lanes::append_request(request)?;
+    Some((message, context.as_ref().and_then(trace)))
 }
 
-/// What the home says to a peer's lane.
+/// Encodes a home's message to a lane.
 pub fn answer(message: ToPeer) -> Option<peer::AppendReply> {
     match message {
-        ToPeer::Opened {
-            lane,
-            attempt,
-            tenure,
-        } => Some(lanes::opened(lane, attempt, tenure)),
-        ToPeer::OpenRefused {
-            lane,
-            attempt,
-            reason,
-        } => Some(lanes::open_refused(lane, attempt, reason)),
-        ToPeer::Answer {
-            lane,
-            attempt,
-            index,
-            answer,
-        } => Some(lanes::answered(lane, attempt, index, *answer)),
+        ToPeer::Engine(message, _) => lanes::to_reply(message),
         _ => None,
     }
 }

@@ -6,12 +6,10 @@ use crate::engine::{Engine, Input};
 use crate::session::Relayed;
 use std::sync::Arc;
 use tim_cluster::links::{Link, Links};
+use tim_core::engine::PeerMessage;
 use tim_core::id::{NodeName, SessionId};
-use tim_core::presence::RegistrarEvent;
-use tim_core::{delivery, submit};
-use tim_peer::passwords::{self, TagBytes};
-use tim_peer::presence;
 use tim_peer::relays::relay_request;
+use tim_peer::{passwords, presence};
 use tim_proto::peer::v1 as peer;
 use tokio::sync::mpsc;
 
@@ -30,22 +28,6 @@ pub(super) struct Way {
     pub(super) to: NodeName,
 }
 
-/// Reports what did not arrive to the machine that waits for an answer. The rest is repeated without being asked for.
-pub(super) fn failed(engine: &Engine, to: &NodeName, message: ToPeer) {
-    match message {
-        ToPeer::Open { .. } | ToPeer::Submit { .. } => {
-            engine.post(Input::Lanes(submit::Event::StreamBroken { node: to.clone() }));
-        }
-        ToPeer::Register { request, .. } | ToPeer::Heartbeat { request, .. } => {
-            engine.post(Input::Registrar(RegistrarEvent::Failed { request }));
-        }
-        ToPeer::Lookup { request, .. } => {
-            engine.post(Input::Delivery(delivery::Event::AskFailed { request }));
-        }
-        _ => {}
-    }
-}
-
 /// Carries deliveries in order, everything that waits in one call, one call at a time.
 pub(super) async fn carry_deliveries(
     way: Way,
@@ -57,12 +39,12 @@ pub(super) async fn carry_deliveries(
         let (mut delivered, mut relayed, mut sessions) = (Vec::new(), Vec::new(), Vec::new());
         for message in waiting.drain(..) {
             match message {
-                ToPeer::Deliver { pushes, traces } => delivered.push((pushes, traces)),
+                ToPeer::Engine(PeerMessage::Deliver(pushes), traces) => delivered.push((pushes, traces)),
                 ToPeer::Relay {
                     sessions,
                     relayed: message,
                 } => relayed.push((sessions, message)),
-                ToPeer::EndSessions { sessions: ended } => {
+                ToPeer::Engine(PeerMessage::Evict(ended), _) => {
                     sessions.extend(ended.into_iter().map(|session| session.0));
                 }
                 _ => {}
@@ -122,88 +104,55 @@ pub(super) async fn carry_presence(way: Way, mut queue: mpsc::Receiver<ToPeer>) 
         };
         let way = way.clone();
         tokio::spawn(async move {
-            match way.links.link(&way.to).await {
-                Ok(link) => Box::pin(call(&way, &link, message)).await,
-                Err(_) => failed(&way.engine, &way.to, message),
+            let link = way.links.link(&way.to).await;
+            match (message, link) {
+                (ToPeer::Engine(message, _), Ok(link)) => match Box::pin(call(&link, &message)).await {
+                    Ok(Some(response)) => way.engine.post(Input::Received(way.to, response)),
+                    Ok(None) => {}
+                    Err(_) => way.engine.post(Input::SendFailed(way.to, message)),
+                },
+                (ToPeer::Engine(message, _), Err(_)) => way.engine.post(Input::SendFailed(way.to, message)),
+                (ToPeer::RememberPasswords { tags }, Ok(link)) => {
+                    // An older node does not know the call, and hashes.
+                    drop(Box::pin(link.passwords().remember(passwords::remember_request(tags))).await);
+                }
+                _ => {}
             }
             drop(place);
         });
     }
 }
 
-async fn call(way: &Way, link: &Link, message: ToPeer) {
-    let mut presence = link.presence();
-    let engine = &way.engine;
+/// Makes the RPC for a presence message, and returns the response if the message has one.
+async fn call(link: &Link, message: &PeerMessage) -> Result<Option<PeerMessage>, tonic::Status> {
+    let mut client = link.presence();
     match message {
-        ToPeer::Register {
-            request,
-            registrations,
-        } => match presence
-            .register(presence::register_request(&registrations))
-            .await
-        {
-            Ok(reply) => engine.post(Input::Registrar(RegistrarEvent::Registered {
-                request,
-                refused: presence::sessions(reply.into_inner().refused_sessions),
-            })),
-            Err(_) => engine.post(Input::Registrar(RegistrarEvent::Failed { request })),
-        },
-        ToPeer::Heartbeat {
+        PeerMessage::Register(request, registrations) => {
+            let reply = client.register(presence::register_request(registrations)).await?;
+            let refused = presence::sessions(reply.into_inner().refused_sessions);
+            return Ok(Some(PeerMessage::Registered(*request, refused)));
+        }
+        PeerMessage::Heartbeat {
             request,
             view,
             whole,
             sessions,
-        } => match presence
-            .heartbeat(presence::heartbeat_request(view, whole, &sessions))
-            .await
-        {
-            Ok(reply) => engine.post(Input::Registrar(RegistrarEvent::HeartbeatAnswered {
-                request,
-                missing: presence::sessions(reply.into_inner().missing_sessions),
-            })),
-            Err(_) => engine.post(Input::Registrar(RegistrarEvent::Failed { request })),
-        },
-        ToPeer::Lookup {
-            request,
-            view,
-            accounts,
-        } => match presence.lookup(presence::lookup_request(view, &accounts)).await {
-            Ok(reply) => engine.post(Input::Delivery(delivery::Event::Answered {
-                request,
-                lookups: presence::lookups(reply.into_inner()),
-            })),
-            Err(_) => engine.post(Input::Delivery(delivery::Event::AskFailed { request })),
-        },
-        // Nobody waits for these; heartbeats and snapshots repair what is lost.
-        ToPeer::Unregister { registrations } => {
-            drop(
-                presence
-                    .unregister(presence::unregister_request(&registrations))
-                    .await,
-            );
+        } => {
+            let heartbeat = presence::heartbeat_request(*view, *whole, sessions);
+            let reply = client.heartbeat(heartbeat).await?;
+            let missing = presence::sessions(reply.into_inner().missing_sessions);
+            return Ok(Some(PeerMessage::HeartbeatAnswer(*request, missing)));
         }
-        ToPeer::Replicate { changes } => {
-            drop(presence.replicate(presence::replicate_request(&changes)).await)
+        PeerMessage::Lookup(request, view, accounts) => {
+            let reply = client.lookup(presence::lookup_request(*view, accounts)).await?;
+            let lookups = presence::lookups(reply.into_inner());
+            return Ok(Some(PeerMessage::LookupAnswer(*request, lookups)));
         }
-        ToPeer::AskSnapshot { shards } => drop(
-            presence
-                .ask_snapshot(presence::ask_snapshot_request(&shards))
-                .await,
-        ),
-        ToPeer::SendSnapshot { snapshots } => {
-            drop(
-                presence
-                    .put_snapshot(presence::put_snapshot_request(&snapshots))
-                    .await,
-            );
-        }
-        ToPeer::RememberPasswords { tags } => remember_passwords(link, tags).await,
-        _ => {}
-    }
-}
-
-/// An older node does not know the call, and hashes.
-async fn remember_passwords(link: &Link, tags: Vec<TagBytes>) {
-    let request = passwords::remember_request(tags);
-    drop(link.passwords().remember(request).await);
+        PeerMessage::Unregister(ended) => client.unregister(presence::unregister_request(ended)).await?,
+        PeerMessage::Replicate(changes) => client.replicate(presence::replicate_request(changes)).await?,
+        PeerMessage::AskSnapshot(ids) => client.ask_snapshot(presence::ask_snapshot_request(ids)).await?,
+        PeerMessage::Snapshots(all) => client.put_snapshot(presence::put_snapshot_request(all)).await?,
+        _ => return Ok(None),
+    };
+    Ok(None)
 }

@@ -4,7 +4,6 @@ use super::couriers::Way;
 use super::{ToPeer, convert};
 use crate::engine::Input;
 use futures::StreamExt;
-use tim_core::submit;
 use tim_peer::lanes;
 use tim_proto::peer::v1::{AppendReply, AppendRequest};
 use tokio::sync::mpsc;
@@ -19,14 +18,8 @@ const STREAM_QUEUE: usize = 1_024;
 pub(super) async fn carry(way: Way, mut queue: mpsc::Receiver<ToPeer>) {
     let mut stream: Option<Stream> = None;
     while let Some(message) = queue.recv().await {
-        let request = match message {
-            ToPeer::Open { lane, attempt } => lanes::open(lane, attempt),
-            ToPeer::Submit {
-                stamp,
-                submission,
-                trace,
-            } => convert::submit(&stamp, &submission, trace),
-            _ => continue,
+        let Some(request) = convert::to_request(&message) else {
+            continue;
         };
         if stream.as_ref().is_none_or(Stream::is_over) {
             stream = open(&way).await;
@@ -75,8 +68,7 @@ impl Drop for Stream {
 }
 
 fn broken(way: &Way) {
-    way.engine
-        .post(Input::Lanes(submit::Event::StreamBroken { node: way.to.clone() }));
+    way.engine.post(Input::StreamBroken(way.to.clone()));
 }
 
 /// What waits was meant for the stream that broke.
@@ -100,8 +92,8 @@ async fn open(way: &Way) -> Option<Stream> {
 /// Posts answers until the stream ends, which the lanes are told.
 async fn answers(way: Way, mut replies: tonic::Streaming<AppendReply>) {
     while let Some(Ok(reply)) = replies.next().await {
-        if let Some(event) = lanes::append_reply(&way.to, reply) {
-            way.engine.post(Input::Lanes(event));
+        if let Some(message) = lanes::append_reply(reply) {
+            way.engine.post(Input::Received(way.to.clone(), message));
         }
     }
     broken(&way);

@@ -12,22 +12,19 @@ mod lanes;
 pub use caller::{caller, malformed};
 
 use crate::backlog::Backlog;
-use crate::engine::Engine;
+use crate::engine::{Engine, Input};
 use crate::session::{Relayed, Traces};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use tim_cluster::links::Links;
-use tim_core::conversation::Submission;
-use tim_core::delivery::Push;
-use tim_core::id::{AccountId, NodeName, SessionId, ShardId, Tenure, ViewHash};
-use tim_core::presence::{Lookup, Registration, Replication, Snapshot};
-use tim_core::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
+use tim_core::engine::PeerMessage;
+use tim_core::id::{AccountId, NodeName, SessionId, ViewHash};
+use tim_core::presence::{Lookup, Registration};
 use tim_peer::online::{self, OnlinePart};
 use tim_peer::passwords::{self, TagBytes};
 use tim_peer::presence;
 use tim_proto::peer::v1 as peer;
-use tim_telemetry::TraceContext;
 use tokio::sync::mpsc;
 
 /// What may wait for one courier; more is dropped and repeated by whoever is not answered.
@@ -47,68 +44,11 @@ pub enum Ending {
 /// One thing for one peer.
 #[derive(Debug)]
 pub enum ToPeer {
-    Open {
-        lane: LaneId,
-        attempt: u64,
-    },
-    Submit {
-        stamp: LaneStamp,
-        submission: Arc<Submission>,
-        trace: Option<TraceContext>,
-    },
-    Opened {
-        lane: LaneId,
-        attempt: u64,
-        tenure: Tenure,
-    },
-    OpenRefused {
-        lane: LaneId,
-        attempt: u64,
-        reason: OpenRefusal,
-    },
-    Answer {
-        lane: LaneId,
-        attempt: u64,
-        index: u32,
-        answer: Box<Answer>,
-    },
-    Deliver {
-        pushes: Vec<Push>,
-        traces: Traces,
-    },
+    /// A message of the engine, with the trace contexts of the sampled messages in it.
+    Engine(PeerMessage, Traces),
     Relay {
         sessions: Vec<SessionId>,
         relayed: Arc<Relayed>,
-    },
-    Register {
-        request: u64,
-        registrations: Vec<Registration>,
-    },
-    Unregister {
-        registrations: Vec<Registration>,
-    },
-    Heartbeat {
-        request: u64,
-        view: ViewHash,
-        whole: bool,
-        sessions: Vec<SessionId>,
-    },
-    Lookup {
-        request: u64,
-        view: ViewHash,
-        accounts: Vec<AccountId>,
-    },
-    Replicate {
-        changes: Replication,
-    },
-    AskSnapshot {
-        shards: Vec<ShardId>,
-    },
-    SendSnapshot {
-        snapshots: Vec<Snapshot>,
-    },
-    EndSessions {
-        sessions: Vec<SessionId>,
     },
     RememberPasswords {
         tags: Vec<TagBytes>,
@@ -156,19 +96,23 @@ impl Peers {
     /// Sends without waiting. What cannot be sent is reported to the machine it came from, or dropped where the
     /// machines repeat by themselves.
     pub fn send(&self, to: &NodeName, message: ToPeer) {
-        let answers = matches!(
-            message,
-            ToPeer::Opened { .. } | ToPeer::OpenRefused { .. } | ToPeer::Answer { .. }
-        );
-        let queue = if answers {
-            self.answers.lock().get(to).cloned()
-        } else {
-            Some(self.courier(to).queue_of(&message).clone())
+        use PeerMessage::{Answer, Deliver, Evict, Open, OpenRefused, Opened, Submit};
+        let queue = match &message {
+            ToPeer::Engine(Opened(..) | OpenRefused(..) | Answer(..), _) => {
+                self.answers.lock().get(to).cloned()
+            }
+            ToPeer::Engine(Open(..) | Submit(..), _) => Some(self.courier(to).lanes),
+            ToPeer::Engine(Deliver(_) | Evict(_), _) | ToPeer::Relay { .. } => {
+                Some(self.courier(to).deliveries)
+            }
+            ToPeer::Engine(..) | ToPeer::RememberPasswords { .. } => Some(self.courier(to).presence),
         };
         // A lane whose answer is lost opens anew when its time is up.
-        let Some(queue) = queue else { return };
-        if let Err(error) = queue.try_send(message) {
-            couriers::failed(&self.engine, to, error.into_inner());
+        if let Some(queue) = queue
+            && let Err(error) = queue.try_send(message)
+            && let ToPeer::Engine(message, _) = error.into_inner()
+        {
+            self.engine.post(Input::SendFailed(to.clone(), message));
         }
     }
 
@@ -348,15 +292,5 @@ impl Peers {
         let (answers, queue) = mpsc::channel(QUEUE_MAX);
         self.answers.lock().insert(from.clone(), answers);
         queue
-    }
-}
-
-impl Courier {
-    fn queue_of(&self, message: &ToPeer) -> &mpsc::Sender<ToPeer> {
-        match message {
-            ToPeer::Open { .. } | ToPeer::Submit { .. } => &self.lanes,
-            ToPeer::Deliver { .. } | ToPeer::Relay { .. } | ToPeer::EndSessions { .. } => &self.deliveries,
-            _ => &self.presence,
-        }
     }
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 use tim_core::backlog::Backlog;
 use tim_core::id::{AccountId, SessionId};
 use tim_core::presence::{Departure, Registration};
-use tim_node_runtime::engine::Departures;
+use tim_node_runtime::engine_task::Departures;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::Recipient;
 use tokio::sync::{Notify, mpsc};

@@ -4,20 +4,22 @@ use std::collections::BTreeSet;
 
 use tim_core::conversation::{Operation, RoomOperation};
 
-use crate::checker::Conversation;
+use crate::checker::{Conversation, Tag};
 
 /// What two accounts have done about each other.
 #[derive(Debug, Default)]
 pub(super) struct Relations {
     added: BTreeSet<usize>,
     blocked: BTreeSet<usize>,
+    /// Whether either has ever blocked the other.
+    pub(super) was_blocked: bool,
 }
 
 impl Relations {
     pub(super) fn friends(one: usize, other: usize) -> Self {
         Self {
             added: [one, other].into(),
-            blocked: BTreeSet::new(),
+            ..Self::default()
         }
     }
 
@@ -29,9 +31,13 @@ impl Relations {
 
 impl Conversation {
     /// Takes down what an operation that was stored changes between two accounts; why it must not have been stored.
-    pub(super) fn forbids(&mut self, sender: usize, operation: Operation) -> Option<&'static str> {
-        let Relations { added, blocked } = &mut self.relations;
-        match operation {
+    pub(super) fn forbids(&mut self, sender: usize, tag: &Tag) -> Option<&'static str> {
+        let Relations {
+            added,
+            blocked,
+            was_blocked,
+        } = &mut self.relations;
+        match tag.operation {
             Operation::AddFriend => {
                 blocked.remove(&sender);
                 added.insert(sender);
@@ -44,6 +50,11 @@ impl Conversation {
             Operation::BlockAccount => {
                 blocked.insert(sender);
                 added.clear();
+                *was_blocked = true;
+            }
+            Operation::Message if tag.vouched => {
+                let is_blocked = blocked.iter().any(|blocker| *blocker != sender);
+                return is_blocked.then_some("its sender is blocked");
             }
             Operation::Message | Operation::Application | Operation::Revoke(_) | Operation::Burn(_) => {
                 return (added.len() < 2).then_some("the two are no friends");

@@ -59,7 +59,7 @@ impl World {
             NodeFrame::Told { tag } => self.answered(client, tag),
             NodeFrame::Refused { tag } => {
                 self.answered(client, tag);
-                self.checker.refused(tag);
+                self.checker.refused(self.now, tag);
             }
             NodeFrame::Busy { tag } => {
                 self.answered(client, tag);

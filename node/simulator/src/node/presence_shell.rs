@@ -1,47 +1,17 @@
-//! Effects of presence, and its comparison with the truth.
+//! Departures, and the comparison of presence with the truth.
 
-use tim_core::presence::{Departure, Lookup, OwnerEffect, OwnerEvent, RegistrarEffect, RegistrarEvent};
-use tim_core::{placement, session};
+use tim_core::engine::Input;
+use tim_core::placement;
+use tim_core::presence::{Departure, Lookup, OwnerEvent};
 
 use crate::checker::Probe;
-use crate::event::{Machine, NodeIndex, PeerMessage};
+use crate::event::NodeIndex;
 use crate::node::Status;
 use crate::world::World;
 
 impl World {
-    pub(crate) fn owner_event(&mut self, node: NodeIndex, event: OwnerEvent) {
-        let mut effects = Vec::new();
-        let now = self.moment();
-        self.nodes[node].owner.handle(now, event, &mut effects);
-        for effect in effects {
-            let (to, message) = match effect {
-                OwnerEffect::Registered { to, request, refused } => {
-                    (to, PeerMessage::Registered { request, refused })
-                }
-                OwnerEffect::HeartbeatAnswer { to, request, missing } => {
-                    (to, PeerMessage::HeartbeatAnswer { request, missing })
-                }
-                OwnerEffect::LookupAnswer { to, request, lookups } => {
-                    (to, PeerMessage::AskAnswer { request, lookups })
-                }
-                OwnerEffect::Replicate { to, changes } => (to, PeerMessage::Replicate { changes }),
-                OwnerEffect::AskSnapshot { to, shards } => (to, PeerMessage::AskSnapshot { shards }),
-                OwnerEffect::SendSnapshot { to, snapshots } => (to, PeerMessage::SendSnapshot { snapshots }),
-                OwnerEffect::Gone(departures) => {
-                    self.tell_gone(node, departures);
-                    continue;
-                }
-                // The simulation sets no limit of devices, and nobody in it is told who is back.
-                OwnerEffect::Yield { .. } | OwnerEffect::Back(_) => continue,
-            };
-            let to = self.node_index(&to);
-            self.send(node, to, message);
-        }
-        self.schedule_timer(node, Machine::Owner);
-    }
-
     /// As a node does: who lives on a node that was not heard of has not gone.
-    fn tell_gone(&mut self, node: NodeIndex, departures: Vec<Departure>) {
+    pub(super) fn tell_gone(&mut self, node: NodeIndex, departures: Vec<Departure>) {
         let mut told = Vec::new();
         for departure in departures {
             let lives = departure.sessions.iter().any(|entry| {
@@ -54,53 +24,7 @@ impl World {
                 told.push(departure.account);
             }
         }
-        self.owner_event(node, OwnerEvent::Told(told));
-    }
-
-    pub(crate) fn registrar_event(&mut self, node: NodeIndex, event: RegistrarEvent) {
-        let mut effects = Vec::new();
-        let now = self.moment();
-        self.nodes[node].registrar.handle(now, event, &mut effects);
-        for effect in effects {
-            let (to, message) = match effect {
-                RegistrarEffect::Register {
-                    to,
-                    request,
-                    registrations,
-                } => (
-                    to,
-                    PeerMessage::Register {
-                        request,
-                        registrations,
-                    },
-                ),
-                RegistrarEffect::Unregister { to, registrations } => {
-                    (to, PeerMessage::Unregister { registrations })
-                }
-                RegistrarEffect::Heartbeat {
-                    to,
-                    request,
-                    view,
-                    whole,
-                    sessions,
-                } => (
-                    to,
-                    PeerMessage::Heartbeat {
-                        request,
-                        view,
-                        whole,
-                        sessions,
-                    },
-                ),
-                RegistrarEffect::Registered(session) => {
-                    self.session_event(node, session, session::Event::Registered);
-                    continue;
-                }
-            };
-            let to = self.node_index(&to);
-            self.send(node, to, message);
-        }
-        self.schedule_timer(node, Machine::Registrar);
+        self.post(node, Input::Owner(OwnerEvent::Told(told)));
     }
 
     /// Tells the checker what presence knows, while nothing disturbs it.
@@ -123,16 +47,21 @@ impl World {
             for (session, held) in &node.sessions {
                 let owner = placement::shard_owners_of(&held.account, &view).primary;
                 let owner = owner.map(|owner| self.node_index(owner)).unwrap_or_default();
-                let lookup = self.nodes[owner].owner.lookup(now, &held.account);
+                let lookup = self.nodes[owner].workers[0]
+                    .shard
+                    .owner()
+                    .lookup(now, &held.account);
                 let found = matches!(lookup, Lookup::Found(entries)
                     if entries.iter().any(|entry| entry.session == *session));
                 probe.sessions.push((*session, found));
                 probe.in_memory = probe.in_memory.max(held.machine.entries_in_memory());
             }
+            let owner = node.workers[0].shard.owner();
             probe
                 .registered
-                .extend(node.owner.entries(now).map(|(_, entry)| entry.session));
+                .extend(owner.entries(now).map(|(_, entry)| entry.session));
         }
-        self.checker.probed(self.now, &probe);
+        self.checker
+            .probed(self.now, &probe, self.options.device_limits());
     }
 }

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use rand::Rng;
 use tim_core::conversation::{Operation, RoomOperation, Submission};
 use tim_core::delivery::Push;
+use tim_core::engine::Input;
 use tim_core::id::{AccountId, ContentHash, ConversationId, Generation, MessageKey, SessionId};
 use tim_core::placement;
-use tim_core::presence::{RegistrarEvent, Registration, SessionEntry};
+use tim_core::presence::{Registration, SessionEntry};
 use tim_core::session::{self, Effect, Session};
-use tim_core::submit;
 
 use std::collections::VecDeque;
 
@@ -16,6 +16,7 @@ use crate::event::{
     ClientFrame, ClientIndex, DatabaseReply, Event, Listed, Member, NodeFrame, NodeIndex, Said, Statement,
 };
 use crate::node::{NodeSession, Search};
+use crate::options::Mutation;
 use crate::world::World;
 
 /// Bodies have a few bytes here: so small that batches often end for want of room.
@@ -69,7 +70,8 @@ impl World {
             }
             ClientFrame::AskOffline => self.session_event(node, session, session::Event::OfflineRequested),
             ClientFrame::Say(said)
-                if matches!(said.operation, Operation::AddFriend | Operation::BlockAccount) =>
+                if said.vouched
+                    || matches!(said.operation, Operation::AddFriend | Operation::BlockAccount) =>
             {
                 let Some(held) = self.nodes[node].sessions.get_mut(&session) else {
                     return;
@@ -108,7 +110,7 @@ impl World {
             },
         );
         self.checker
-            .logged_in(self.now, session, member, self.clients[client].confirms());
+            .logged_in(self.now, session, member, class, self.clients[client].confirms());
         let entry = SessionEntry {
             session,
             node: self.names[node].clone(),
@@ -117,7 +119,7 @@ impl World {
             logged_in_ms: self.now,
         };
         let registration = Registration { account, entry };
-        self.registrar_event(node, RegistrarEvent::SessionOpened(registration));
+        self.post(node, Input::SessionOpened(registration));
         self.write(node, session, NodeFrame::LoggedIn);
         self.schedule_session(node, session);
     }
@@ -133,8 +135,7 @@ impl World {
                 format!("n{node}: s{:04x} is gone", session.0 & 0xffff)
             });
             self.checker.session_dropped(self.now, session);
-            self.registrar_event(node, RegistrarEvent::SessionClosed(session));
-            self.submit_event(node, submit::Event::SessionClosed(session));
+            self.post(node, Input::SessionClosed(session));
         }
     }
 
@@ -165,11 +166,15 @@ impl World {
             client_id: said.client_id,
             content_hash: ContentHash(content),
             attempt: 0,
-            vouched: false,
+            vouched: match self.options.mutation {
+                Some(Mutation::NeverVouch) => false,
+                Some(Mutation::AlwaysVouch) => true,
+                _ => said.vouched,
+            },
             body: Bytes::copy_from_slice(&said.tag.to_be_bytes()),
         };
         self.nodes[node].tags.insert(key, said.tag);
-        self.submit_event(node, submit::Event::Submit { session, submission });
+        self.post(node, Input::Submit(session, submission));
     }
 
     fn enlist(&mut self, node: NodeIndex, session: SessionId, account: usize, peer: usize, listed: usize) {
@@ -366,12 +371,8 @@ impl World {
         self.trace
             .line(self.now, || format!("n{node} <- database {reply:?}"));
         match reply {
-            DatabaseReply::Loaded { request, found } => {
-                self.home_event(node, tim_core::home::Event::Loaded { request, found });
-            }
-            DatabaseReply::Batch { request, result } => {
-                self.home_event(node, tim_core::home::Event::BatchDone { request, result });
-            }
+            DatabaseReply::Loaded { request, found } => self.post(node, Input::Loaded(request, found)),
+            DatabaseReply::Batch { request, result } => self.post(node, Input::BatchDone(request, result)),
             DatabaseReply::Fetched {
                 session,
                 conversation,

@@ -75,3 +75,18 @@ fn a_session_that_forgets_who_waits_for_an_echo_is_found() {
 fn a_frame_that_counts_for_what_is_still_on_its_way_is_found() {
     is_found(Mutation::BelieveAnyFrame, &["I2"]);
 }
+
+#[test]
+fn ignoring_evictions_is_found() {
+    is_found(Mutation::IgnoreEvictions, &["devices"]);
+}
+
+#[test]
+fn a_missing_pre_authorisation_is_found() {
+    is_found(Mutation::NeverVouch, &["rights"]);
+}
+
+#[test]
+fn a_false_pre_authorisation_is_found() {
+    is_found(Mutation::AlwaysVouch, &["rights"]);
+}

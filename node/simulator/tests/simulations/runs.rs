@@ -39,5 +39,6 @@ fn storms_and_quiet_times_violate_nothing() {
             report.stored > 100 && report.delivered > report.stored && report.faults > 10,
             "{report:?}"
         );
+        assert!(report.evictions > 0 && report.vouched > 10, "{report:?}");
     }
 }

@@ -2,9 +2,8 @@
 
 use crate::session::Traces;
 use std::collections::HashMap;
-use tim_core::conversation::{BatchResult, ConversationBatch};
+use tim_core::conversation::ConversationBatch;
 use tim_core::delivery::{Committed, Push};
-use tim_core::home::RequestId;
 use tim_core::id::{DatabaseName, MessageKey};
 use tim_core::time::Moment;
 use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
@@ -17,11 +16,10 @@ const FOLLOWED_MAX: usize = 4_096;
 /// Spans and contexts by message.
 #[derive(Debug, Default)]
 pub(super) struct Traced {
-    /// At the session's node: from the submission to the outcome.
-    appends: HashMap<MessageKey, (Span, Moment)>,
+    /// At the session's node: from the submission to the outcome, and whether the home is remote.
+    appends: HashMap<MessageKey, (Span, Moment, bool)>,
     /// At the home: where commit, look-up and delivery hang.
     homes: HashMap<MessageKey, AtHome>,
-    batches: HashMap<RequestId, Vec<MessageKey>>,
 }
 
 #[derive(Debug)]
@@ -45,7 +43,9 @@ impl Traced {
             return;
         }
         let span = Span::child(&names::HOME_APPEND, Kind::Internal, trace);
-        self.appends.insert(key, (span, crate::clock::now()));
+        // The home is local unless the message is sent to a peer.
+        self.arrived(key, span.context());
+        self.appends.insert(key, (span, crate::clock::now(), false));
     }
 
     /// A peer's message of a trace arrives at this home.
@@ -63,39 +63,28 @@ impl Traced {
         }
     }
 
-    /// The home is this node.
-    pub(super) fn at_own_home(&mut self, key: MessageKey) {
-        if !self.appends.is_empty() {
-            let trace = self.sent(key, false);
-            self.arrived(key, trace);
-        }
-    }
-
     /// The home is another node; what travels with the message.
-    pub(super) fn at_remote_home(&mut self, key: MessageKey) -> Option<TraceContext> {
-        if self.appends.is_empty() {
-            return None;
-        }
-        self.sent(key, true)
-    }
-
-    fn sent(&mut self, key: MessageKey, remote: bool) -> Option<TraceContext> {
-        let (span, _) = self.appends.get_mut(&key)?;
-        span.set(attribute(&names::HOME_REMOTE, remote));
-        span.context()
+    pub(super) fn at_remote_home(&mut self, key: MessageKey) -> Traces {
+        let Some((span, _, remote)) = self.appends.get_mut(&key) else {
+            return Vec::new();
+        };
+        *remote = true;
+        self.homes.remove(&key);
+        Vec::from_iter(span.context().map(|context| (key, context)))
     }
 
     /// The message has an outcome.
     pub(super) fn outcome(&mut self, key: MessageKey) {
-        if !self.appends.is_empty() {
-            self.appends.remove(&key);
+        if !self.appends.is_empty()
+            && let Some((mut span, _, remote)) = self.appends.remove(&key)
+        {
+            span.set(attribute(&names::HOME_REMOTE, remote));
         }
     }
 
     /// A transaction begins: one span, in the trace of its first sampled message, linked to the others.
     pub(super) fn committing(
-        &mut self,
-        request: RequestId,
+        &self,
         database: &DatabaseName,
         conversations: &[ConversationBatch],
         messages: usize,
@@ -103,46 +92,27 @@ impl Traced {
         if self.homes.is_empty() {
             return CommitSpans::default();
         }
-        let sampled: Vec<(MessageKey, TraceContext)> = conversations
+        let sampled: Vec<TraceContext> = conversations
             .iter()
             .flat_map(|batch| &batch.submissions)
-            .filter_map(|submission| {
-                self.homes
-                    .get(&submission.key)
-                    .map(|home| (submission.key, home.context))
-            })
+            .filter_map(|submission| Some(self.homes.get(&submission.key)?.context))
             .collect();
-        let Some((_, first)) = sampled.first() else {
+        let Some(first) = sampled.first() else {
             return CommitSpans::default();
         };
         let mut commit = Span::child(&names::HOME_COMMIT, Kind::Internal, Some(*first));
         let count = i64::try_from(messages).unwrap_or(i64::MAX);
         commit.set(attribute(&names::MESSAGING_BATCH_MESSAGE_COUNT, count));
         commit.set(attribute(&names::DATABASE_NAME, database.as_str().to_owned()));
-        for (_, context) in &sampled {
+        for context in &sampled {
             commit.link(*context);
         }
         let mut statement = Span::child(&names::INSERT_MESSAGE, Kind::Client, commit.context());
         statement.set(attribute(&names::DB_OPERATION_BATCH_SIZE, count));
         statement.set(attribute(&names::DB_QUERY_SUMMARY, names::INSERT_MESSAGE.name));
-        self.batches
-            .insert(request, sampled.into_iter().map(|(key, _)| key).collect());
         CommitSpans {
             _statement: statement,
             _commit: commit,
-        }
-    }
-
-    /// A transaction ended; what it did not store is sent again and then followed anew.
-    pub(super) fn committed(&mut self, request: RequestId, result: &BatchResult) {
-        if self.batches.is_empty() {
-            return;
-        }
-        let keys = self.batches.remove(&request).unwrap_or_default();
-        if !matches!(result, BatchResult::Committed(_)) {
-            for key in keys {
-                self.homes.remove(&key);
-            }
         }
     }
 
@@ -185,7 +155,7 @@ impl Traced {
     pub(super) fn forget_old(&mut self, now: Moment) {
         if !self.appends.is_empty() {
             self.appends
-                .retain(|_, (_, since)| now.since_ms(*since) < KEPT_MS);
+                .retain(|_, (_, since, _)| now.since_ms(*since) < KEPT_MS);
         }
         if !self.homes.is_empty() {
             self.homes.retain(|_, home| now.since_ms(home.since) < KEPT_MS);

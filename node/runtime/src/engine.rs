@@ -1,0 +1,148 @@
+//! The engine's handle: routes inputs to the queues of the shards, which [`crate::engine_task`] runs.
+//!
+//! Posting never waits. The work in flight is bounded at its source: `limits.submissions_per_session_max`, the homes'
+//! queues, and one stream per peer.
+
+pub use tim_core::engine::Input;
+
+use crate::{clock, random};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tim_core::conversation::Submission;
+use tim_core::engine::PeerMessage;
+use tim_core::id::{AccountId, Generation, NodeName, SessionId, ViewHash};
+use tim_core::presence::{Lookup, Registration};
+use tim_core::submit::Outcome;
+use tim_telemetry::TraceContext;
+use tokio::sync::{mpsc, oneshot};
+
+/// How often a drain looks whether the homes are quiet.
+const QUIET_INTERVAL: Duration = Duration::from_millis(20);
+
+/// An item in a shard's queue.
+#[derive(Debug)]
+pub(crate) enum Command {
+    Input(Input, Option<TraceContext>),
+    Tell(SessionId, Input, oneshot::Sender<Outcome>),
+    Call(NodeName, PeerMessage, oneshot::Sender<Option<PeerMessage>>),
+    Quiet(oneshot::Sender<bool>),
+}
+
+/// What the engine shows of itself.
+#[derive(Debug, Default)]
+pub struct Figures {
+    pub homes: AtomicU64,
+    pub presence_entries: AtomicU64,
+    /// Sessions that the presence shards do not know yet.
+    pub unregistered: AtomicU64,
+    /// Submissions that wait for a transaction.
+    pub waiting: AtomicU64,
+    /// Inputs that wait for the engine.
+    pub inputs: AtomicU64,
+}
+
+/// Posts to the engine.
+#[derive(Debug, Clone)]
+pub struct Engine {
+    pub(crate) shards: Arc<[mpsc::UnboundedSender<Command>]>,
+    generations: Arc<AtomicU64>,
+    pub figures: Arc<Figures>,
+}
+
+/// The receiving ends, until the engine is started.
+#[derive(Debug)]
+pub struct Inputs(pub(crate) Vec<mpsc::UnboundedReceiver<Command>>);
+
+/// A handle before there is an engine, so that others can be built with it.
+pub fn channel(shards: usize) -> (Engine, Inputs) {
+    let (senders, receivers): (Vec<_>, _) = (0..shards).map(|_| mpsc::unbounded_channel()).unzip();
+    let engine = Engine {
+        shards: senders.into(),
+        // Higher in every life of the process: a session that registers anew must not lose against its old entry.
+        generations: Arc::new(AtomicU64::new(u64::try_from(clock::wall_ms()).unwrap_or(1) << 20)),
+        figures: Arc::default(),
+    };
+    (engine, Inputs(receivers))
+}
+
+// The queues close only when the process ends, so failed sends are ignored.
+impl Engine {
+    /// Queues an input at the shards that it concerns.
+    pub fn post(&self, input: Input) {
+        self.post_traced(input, None);
+    }
+
+    /// As [`Self::post`], with the trace context of a submission.
+    pub fn post_traced(&self, input: Input, trace: Option<TraceContext>) {
+        let Some(index) = input.shard(self.shards.len()) else {
+            for shard in self.shards.iter() {
+                drop(shard.send(Command::Input(input.clone(), None)));
+            }
+            return;
+        };
+        drop(self.shards[index].send(Command::Input(input, trace)));
+    }
+
+    /// A session submits a message.
+    pub fn submit(&self, session: SessionId, submission: Submission, trace: Option<TraceContext>) {
+        self.post_traced(Input::Submit(session, submission), trace);
+    }
+
+    /// Submits what no session sends, and waits for its outcome. It goes on when nobody waits any more.
+    pub async fn tell(&self, submission: Submission) -> Option<Outcome> {
+        let (session, (reply, outcome)) = (random::session_id(), oneshot::channel());
+        let input = Input::Submit(session, submission);
+        let shard = &self.shards[input.shard(self.shards.len())?];
+        drop(shard.send(Command::Tell(session, input, reply)));
+        outcome.await.ok()
+    }
+
+    /// A session logged in.
+    pub fn session_opened(&self, registration: Registration) {
+        self.post(Input::SessionOpened(registration));
+    }
+
+    /// A session ended.
+    pub fn session_closed(&self, session: SessionId) {
+        self.post(Input::SessionClosed(session));
+    }
+
+    /// A number for a new registration, higher than all before.
+    pub fn next_generation(&self) -> Generation {
+        Generation(self.generations.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Waits until a presence message has been handled, and returns its response if it has one.
+    pub async fn call(&self, from: NodeName, message: PeerMessage) -> Option<PeerMessage> {
+        let (reply, response) = oneshot::channel();
+        let shard = &self.shards[message.shard(self.shards.len())];
+        drop(shard.send(Command::Call(from, message, reply)));
+        response.await.ok()?
+    }
+
+    /// Looks accounts up in this node's registry. Runs on shard 0, so it sees all presence changes posted before.
+    pub async fn look_up(&self, from: NodeName, accounts: Vec<AccountId>) -> Vec<Lookup> {
+        match self
+            .call(from, PeerMessage::Lookup(0, ViewHash(0), accounts))
+            .await
+        {
+            Some(PeerMessage::LookupAnswer(_, lookups)) => lookups,
+            _ => Vec::new(),
+        }
+    }
+
+    /// Waits until each shard has handled all earlier inputs and has no transaction running.
+    pub async fn quiet(&self) {
+        for shard in self.shards.iter() {
+            loop {
+                let (reply, quiet) = oneshot::channel();
+                drop(shard.send(Command::Quiet(reply)));
+                if quiet.await.unwrap_or(true) {
+                    break;
+                }
+                tokio::time::sleep(QUIET_INTERVAL).await;
+            }
+        }
+    }
+}

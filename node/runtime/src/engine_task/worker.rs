@@ -1,0 +1,264 @@
+//! The task of one shard: feeds it commands and time, and carries out its effects.
+
+use super::Parts;
+use super::spans::Traced;
+use crate::clock;
+use crate::engine::{Command, Engine, Input};
+use crate::metrics::Metrics;
+use crate::peers::ToPeer;
+use crate::session::{Input as SessionInput, SessionTable, Traces};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tim_core::conversation::{BatchResult, ConversationBatch, ConversationOutcome};
+use tim_core::delivery::{Committed, Push};
+use tim_core::engine::{Effect, PeerMessage, Shard, Sink};
+use tim_core::home::RequestId;
+use tim_core::id::{DatabaseName, MessageKey, NodeName, SessionId};
+use tim_core::session;
+use tim_core::submit::Outcome;
+use tim_telemetry::{TraceContext, attribute, names};
+use tokio::sync::{mpsc, oneshot};
+
+/// Commands handled between two checks of the deadlines.
+const COMMANDS_AT_ONCE: usize = 512;
+/// Longest sleep without a deadline.
+const SLEEP_MAX: Duration = Duration::from_secs(1);
+/// Most [`Engine::tell`] calls in flight on a node. Further ones get [`Outcome::Busy`].
+const TOLD_MAX: usize = 4_096;
+
+struct Worker {
+    engine: Engine,
+    parts: Arc<Parts>,
+    traced: Traced,
+    /// Start times of look-ups at peers.
+    asked_at: HashMap<u64, Instant>,
+    /// When the view changed, until all sessions are registered again. Only on shard 0.
+    repairing: Option<Instant>,
+    /// Callers of [`Engine::tell`], by the placeholder session that gives each its own lane.
+    told: HashMap<SessionId, oneshot::Sender<Outcome>>,
+    /// Placeholder sessions whose lanes can be dropped.
+    finished: Vec<SessionId>,
+    /// This shard's current contribution to the node's gauges.
+    published: [usize; 5],
+}
+
+/// Runs until the process ends.
+pub(super) async fn run(
+    engine: Engine,
+    parts: Arc<Parts>,
+    mut shard: Shard,
+    mut queue: mpsc::UnboundedReceiver<Command>,
+) {
+    let mut worker = Worker {
+        engine,
+        parts,
+        traced: Traced::default(),
+        asked_at: HashMap::new(),
+        repairing: None,
+        told: HashMap::new(),
+        finished: Vec::new(),
+        published: [0; 5],
+    };
+    let mut commands = Vec::with_capacity(COMMANDS_AT_ONCE);
+    loop {
+        let wait = shard.deadline().map_or(SLEEP_MAX, |deadline| {
+            Duration::from_millis(deadline.since_ms(clock::now())).min(SLEEP_MAX)
+        });
+        if !wait.is_zero()
+            && let Ok(0) = tokio::time::timeout(wait, queue.recv_many(&mut commands, COMMANDS_AT_ONCE)).await
+        {
+            return;
+        }
+        for command in commands.drain(..) {
+            worker.command(&mut shard, command);
+        }
+        let now = clock::now();
+        shard.handle(now, Input::Timer, &mut worker);
+        while let Some(session) = worker.finished.pop() {
+            shard.handle(now, Input::SessionClosed(session), &mut worker);
+        }
+        worker.traced.forget_old(now);
+        worker.publish(&shard, queue.len());
+    }
+}
+
+// Failed sends to a session or a caller are ignored throughout: either may have ended.
+impl Worker {
+    fn command(&mut self, shard: &mut Shard, command: Command) {
+        match command {
+            Command::Input(input, trace) => {
+                self.observe(shard, &input, trace);
+                shard.handle(clock::now(), input, self);
+            }
+            Command::Tell(_, _, reply) if self.told.len() >= TOLD_MAX / self.engine.shards.len() => {
+                drop(reply.send(Outcome::Busy));
+            }
+            Command::Tell(session, input, reply) => {
+                self.told.insert(session, reply);
+                shard.handle(clock::now(), input, self);
+            }
+            Command::Call(from, message, reply) => {
+                drop(reply.send(shard.call(clock::now(), from, message, self)))
+            }
+            Command::Quiet(reply) => drop(reply.send(shard.is_quiet())),
+        }
+    }
+
+    /// Starts and ends the spans and timings that an input marks.
+    fn observe(&mut self, shard: &Shard, input: &Input, trace: Option<TraceContext>) {
+        match input {
+            Input::Submit(_, submission) => self.traced.submitted(submission.key, trace),
+            Input::Received(_, PeerMessage::Submit(_, submission)) => {
+                self.traced.arrived(submission.key, trace)
+            }
+            Input::Received(_, PeerMessage::LookupAnswer(request, _))
+            | Input::SendFailed(_, PeerMessage::Lookup(request, ..)) => {
+                if let Some(asked) = self.asked_at.remove(request) {
+                    let seconds = asked.elapsed().as_secs_f64();
+                    self.parts.metrics.lookup_duration.record(seconds, &[]);
+                }
+            }
+            Input::View(_) if shard.has_registrar() => self.repairing = Some(Instant::now()),
+            _ => {}
+        }
+    }
+
+    fn publish(&mut self, shard: &Shard, inputs: usize) {
+        let (usage, figures) = (shard.usage(), &self.engine.figures);
+        if let Some(since) = self.repairing.take_if(|_| usage.unregistered == 0) {
+            let seconds = since.elapsed().as_secs_f64();
+            self.parts.metrics.repair_duration.record(seconds, &[]);
+        }
+        let gauges = [
+            (&figures.homes, usage.homes),
+            (&figures.waiting, usage.queued),
+            (&figures.presence_entries, usage.presence_entries),
+            (&figures.unregistered, usage.unregistered),
+            (&figures.inputs, inputs),
+        ];
+        for ((total, value), published) in gauges.into_iter().zip(&mut self.published) {
+            if value != *published {
+                total.fetch_add((value as u64).wrapping_sub(*published as u64), Ordering::Relaxed);
+                *published = value;
+            }
+        }
+    }
+
+    fn send(&mut self, to: &NodeName, message: PeerMessage) {
+        let traces = match &message {
+            PeerMessage::Submit(_, submission) => self.traced.at_remote_home(submission.key),
+            PeerMessage::Deliver(pushes) => self.traced.sending(pushes),
+            PeerMessage::Lookup(request, ..) => {
+                self.asked_at.insert(*request, Instant::now());
+                Vec::new()
+            }
+            _ => Vec::new(),
+        };
+        self.parts.peers.send(to, ToPeer::Engine(message, traces));
+    }
+
+    fn run_batch(&mut self, request: RequestId, database: DatabaseName, batches: Vec<ConversationBatch>) {
+        let messages: usize = batches.iter().map(|batch| batch.submissions.len()).sum();
+        let spans = self.traced.committing(&database, &batches, messages);
+        let (parts, engine) = (self.parts.clone(), self.engine.clone());
+        tokio::spawn(async move {
+            let begun = Instant::now();
+            let result = parts.databases.run_batch(&database, batches).await;
+            record_batch(&parts.metrics, &database, messages, begun.elapsed(), &result);
+            drop(spans);
+            engine.post(Input::BatchDone(request, result));
+        });
+    }
+}
+
+impl Sink for Worker {
+    fn effect(&mut self, effect: Effect) {
+        let sessions = &self.parts.sessions;
+        match effect {
+            Effect::Send(to, message) => self.send(&to, message),
+            Effect::Load(request, database, conversations) => {
+                let (databases, engine) = (self.parts.databases.clone(), self.engine.clone());
+                tokio::spawn(async move {
+                    let found = databases.load(&database, conversations).await;
+                    engine.post(Input::Loaded(request, found));
+                });
+            }
+            Effect::RunBatch(request, database, batches) => self.run_batch(request, database, batches),
+            Effect::NeedMap => self.parts.need_map.notify_one(),
+            Effect::Outcome(session, conversation, key, outcome) => {
+                self.traced.outcome(key);
+                if let Some(reply) = self.told.remove(&session) {
+                    self.finished.push(session);
+                    drop(reply.send(outcome));
+                } else {
+                    drop(sessions.post(
+                        session,
+                        SessionInput::Outcome {
+                            key,
+                            conversation,
+                            outcome,
+                        },
+                    ));
+                }
+            }
+            Effect::Deliver(pushes) => {
+                let traces = self.traced.sending(&pushes);
+                for push in pushes {
+                    hand_over(sessions, push, &traces);
+                }
+            }
+            Effect::Registered(session) => {
+                drop(sessions.post(session, SessionInput::Core(Box::new(session::Event::Registered))));
+            }
+            Effect::Evict(evicted) => {
+                for session in evicted {
+                    drop(sessions.post(session, SessionInput::LogOut));
+                }
+            }
+            Effect::Gone(departures) => self.parts.comings.gone(departures),
+            Effect::Back(registrations) => self.parts.comings.back(registrations),
+        }
+    }
+
+    fn committed(&mut self, entries: &[Committed]) {
+        self.traced.looking_up(entries);
+    }
+}
+
+fn record_batch(
+    metrics: &Metrics,
+    database: &DatabaseName,
+    messages: usize,
+    took: Duration,
+    result: &BatchResult,
+) {
+    let label = [attribute(&names::DATABASE_NAME, database.as_str().to_owned())];
+    metrics.commit_duration.record(took.as_secs_f64(), &label);
+    metrics.commit_batch_size.record(messages as f64, &label);
+    let BatchResult::Committed(outcomes) = result else {
+        return;
+    };
+    metrics.committed(database, took);
+    for outcome in outcomes {
+        match outcome {
+            ConversationOutcome::Conflict { .. } => metrics.home_conflicts.add(1, &[]),
+            ConversationOutcome::Fenced(_) => metrics.fence_refused.add(1, &[]),
+            ConversationOutcome::Done { .. } => {}
+        }
+    }
+}
+
+/// Posts entries to a local session. Returns whether the session exists.
+pub fn hand_over(sessions: &SessionTable, push: Push, traces: &Traces) -> bool {
+    let is_pushed = |(key, _): &&(MessageKey, _)| push.entries.iter().any(|entry| entry.key == *key);
+    let traces = traces.iter().filter(is_pushed).copied().collect();
+    let input = SessionInput::Pushed {
+        conversation: push.conversation,
+        entries: push.entries,
+        cursor: push.cursor,
+        traces,
+    };
+    sessions.post(push.session, input).is_ok()
+}
