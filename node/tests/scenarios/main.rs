@@ -86,6 +86,7 @@ mod operation {
     mod lost_commits;
     mod proxies;
     mod repartitions;
+    mod shards;
     mod telemetry;
     mod three_nodes;
 }

@@ -62,7 +62,10 @@ impl Deployment {
     /// The cluster, once it serves.
     pub async fn running(&self) -> Arc<Running> {
         let start = || async {
-            let cluster = Cluster::prepare(self.n_nodes, &["d0", "d1"]).steady();
+            let mut cluster = Cluster::prepare(self.n_nodes, &["d0", "d1"]).steady();
+            if self.title.starts_with("postgresql") {
+                cluster = cluster.sharded();
+            }
             // The grace: a busy machine must not have the nodes push what a test is about to ask for.
             let sessions = format!(
                 "[limits]\nregistrations_per_address_per_minute = 0\n\

@@ -61,6 +61,8 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     /// Sections added to every node's configuration.
     pub extra: String,
+    /// Whether nodes run several engine shards, each node a different number.
+    sharded: bool,
     /// Lines added to the section of membership.
     pub membership: &'static str,
     /// Lines added to the section of storage.
@@ -116,6 +118,7 @@ impl Cluster {
             nodes: Vec::new(),
             directory,
             extra: String::new(),
+            sharded: false,
             membership: "",
             storage: "",
             telemetry: String::new(),
@@ -166,6 +169,12 @@ impl Cluster {
     /// For tests that kill and stop no node: a pause of the machine takes none of them out of the cluster, with what is not stored.
     pub fn steady(mut self) -> Self {
         self.membership = STEADY;
+        self
+    }
+
+    /// Runs the nodes with 2, 3, 4, ... engine shards, whatever the number of cores.
+    pub fn sharded(mut self) -> Self {
+        self.sharded = true;
         self
     }
 
@@ -249,12 +258,14 @@ impl Cluster {
                 format!("[listeners.server_api]\naddress = \"127.0.0.1:{port}\"\n{lines}\n")
             }
         };
+        let shards = self.sharded.then(|| format!("engine_shards = {}\n", index + 2));
+        let shards = shards.unwrap_or_default();
         let text = format!(
             r#"[node]
 name = "{name}"
 cluster_id = "{CLUSTER}"
 data_directory = "{data}"
-[listeners]
+{shards}[listeners]
 peer = "127.0.0.1:{peer}"
 {listeners}[listeners.client]
 address = "127.0.0.1:{client}"

@@ -16,7 +16,8 @@ const PAUSE: Duration = Duration::from_millis(5);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_nodes_lose_double_and_reorder_nothing_of_a_room() {
-    let mut cluster = Cluster::start(3, &["d0", "d1"]).await;
+    let mut cluster = Cluster::prepare(3, &["d0", "d1"]).sharded();
+    cluster.run_all().await;
     // Several, so that each node is home of some.
     let mut rooms = Vec::new();
     for number in 0..4 {

@@ -39,7 +39,7 @@ fn whole_trace(spans: &[Span]) -> Option<Vec<Span>> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_trace_shows_a_message_over_two_nodes_to_its_confirmation() {
     let (collector, endpoint) = Collector::start().await;
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
+    let mut cluster = Cluster::prepare(3, &["d0", "d1"]).sharded();
     cluster.telemetry = format!("otlp_endpoint = \"{endpoint}\"\ntrace_ratio = 1.0\n");
     cluster.run_all().await;
     let (_, bob) = cluster.friends("canary-alice", "canary-bob").await;

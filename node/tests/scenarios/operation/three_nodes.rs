@@ -56,7 +56,8 @@ async fn users_of_different_nodes_chat() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_node_loses_doubles_and_reorders_nothing() {
-    let mut cluster = Cluster::start(3, &["d0", "d1"]).await;
+    let mut cluster = Cluster::prepare(3, &["d0", "d1"]).sharded();
+    cluster.run_all().await;
     let mut pairs = Vec::new();
     for number in 0..4 {
         pairs.push(Pair::begin(&cluster, number, PAUSE).await);
@@ -78,7 +79,8 @@ async fn a_killed_node_loses_doubles_and_reorders_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_drained_node_hands_over_and_may_serve_again() {
-    let mut cluster = Cluster::start(3, &["d0", "d1"]).await;
+    let mut cluster = Cluster::prepare(3, &["d0", "d1"]).sharded();
+    cluster.run_all().await;
     let mut pairs = Vec::new();
     for number in 0..3 {
         pairs.push(Pair::begin(&cluster, number, PAUSE).await);
@@ -251,7 +253,7 @@ async fn succeeded(control: &mut NodeControlClient<Channel>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_split_under_load_and_a_killed_coordinator_lose_nothing() {
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
+    let mut cluster = Cluster::prepare(3, &["d0", "d1"]).sharded();
     // All data begins in one database; the other one is there and empty.
     cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
     cluster.run_all().await;
