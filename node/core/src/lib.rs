@@ -25,6 +25,7 @@
 
 pub mod authorisation;
 pub mod backlog;
+pub mod backoff;
 pub mod control;
 pub mod conversation;
 pub mod cursor_sets;

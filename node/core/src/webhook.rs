@@ -14,6 +14,7 @@
 #[cfg(test)]
 mod tests;
 
+use crate::backoff::Backoff;
 use crate::time::Moment;
 
 /// How often an empty outbox is read, in milliseconds.
@@ -135,7 +136,7 @@ impl<P> Retries<P> {
 /// Returns the wait after a number of earlier failures, in milliseconds.
 #[must_use]
 pub fn backoff_ms(earlier_failures: u32) -> u64 {
-    (BACKOFF_MIN_MS << earlier_failures.min(16)).min(BACKOFF_MAX_MS)
+    Backoff::from_millis(BACKOFF_MIN_MS, BACKOFF_MAX_MS).delay_ms(earlier_failures)
 }
 
 impl<P: Copy + Ord> Schedule<P> {

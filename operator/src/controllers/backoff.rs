@@ -4,11 +4,11 @@ use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 use tim_catalogue::Report;
+use tim_core::backoff::Backoff;
 use tim_plan::observed::FailedAction;
 use tim_plan::{Action, steps};
 
-const FIRST_DELAY: Duration = Duration::from_secs(1);
-const LONGEST_DELAY: Duration = Duration::from_secs(60);
+const BACKOFF: Backoff = Backoff::from_millis(1_000, 60_000);
 /// Write conflicts that are retried without a delay.
 const IMMEDIATE_CONFLICTS: u32 = 3;
 /// An entry that is not updated for this long belongs to a deleted object.
@@ -19,8 +19,7 @@ pub(super) fn delay(attempts: u32, conflict: bool) -> Duration {
     if conflict && attempts <= IMMEDIATE_CONFLICTS {
         return Duration::from_millis(100);
     }
-    let factor = 2_u32.saturating_pow(attempts.saturating_sub(1));
-    FIRST_DELAY.saturating_mul(factor).min(LONGEST_DELAY)
+    BACKOFF.delay(attempts.saturating_sub(1))
 }
 
 /// Consecutive failed reconciliations and the time of the last, by the object's UID.
@@ -56,7 +55,7 @@ impl Retries {
         let attempts = self.clear(action).saturating_add(1);
         let delay = match action {
             // A node stops draining unless the request is repeated.
-            Action::Drain { .. } => FIRST_DELAY,
+            Action::Drain { .. } => BACKOFF.min,
             _ => delay(attempts, report.is_none()),
         };
         let failed = FailedAction {

@@ -11,14 +11,13 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_core::backoff::Backoff;
 use tim_core::id::{Generation, NodeName};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// Wait after the first failed attempt; doubled with each further one,
-const BACKOFF_MIN: Duration = Duration::from_millis(50);
-/// up to this.
-const BACKOFF_MAX: Duration = Duration::from_secs(2);
+/// The wait after a failed connection attempt.
+const BACKOFF: Backoff = Backoff::from_millis(50, 2_000);
 
 /// The links of this node. Clones share them.
 #[derive(Clone)]
@@ -194,7 +193,7 @@ impl Attempts {
 
 /// Doubles, is bounded, and is spread over its upper half so that nodes do not try in step.
 fn backoff(n_failed: u32, random: u8) -> Duration {
-    let whole = BACKOFF_MIN.saturating_mul(1 << n_failed.min(16)).min(BACKOFF_MAX);
+    let whole = BACKOFF.delay(n_failed);
     whole / 2 + whole.mul_f64(f64::from(random) / 512.0)
 }
 
@@ -204,8 +203,8 @@ mod tests {
 
     #[test]
     fn waits_grow_and_stay_within_bounds() {
-        assert!(backoff(0, 255) <= BACKOFF_MIN && backoff(0, 0) >= BACKOFF_MIN / 2);
+        assert!(backoff(0, 255) <= BACKOFF.min && backoff(0, 0) >= BACKOFF.min / 2);
         assert!(backoff(3, 0) > backoff(0, 255));
-        assert!(backoff(u32::MAX, 255) <= BACKOFF_MAX);
+        assert!(backoff(u32::MAX, 255) <= BACKOFF.max);
     }
 }

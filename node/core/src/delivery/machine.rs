@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::sync::Arc;
 
+use crate::backoff::Backoff;
 use crate::conversation::starting_cursor;
 use crate::delivery::{Committed, Config, Effect, Event, Push};
 use crate::id::{AccountId, NodeName, SessionId};
@@ -308,11 +309,8 @@ impl Delivery {
                 self.pending -= 1;
                 continue;
             }
-            let doubled = self
-                .config
-                .retry_min_ms
-                .saturating_mul(1 << (item.asks - 1).min(16));
-            let due = now.plus_ms(doubled.min(self.config.retry_max_ms));
+            let backoff = Backoff::from_millis(self.config.retry_min_ms, self.config.retry_max_ms);
+            let due = now.plus_ms(backoff.delay_ms(item.asks - 1));
             self.schedule(due);
             self.waiting.push((due, item));
         }

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use crate::backoff::Backoff;
 use crate::home::Config;
 use crate::id::{ConversationId, DatabaseName};
 use crate::map::HomePlacement;
@@ -29,9 +30,9 @@ pub(super) struct Database {
 
 impl Database {
     pub(super) fn failed(&mut self, now: Moment, config: &Config) {
-        let doubled = config.retry_min_ms.saturating_mul(1 << self.failures.min(10));
+        let wait = Backoff::from_millis(config.retry_min_ms, config.retry_max_ms).delay_ms(self.failures);
         self.failures = self.failures.saturating_add(1);
-        self.not_before = now.plus_ms(doubled.min(config.retry_max_ms));
+        self.not_before = now.plus_ms(wait);
     }
 
     pub(super) fn succeeded(&mut self) {

@@ -1,5 +1,6 @@
 //! The coordinator's next step, from the progress and from what the last step said.
 
+use crate::backoff::Backoff;
 use crate::id::Term;
 use crate::repartition::{Config, Done, Effect, Ending, Event, Phase, Progress, Step, StepError};
 use crate::time::{Moment, earliest};
@@ -172,9 +173,10 @@ impl Running {
             }
             Err(StepError::OldTerm) => false,
             Err(StepError::Retry(_)) => {
-                let doubled = config.retry_min_ms.saturating_mul(1 << self.failures.min(16));
+                let wait =
+                    Backoff::from_millis(config.retry_min_ms, config.retry_max_ms).delay_ms(self.failures);
                 self.failures = self.failures.saturating_add(1);
-                self.waiting = Waiting::Until(now.plus_ms(doubled.min(config.retry_max_ms)));
+                self.waiting = Waiting::Until(now.plus_ms(wait));
                 // While writes wait there is no time for long waits: open again first.
                 if self.progress.phase == Phase::CuttingOver && self.pause_is_over(now, config) {
                     self.cutover = Cutover::Reopen;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::backoff::Backoff;
 use crate::conversation::Submission;
 use crate::id::{ConversationId, NodeName, SessionId};
 use crate::map::PartitionMap;
@@ -323,8 +324,5 @@ impl Submitter {
 }
 
 fn backoff_ms(config: &Config, times: u32) -> u64 {
-    let doubled = config
-        .retry_min_ms
-        .saturating_mul(1 << times.saturating_sub(1).min(10));
-    doubled.min(config.retry_max_ms)
+    Backoff::from_millis(config.retry_min_ms, config.retry_max_ms).delay_ms(times.saturating_sub(1))
 }

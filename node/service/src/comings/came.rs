@@ -6,15 +6,15 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::backlog::Backlog;
+use tim_core::backoff::Backoff;
 use tim_core::id::AccountId;
 use tim_node_runtime::random;
 use tokio::sync::Notify;
 
 /// Most logins that one transaction is about.
 const AT_ONCE: usize = 200;
-/// First wait after a database did not take events; doubles up to the longest.
-const RETRY_MIN: Duration = Duration::from_millis(200);
-const RETRY_MAX: Duration = Duration::from_secs(30);
+/// The wait after a database has failed to store events.
+const BACKOFF: Backoff = Backoff::from_millis(200, 30_000);
 
 /// Logins that have not been reported yet.
 #[derive(Debug)]
@@ -75,16 +75,16 @@ fn has_session(comings: &Comings, account: &AccountId) -> bool {
 
 /// Retries as long as an account is online: afterwards there is nothing to report.
 async fn record_later(comings: &Comings, unrecorded: &Unrecorded) {
-    let mut wait = RETRY_MIN;
+    let mut failures = 0;
     loop {
         let is_empty = unrecorded.accounts.lock().is_empty();
         if is_empty {
-            wait = RETRY_MIN;
+            failures = 0;
             unrecorded.added.notified().await;
         }
-        let millis = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
+        let millis = BACKOFF.delay_ms(failures);
         tokio::time::sleep(Duration::from_millis(random::jittered_ms(millis))).await;
-        wait = (wait * 2).min(RETRY_MAX);
+        failures = failures.saturating_add(1);
         let accounts = Vec::from_iter(std::mem::take(&mut *unrecorded.accounts.lock()));
         for chunk in accounts.chunks(AT_ONCE) {
             let online = chunk.iter().filter(|account| has_session(comings, account));

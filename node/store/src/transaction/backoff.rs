@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tim_core::backoff;
 use tokio::time::{Instant, sleep};
 
 use crate::dsn::Engine;
@@ -15,8 +16,10 @@ const MAX_ATTEMPTS: u32 = 6;
 const MAX_BUSY: Duration = Duration::from_secs(5);
 
 /// Shortest and longest wait before a repetition; the wait grows between them, with jitter.
-const RETRY_WAIT_MIN: Duration = Duration::from_micros(300);
-const RETRY_WAIT_MAX: Duration = Duration::from_millis(12);
+const RETRY_WAIT: backoff::Backoff = backoff::Backoff {
+    min: Duration::from_micros(300),
+    max: Duration::from_millis(12),
+};
 
 /// Decides whether a failed transaction is repeated, and waits.
 pub(crate) struct Backoff {
@@ -63,8 +66,9 @@ impl Backoff {
             }
             other => return Err(other),
         }
-        let growth = RETRY_WAIT_MIN.saturating_mul(1 << self.attempts.min(6));
-        let wait = growth.min(RETRY_WAIT_MAX).mul_f64(rand::random_range(0.25..1.0));
+        let wait = RETRY_WAIT
+            .delay(self.attempts)
+            .mul_f64(rand::random_range(0.25..1.0));
         sleep(wait).await;
         Ok(())
     }

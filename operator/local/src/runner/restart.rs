@@ -1,13 +1,12 @@
 //! When a process that ended is started again: at once, and with growing pauses when it keeps ending.
 
 use std::time::{Duration, Instant};
+use tim_core::backoff::Backoff;
 
 /// A life of at least this length counts as a good one.
 const GOOD_LIFE: Duration = Duration::from_secs(10);
-/// The first pause; doubled each time.
-const PAUSE_MIN: Duration = Duration::from_millis(250);
-/// The longest pause.
-const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// The pause before a restart.
+const BACKOFF: Backoff = Backoff::from_millis(250, 10_000);
 
 /// The memory of one node's ends.
 #[derive(Debug, Default)]
@@ -41,12 +40,8 @@ impl Restarts {
             self.ends_in_a_row.saturating_add(1)
         };
         // The first end is answered at once: a killed node shall be back before its clients notice.
-        let doublings = self.ends_in_a_row.saturating_sub(2);
-        let pause = if self.ends_in_a_row <= 1 {
-            Duration::ZERO
-        } else {
-            PAUSE_MIN.saturating_mul(1 << doublings.min(16)).min(PAUSE_MAX)
-        };
+        let earlier = self.ends_in_a_row.checked_sub(2);
+        let pause = earlier.map_or(Duration::ZERO, |earlier| BACKOFF.delay(earlier));
         self.not_before = Some(now + pause);
     }
 
@@ -72,10 +67,10 @@ mod tests {
             restarts.started(start);
             restarts.ended(start);
             let pause = restarts.not_before.unwrap() - start;
-            assert!(pause >= last && pause <= PAUSE_MAX && pause >= PAUSE_MIN);
+            assert!(pause >= last && pause <= BACKOFF.max && pause >= BACKOFF.min);
             last = pause;
         }
-        assert_eq!(last, PAUSE_MAX);
+        assert_eq!(last, BACKOFF.max);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Looking for undelivered messages: at registration, after a change of view, and once a minute.
 
+use crate::backoff::Backoff;
 use crate::session::backlog::Offline;
 use crate::session::machine::Session;
 use crate::session::{Config, Effect, Position};
@@ -37,9 +38,9 @@ impl Search {
     /// It was not answered, or not completely: again after a wait that doubles.
     pub(super) fn failed(&mut self, now: Moment, config: &Config) {
         self.running_until = None;
-        let wait = config.retry_ms.saturating_mul(1 << self.failures.min(16));
+        let wait = Backoff::from_millis(config.retry_ms, config.search_retry_max_ms).delay_ms(self.failures);
         self.failures = self.failures.saturating_add(1);
-        self.want(now.plus_ms(wait.min(config.search_retry_max_ms)));
+        self.want(now.plus_ms(wait));
     }
 
     /// Whether what is known has to do for a client that waits: a database that was only busy has answered by now.
