@@ -16,6 +16,7 @@ mod login_callback;
 mod membership;
 mod partitioning;
 pub mod pod;
+pub mod port_holder;
 mod proxies;
 #[cfg(feature = "schema")]
 pub mod reference;

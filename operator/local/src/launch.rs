@@ -269,10 +269,7 @@ fn pick(
 }
 
 fn used_by(port: u16) -> String {
-    match port::owner(port) {
-        Some(owner) => format!("{port} is used by process {} ({})", owner.pid, owner.name),
-        None => format!("{port} is used by another process"),
-    }
+    format!("{port} is used by {}", tim_config::port_holder::describe(port))
 }
 
 /// What `--port` with a taken port is answered.

@@ -6,7 +6,6 @@ mod admission;
 mod certificate;
 mod flow;
 mod parts;
-mod port_holder;
 mod proxies;
 
 pub use admission::{Admission, Call, Place, StrangerPlace};
@@ -100,7 +99,7 @@ pub async fn bind(purpose: &str, address: SocketAddr) -> anyhow::Result<BoundLis
 /// What a failed bind means for the user.
 pub fn bind_error(purpose: &str, address: SocketAddr, error: &std::io::Error) -> Report {
     if error.kind() == std::io::ErrorKind::AddrInUse {
-        let holder = port_holder::describe(address.port()).unwrap_or_else(|| "another process".to_owned());
+        let holder = tim_config::port_holder::describe(address.port());
         return Report::new(
             &causes::ADDRESS_IN_USE,
             format!("port {} ({purpose}) is used by {holder}", address.port()),
