@@ -72,29 +72,18 @@ pub fn milliseconds(value: f64) -> String {
     format!("{} ms", rate(value))
 }
 
-/// Reads `30s`, `5m`, `250ms`, `2h`.
+/// Parses a duration such as `250ms`, `1.5s`, `5m` or `1h30m`.
 ///
 /// # Errors
 /// The forms that are understood.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let digits = text
-        .find(|character: char| !character.is_ascii_digit())
-        .unwrap_or(text.len());
-    let number: u64 = text[..digits].parse().map_err(|_| DURATION_FORMS.to_owned())?;
-    let milliseconds_per_unit = match &text[digits..] {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" | "min" => 60_000,
-        "h" => 3_600_000,
-        _ => return Err(DURATION_FORMS.to_owned()),
-    };
-    number
-        .checked_mul(milliseconds_per_unit)
-        .map(Duration::from_millis)
-        .ok_or_else(|| DURATION_FORMS.to_owned())
+    let parsed = jiff::fmt::friendly::SpanParser::new().parse_unsigned_duration(text);
+    parsed
+        .ok()
+        // A longer duration could overflow the deadline that is computed from it.
+        .filter(|duration| *duration <= Duration::from_millis(u64::MAX))
+        .ok_or_else(|| "expected a number followed by ms, s, m or h, such as 250ms, 30s or 1h30m".to_owned())
 }
-
-const DURATION_FORMS: &str = "expected an integer followed by ms, s, m or h, such as 250ms, 30s or 5m";
 
 #[cfg(test)]
 mod tests {
@@ -122,9 +111,32 @@ mod tests {
 
     #[test]
     fn durations_are_read_with_their_unit_only() {
-        assert_eq!(parse_duration("250ms"), Ok(Duration::from_millis(250)));
-        assert_eq!(parse_duration("5m"), Ok(Duration::from_secs(300)));
-        for wrong in ["5", "m", "", "-1s", "1.5s", "99999999999999999999h"] {
+        for (text, milliseconds) in [
+            ("0s", 0),
+            ("250ms", 250),
+            ("007s", 7_000),
+            ("1.5s", 1_500),
+            ("5m", 300_000),
+            ("90min", 5_400_000),
+            ("1h30m", 5_400_000),
+            ("48h", 172_800_000),
+            ("18446744073709551615ms", u64::MAX),
+        ] {
+            assert_eq!(
+                parse_duration(text),
+                Ok(Duration::from_millis(milliseconds)),
+                "{text}"
+            );
+        }
+        for wrong in [
+            "5",
+            "m",
+            "",
+            "-1s",
+            "1mo",
+            "9223372036854775807s",
+            "99999999999999999999h",
+        ] {
             assert!(parse_duration(wrong).is_err(), "{wrong}");
         }
     }
