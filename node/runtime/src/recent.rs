@@ -1,16 +1,15 @@
 //! What has passed in the last seconds: the figures that people see in `tim status`. Telemetry has the same events over the
 //! whole life of the node, which says little about now.
 
+use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
 /// The window, in seconds.
 const WINDOW_SECONDS: u64 = 10;
-/// Bounds of the durations that are told apart: the first, and the factor between neighbours (each figure is at most a fifth
-/// too high).
-const SHORTEST_MILLISECONDS: f64 = 0.1;
-const FACTOR: f64 = 1.19;
-const BUCKETS: usize = 64;
+/// Durations outside this range count as its nearest end.
+const SHORTEST_MICROS: u64 = 100;
+const LONGEST_MICROS: u64 = 60_000_000;
 
 /// The figures of the window.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
@@ -22,10 +21,10 @@ pub struct RecentFigures {
 }
 
 /// One second.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 struct Second {
     number: u64,
-    counts: [u32; BUCKETS],
+    micros: Histogram<u32>,
 }
 
 /// Counts over the window; two instants of one second fall into one cell, older cells are overwritten.
@@ -38,13 +37,13 @@ pub struct Recent {
 
 impl Recent {
     pub fn new(now: Instant) -> Self {
-        let empty = Second {
+        let empty = |_| Second {
             number: u64::MAX,
-            counts: [0; BUCKETS],
+            micros: histogram(),
         };
         Self {
             since: now,
-            seconds: Mutex::new([empty; WINDOW_SECONDS as usize + 1]),
+            seconds: Mutex::new(std::array::from_fn(empty)),
         }
     }
 
@@ -56,13 +55,13 @@ impl Recent {
         let index = usize::try_from(number % length).unwrap_or(0);
         let second = &mut seconds[index];
         if second.number != number {
-            *second = Second {
-                number,
-                counts: [0; BUCKETS],
-            };
+            second.number = number;
+            second.micros.reset();
         }
-        let count = &mut second.counts[bucket(took)];
-        *count = count.saturating_add(1);
+        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+        second
+            .micros
+            .saturating_record(micros.clamp(SHORTEST_MICROS, LONGEST_MICROS));
     }
 
     /// The figures of the last whole seconds; of fewer while the node is young.
@@ -72,18 +71,15 @@ impl Recent {
         if span == 0 {
             return RecentFigures::default();
         }
-        let mut sums = [0_u64; BUCKETS];
+        let mut sum = histogram();
         for second in self.seconds.lock().iter() {
             if (present - span..present).contains(&second.number) {
-                for (sum, count) in sums.iter_mut().zip(second.counts) {
-                    *sum += u64::from(count);
-                }
+                sum += &second.micros;
             }
         }
-        let total: u64 = sums.iter().sum();
         RecentFigures {
-            per_second: total as f64 / span as f64,
-            p99_milliseconds: (total > 0).then(|| upper_bound(quantile_bucket(&sums, total))),
+            per_second: sum.len() as f64 / span as f64,
+            p99_milliseconds: (!sum.is_empty()).then(|| sum.value_at_quantile(0.99) as f64 / 1_000.0),
         }
     }
 
@@ -92,28 +88,10 @@ impl Recent {
     }
 }
 
-fn bucket(took: Duration) -> usize {
-    let milliseconds = took.as_secs_f64() * 1_000.0;
-    (0..BUCKETS - 1)
-        .find(|index| milliseconds <= upper_bound(*index))
-        .unwrap_or(BUCKETS - 1)
-}
-
-fn upper_bound(bucket: usize) -> f64 {
-    let exponent = i32::try_from(bucket).unwrap_or(i32::MAX);
-    SHORTEST_MILLISECONDS * FACTOR.powi(exponent)
-}
-
-/// The bucket in which 99 of 100 are reached.
-fn quantile_bucket(sums: &[u64; BUCKETS], total: u64) -> usize {
-    let wanted = (total * 99).div_ceil(100);
-    let mut seen = 0;
-    sums.iter()
-        .position(|count| {
-            seen += count;
-            seen >= wanted
-        })
-        .unwrap_or(BUCKETS - 1)
+/// Returns a histogram of fixed size, 1.5 KB, whose quantiles are at most 1/16 too high.
+#[expect(clippy::expect_used, reason = "the arguments are constants")]
+fn histogram() -> Histogram<u32> {
+    Histogram::new_with_max(LONGEST_MICROS, 1).expect("valid bounds")
 }
 
 #[cfg(test)]
@@ -136,7 +114,7 @@ mod tests {
         let figures = recent.figures(later(start, 2_000));
         assert_eq!(figures.per_second, 50.0);
         let p99 = figures.p99_milliseconds.unwrap();
-        assert!((80.0..80.0 * FACTOR).contains(&p99), "{p99}");
+        assert!((80.0..85.0).contains(&p99), "{p99}");
         let figures = recent.figures(later(start, 10_500));
         assert_eq!(figures.per_second, 10.0);
     }
@@ -161,8 +139,13 @@ mod tests {
     }
 
     #[test]
-    fn every_duration_has_a_bucket() {
-        assert_eq!(bucket(Duration::ZERO), 0);
-        assert_eq!(bucket(Duration::from_secs(3_600)), BUCKETS - 1);
+    fn extreme_durations_are_clamped() {
+        let start = Instant::now();
+        for (took, expected) in [(Duration::ZERO, 0.1..0.11), (Duration::MAX, 60_000.0..63_750.0)] {
+            let recent = Recent::new(start);
+            recent.record(took, start);
+            let p99 = recent.figures(later(start, 1_000)).p99_milliseconds.unwrap();
+            assert!(expected.contains(&p99), "{p99}");
+        }
     }
 }
