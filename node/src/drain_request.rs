@@ -1,7 +1,10 @@
 //! `tim-node drain`: asks the node on this machine over its admin port, again and again, since a drain that nobody asks
 //! for any more ends. Where that port speaks TLS, the node has to prove that it is the one that the configuration names.
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
+use http_body_util::{BodyExt as _, Limited};
+use hyper::{Request, StatusCode, header};
+use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -10,7 +13,7 @@ use tim_cluster::tls::{Material, PeerIdentity, Trust};
 use tim_config::NodeConfig;
 use tim_core::id::NodeName;
 use tim_node_runtime::random;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
@@ -19,6 +22,13 @@ use tokio_rustls::TlsConnector;
 const INTERVAL: Duration = Duration::from_millis(500);
 /// How long one answer may take.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
+
+/// The response to `POST /drain`.
+#[derive(serde::Deserialize)]
+struct Progress {
+    done: bool,
+}
 
 /// Asks until the node is drained, or once; whether it is.
 pub(crate) async fn ask(config: &NodeConfig, wait: bool, limit: Duration) -> anyhow::Result<bool> {
@@ -88,29 +98,30 @@ async fn once(port: u16, own: Option<&OwnNode>, id: &str, left: Duration) -> any
 }
 
 async fn exchange(
-    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     address: SocketAddr,
     id: &str,
     left: Duration,
 ) -> anyhow::Result<bool> {
-    let request = format!(
-        "POST /drain?id={id}&limit_seconds={} HTTP/1.1\r\nHost: {address}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n",
-        left.as_secs()
-    );
-    stream.write_all(request.as_bytes()).await?;
-    let mut answer = Vec::new();
-    // A peer that ends without saying so in TLS has answered all the same.
-    if let Err(error) = stream.read_to_end(&mut answer).await
-        && answer.is_empty()
-    {
-        return Err(error.into());
-    }
-    let answer = String::from_utf8_lossy(&answer);
-    let (head, body) = answer
-        .split_once("\r\n\r\n")
+    let request = Request::post(format!("/drain?id={id}&limit_seconds={}", left.as_secs()))
+        .header(header::HOST, address.to_string())
+        .body(String::new())?;
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection);
+    let response = sender
+        .send_request(request)
+        .await
         .context("read the node's response")?;
-    if !head.starts_with("HTTP/1.1 200") {
-        bail!("the node refused: {}", body.trim());
+    let status = response.status();
+    let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX)
+        .collect()
+        .await;
+    let body = body
+        .map_err(|error| anyhow!("read the node's response: {error}"))?
+        .to_bytes();
+    if status != StatusCode::OK {
+        bail!("the node refused: {}", String::from_utf8_lossy(&body).trim());
     }
-    Ok(body.contains("\"done\":true"))
+    let progress: Progress = serde_json::from_slice(&body).context("parse the node's response")?;
+    Ok(progress.done)
 }
