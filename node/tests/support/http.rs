@@ -1,8 +1,12 @@
 //! The few HTTP requests that tests make.
 
+use http_body_util::{BodyExt as _, Full};
+use hyper::Request;
+use hyper::body::Bytes;
+use hyper_util::rt::TokioIo;
 use std::collections::BTreeMap;
 use std::io;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 use tokio::net::TcpStream;
 
 /// Status code and body.
@@ -12,8 +16,7 @@ pub async fn get(port: u16, path: &str) -> io::Result<(u16, String)> {
 }
 
 pub async fn request(port: u16, method: &str, path: &str, body: &[u8]) -> io::Result<(u16, Vec<u8>)> {
-    let answer = send(port, method, path, &[], body).await?;
-    Ok((answer.code, answer.body))
+    request_with(port, (method, path), &[], body).await
 }
 
 /// A request with further headers.
@@ -47,51 +50,46 @@ async fn send(
     headers: &[(&str, &str)],
     body: &[u8],
 ) -> io::Result<Answer> {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
-    let more: String = headers
-        .iter()
-        .map(|(name, value)| format!("{name}: {value}\r\n"))
-        .collect();
-    let head = format!(
-        "{method} {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: {}\r\nConnection: close\r\n{more}\r\n",
-        body.len()
-    );
-    stream.write_all(head.as_bytes()).await?;
-    // A server may answer, and close, before it has read a body that is too large.
-    let _ = stream.write_all(body).await;
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await?;
-    let end = answer
-        .windows(4)
-        .position(|window| window == b"\r\n\r\n")
-        .ok_or(io::ErrorKind::UnexpectedEof)?;
-    let head = String::from_utf8_lossy(&answer[..end]).into_owned();
-    let code = head
-        .split_whitespace()
-        .nth(1)
-        .and_then(|code| code.parse().ok())
-        .ok_or(io::ErrorKind::InvalidData)?;
-    let body = &answer[end + 4..];
-    let chunked = head.to_ascii_lowercase().contains("transfer-encoding: chunked");
-    let headers = head.lines().skip(1).filter_map(|line| line.split_once(": "));
-    Ok(Answer {
-        code,
-        headers: headers
-            .map(|(name, value)| (name.to_ascii_lowercase(), value.to_owned()))
-            .collect(),
-        body: if chunked { unchunk(body) } else { body.to_vec() },
-    })
+    let stream = TcpStream::connect(("127.0.0.1", port)).await?;
+    send_on(stream, (method, path), headers, body)
+        .await
+        .map_err(io::Error::other)
 }
 
-fn unchunk(mut body: &[u8]) -> Vec<u8> {
-    let mut whole = Vec::new();
-    while let Some(end) = body.windows(2).position(|window| window == b"\r\n") {
-        let length = usize::from_str_radix(String::from_utf8_lossy(&body[..end]).trim(), 16).unwrap_or(0);
-        if length == 0 {
-            break;
-        }
-        whole.extend_from_slice(&body[end + 2..end + 2 + length]);
-        body = &body[end + 2 + length + 2..];
+/// Sends one request on an open connection.
+pub async fn send_on(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    (method, path): (&str, &str),
+    headers: &[(&str, &str)],
+    body: &[u8],
+) -> anyhow::Result<Answer> {
+    let mut request = Request::builder().method(method).uri(path);
+    for (name, value) in [("Host", "127.0.0.1"), ("Connection", "close")]
+        .iter()
+        .chain(headers)
+    {
+        request = request.header(*name, *value);
     }
-    whole
+    let request = request.body(Full::new(Bytes::copy_from_slice(body)))?;
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    let response = async move {
+        let (head, body) = sender.send_request(request).await?.into_parts();
+        anyhow::Ok((head, body.collect().await?.to_bytes().to_vec()))
+    };
+    let (response, rest) = tokio::join!(response, connection.without_shutdown());
+    let (head, mut body) = response?;
+    // hyper would hide a body that must not be there, as after HEAD or status 304.
+    if let Ok(rest) = rest {
+        body.extend(rest.read_buf);
+        let _ = rest.io.into_inner().read_to_end(&mut body).await;
+    }
+    let headers = head
+        .headers
+        .iter()
+        .map(|(name, value)| (name.to_string(), value.to_str().unwrap().to_owned()));
+    Ok(Answer {
+        code: head.status.as_u16(),
+        headers: headers.collect(),
+        body,
+    })
 }

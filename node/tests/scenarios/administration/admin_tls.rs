@@ -4,7 +4,7 @@
 
 use crate::support::administered::Administered;
 use crate::support::thrift_client::{ThriftClient, Value, only};
-use crate::support::{CLUSTER, Cluster, PATIENCE};
+use crate::support::{CLUSTER, Cluster, PATIENCE, http};
 use std::process::Command as Process;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,18 +28,17 @@ fn client_config(cluster: &Cluster) -> Arc<rustls::ClientConfig> {
 }
 
 /// The answer and the certificate it came under; nothing while nobody answers.
-async fn get(cluster: &Cluster, path: &str) -> Option<(String, Vec<u8>)> {
+async fn get(cluster: &Cluster, path: &str) -> Option<(http::Answer, Vec<u8>)> {
     let tls = TlsConnector::from(client_config(cluster));
     let port = cluster.nodes[0].admin_port;
     let stream = TcpStream::connect(("127.0.0.1", port)).await.ok()?;
     let address = std::net::IpAddr::from([127, 0, 0, 1]).into();
-    let mut stream = tls.connect(address, stream).await.ok()?;
+    let stream = tls.connect(address, stream).await.ok()?;
     let certificate = stream.get_ref().1.peer_certificates()?.first()?.to_vec();
-    let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.ok()?;
-    let mut answer = Vec::new();
-    let _ = stream.read_to_end(&mut answer).await;
-    Some((String::from_utf8_lossy(&answer).into_owned(), certificate))
+    Some((
+        http::send_on(stream, ("GET", path), &[], &[]).await.ok()?,
+        certificate,
+    ))
 }
 
 async fn until<T>(mut wanted: impl AsyncFnMut() -> Option<T>) -> T {
@@ -60,10 +59,11 @@ async fn the_admin_port_speaks_tls_and_a_drain_still_finds_it() {
     cluster.spawn(0);
     let ready = async |path: &str| {
         let answered = get(&cluster, path).await;
-        answered.filter(|(answer, _)| answer.starts_with("HTTP/1.1 200"))
+        answered.filter(|(answer, _)| answer.code == 200)
     };
     let (_, certificate) = until(async || ready("/readyz").await).await;
     let (metrics, _) = ready("/metrics").await.unwrap();
+    let metrics = String::from_utf8(metrics.body).unwrap();
     assert!(metrics.contains("tim_"), "{metrics}");
 
     // Who speaks plain HTTP is told so, and nothing else.
@@ -102,7 +102,7 @@ async fn the_admin_port_speaks_tls_and_a_drain_still_finds_it() {
     let told = String::from_utf8_lossy(&drain.stderr);
     assert!(drain.status.success(), "{told}");
     let (status, _) = get(&cluster, "/readyz").await.unwrap();
-    assert!(status.starts_with("HTTP/1.1 503"), "it has left: {status}");
+    assert_eq!(status.code, 503, "it has left: {status:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
