@@ -14,7 +14,7 @@ export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$OWN_BUILDS}
 export CARGO_TERM_COLOR=never
 # CI builds each checkout once, so incremental compilation would only add its overhead.
 [ -z "${CI:-}" ] || export CARGO_INCREMENTAL=0
-readonly TOOLS=${TIM_TEST_TOOLS:-$HOME/.cache/timcluster/tools} BINARIES=$CARGO_TARGET_DIR/debug
+readonly BINARIES=$CARGO_TARGET_DIR/debug
 readonly SIMULATION_SEEDS=${TIM_TEST_SEEDS:-300} FUZZ_SECONDS=${TIM_TEST_FUZZ_SECONDS:-300}
 readonly WORKSPACE=(--locked --workspace --features tim-e2e/kubernetes)
 readonly DISK_GB_MIN=12 BUILDS_GB_MAX=45
@@ -108,7 +108,7 @@ tests_tier() {
         filter+=" & not ($(IFS='|' && echo "${full_only[*]}"))"
         export PROPTEST_CASES=64
     fi
-    export TIM_TEST_PROGRAMS=$BINARIES TIM_TEST_PYTHON=/usr/bin/python3 TIM_TEST_AXE=$TOOLS/browser/node_modules/axe-core/axe.min.js
+    export TIM_TEST_PROGRAMS=$BINARIES TIM_TEST_PYTHON=/usr/bin/python3
     # The ignored tests are those that need a browser or another language, and `write_files`, which rewrites the CRDs.
     step "unit, simulation, process and browser tests" nextest --run-ignored all --filterset "$filter"
     step "store on SQLite, PostgreSQL and MariaDB" shared_servers node/store suite --test-threads=4
@@ -123,6 +123,8 @@ readonly CLIPPY=(cargo clippy --quiet "${WORKSPACE[@]}" --all-targets -- -D warn
 style_tier() {
     step "format" cargo fmt --all --check
     step "shellcheck" shellcheck e2e/{test-all.sh,build-programs,failures,install-*,release/*,kubernetes/run} e2e/cluster/provisioner node/fuzz/run
+    step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
+    step "TypeScript types" e2e/browser/node_modules/.bin/tsc --project e2e/browser
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources
     step "clippy" "${CLIPPY[@]}"
 }

@@ -12,7 +12,6 @@
 
 pub mod administered;
 pub mod authority;
-pub mod browser;
 pub mod collector;
 pub mod databases;
 pub mod http;

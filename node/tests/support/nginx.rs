@@ -1,6 +1,6 @@
 //! A real nginx in a temporary directory, as a single foreground process.
 
-use super::PATIENCE;
+use super::{PATIENCE, free_port};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -8,6 +8,18 @@ use tempfile::TempDir;
 
 const PROGRAM: &str = "/usr/sbin/nginx";
 const STREAM_MODULE: &str = "/usr/lib/nginx/modules/ngx_stream_module.so";
+pub const X_FORWARDED_FOR: &str = "proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;";
+
+/// An HTTP server block that passes `prefix` to `upstream`, and its port.
+pub fn http_proxy(prefix: &str, upstream: u16, header: &str) -> (u16, String) {
+    let port = free_port().unwrap();
+    let block = format!(
+        "server {{ listen 127.0.0.1:{port}; location {prefix} {{ proxy_pass http://127.0.0.1:{upstream}/; \
+         proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade; \
+         {header} }} }}\n"
+    );
+    (port, block)
+}
 
 /// Stops when dropped.
 pub struct Nginx {

@@ -5,8 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::administered::Administered;
-use crate::support::browser::Browser;
-use crate::support::nginx::Nginx;
+use crate::support::nginx::{Nginx, X_FORWARDED_FOR, http_proxy};
 use crate::support::raw::{self, Raw};
 use crate::support::thrift_client::{ThriftClient, Value};
 use crate::support::{Cluster, PATIENCE, free_port, http};
@@ -17,7 +16,6 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 const TRUSTED: &str = "trusted_proxies = [\"127.0.0.1\"]\n";
-const X_FORWARDED_FOR: &str = "proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;";
 /// One failure per address. The keys before `[limits]` continue the section `[admin]`.
 const LIMITS: &str = "failed_authentications_per_address_per_minute = 1\n[limits]\n\
                       failed_logins_per_address_per_minute = 1\nregistrations_per_address_per_minute = 1\n";
@@ -27,17 +25,6 @@ async fn node(listeners: &str) -> Administered {
     cluster.listeners = listeners.to_owned();
     cluster.server_api = "enabled = true".to_owned();
     Administered::start_on(cluster, LIMITS).await
-}
-
-/// An HTTP server block that passes `prefix` to `upstream`, and its port.
-fn http_proxy(prefix: &str, upstream: u16, header: &str) -> (u16, String) {
-    let port = free_port().unwrap();
-    let block = format!(
-        "server {{ listen 127.0.0.1:{port}; location {prefix} {{ proxy_pass http://127.0.0.1:{upstream}/; \
-         proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade; \
-         {header} }} }}\n"
-    );
-    (port, block)
 }
 
 /// A stream server block that sends the PROXY protocol to `upstream`, and its port.
@@ -281,22 +268,5 @@ async fn the_client_library_and_start_pages_keep_a_path_prefix() {
             let (code, _) = http::get(port, &format!("{directory}{link}")).await.unwrap();
             assert_eq!(code, 200, "{directory}{link}");
         }
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn full_the_chat_page_works_under_a_path_prefix() {
-    let (cluster, browser) = tokio::join!(Cluster::start(1, &["d0"]), Browser::start());
-    let (port, block) = http_proxy("/im/", cluster.nodes[0].client_port, X_FORWARDED_FOR);
-    let _nginx = Nginx::start(&block, "").await;
-    let page = browser
-        .page(&format!("http://127.0.0.1:{port}/im/chat/#login"))
-        .await;
-    page.fill("#name", "alice").await;
-    page.fill("#password", "secret").await;
-    page.click("#register", "Register").await;
-    page.shows("#connection", "Online").await;
-    for url in page.requests() {
-        assert!(url.contains(&format!(":{port}/im/")), "{url}");
     }
 }

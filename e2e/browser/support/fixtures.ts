@@ -1,0 +1,39 @@
+import { type BrowserContextOptions, test as base } from "@playwright/test";
+import { type Cluster, type ClusterOptions, startCluster } from "./cluster.ts";
+import { Tab } from "./tab.ts";
+
+export { expect } from "@playwright/test";
+
+/** Opens a path below `base` (default: the client port) in a new browser profile. */
+export type Open = (path: string, options?: BrowserContextOptions & { base?: string }) => Promise<Tab>;
+
+interface Fixtures {
+  /** Set with `test.use`. */
+  clusterOptions: ClusterOptions;
+  /** A new cluster for each test. */
+  cluster: Cluster;
+  /** Every opened tab is verified at the end of the test. */
+  open: Open;
+}
+
+export const test = base.extend<Fixtures>({
+  clusterOptions: [{}, { option: true }],
+  cluster: async ({ clusterOptions }, use, info) => {
+    const cluster = await startCluster(clusterOptions);
+    await use(cluster);
+    if (info.errors.length > 0) console.error((await cluster.log()).split("\n").slice(-60).join("\n"));
+    cluster.stop();
+  },
+  open: async ({ browser, cluster }, use) => {
+    const tabs: Tab[] = [];
+    await use(async (path, { base = cluster.url, ...options } = {}) => {
+      const tab = new Tab(await (await browser.newContext(options)).newPage(), base);
+      tabs.push(tab);
+      await tab.record();
+      await tab.goto(path);
+      return tab;
+    });
+    await Promise.all(tabs.map(({ page }) => page.context().close()));
+    for (const tab of tabs) tab.verify();
+  },
+});
