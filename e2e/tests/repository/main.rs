@@ -3,4 +3,5 @@
 mod effects;
 mod error_codes;
 mod generated_files;
+mod layers;
 mod monitoring;
