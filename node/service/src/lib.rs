@@ -26,6 +26,8 @@ mod rooms;
 mod roster;
 mod service;
 mod submit;
+#[cfg(test)]
+mod tests;
 pub mod tim;
 mod transient;
 pub mod webhooks;
