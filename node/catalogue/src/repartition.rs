@@ -116,10 +116,58 @@ pub static OPERATION_UNSUPPORTED: Cause = Cause {
     name: "repartition_operation_unsupported",
     reason: "OperationUnsupported",
     what: "The repartition operation is not supported.",
-    why: "The node is older than the operator or client that requested it.",
+    why: "The node or the operator is older than the client that requested it.",
     meaning: "Nothing was changed.",
-    remedy: "upgrade the nodes, or request a split",
+    remedy: "upgrade the operator and the nodes, or request a split",
     severity: Severity::Stays,
+};
+
+/// A database holds a schema that the coordinator cannot move.
+pub static UNKNOWN_SCHEMA: Cause = Cause {
+    code: "TIM-R111",
+    name: "repartition_unknown_schema",
+    reason: "UnknownSchema",
+    what: "A database has a schema that the repartition coordinator does not know.",
+    why: "A newer node added a migration, table, column or change record, or a tim_ table with a slot column was added or altered manually.",
+    meaning: "No data is lost. Before the cutover, the repartition is refused or rolled back. After it, the cleanup waits.",
+    remedy: "upgrade all nodes to the newest version that has used the database, or remove the manual change",
+    severity: Severity::Stays,
+};
+
+/// A repartition waits for a rollout.
+pub static ROLLOUT_IN_PROGRESS: Cause = Cause {
+    code: "TIM-R112",
+    name: "repartition_awaits_rollout",
+    reason: "RolloutInProgress",
+    what: "The repartition is waiting for a rolling update.",
+    why: "Some nodes run a different version or configuration than the others.",
+    meaning: "Nothing was changed. The repartition starts once all nodes are updated.",
+    remedy: "complete or revert the rolling update",
+    severity: Severity::Retried,
+};
+
+/// A repartition waits for a backfill.
+pub static BACKFILL_IN_PROGRESS: Cause = Cause {
+    code: "TIM-R113",
+    name: "repartition_awaits_backfill",
+    reason: "BackfillInProgress",
+    what: "The repartition is waiting for a schema migration.",
+    why: "A backfill has run on the target database and is not complete on the source.",
+    meaning: "The source still serves the range. A pending repartition starts once the backfill is complete.",
+    remedy: "wait until the metric tim.migration.pending is 0",
+    severity: Severity::Retried,
+};
+
+/// A rollout waits for a repartition.
+pub static ROLLOUT_DEFERRED: Cause = Cause {
+    code: "TIM-R114",
+    name: "rollout_awaits_repartition",
+    reason: "WaitingForRepartition",
+    what: "The rolling update is waiting for a repartition.",
+    why: "Nodes are not restarted while data moves between databases.",
+    meaning: "The update continues when the repartition ends. Nodes that crash or cannot start are still replaced.",
+    remedy: "wait for the repartition, or cancel or delete it",
+    severity: Severity::Retried,
 };
 
 /// Every cause of this class, by number.
@@ -134,4 +182,8 @@ pub(crate) static ALL: &[&Cause] = &[
     &STEP_REFUSED,
     &CLUSTER_MISSING,
     &OPERATION_UNSUPPORTED,
+    &UNKNOWN_SCHEMA,
+    &ROLLOUT_IN_PROGRESS,
+    &BACKFILL_IN_PROGRESS,
+    &ROLLOUT_DEFERRED,
 ];
