@@ -187,6 +187,10 @@ impl Running {
             Err(StepError::Never(reason)) => {
                 if self.progress.phase.can_cancel() {
                     self.enter(Phase::Undoing(Ending::Failed(reason)), effects);
+                } else if self.progress.phase == Phase::CuttingOver && self.cutover != Cutover::Reopen {
+                    // Resume writes at once. The move is undone if the next catch-up or verification fails too.
+                    self.cutover = Cutover::Reopen;
+                    self.run(self.cutover_step(), effects);
                 } else {
                     // Behind the point of no return only forward: slowly, until somebody repairs it.
                     self.waiting = Waiting::Until(now.plus_ms(config.retry_max_ms));

@@ -185,6 +185,25 @@ fn failing_while_closed_opens_again_once_the_limit_is_reached() {
     assert_eq!(drive.persisted.phase, Phase::Completed);
 }
 
+#[test]
+fn permanent_refusal_during_the_cutover_reopens_the_source_and_undoes_the_move() {
+    let mut drive = Drive::new();
+    let effects = drive.lead(1);
+    let mut refused = false;
+    let done = drive.run(effects, 100, |step, number| match step {
+        Step::Move { .. } | Step::Verify if refused || *step != Step::Verify => {
+            refused = true;
+            Err(StepError::Never("unknown table".to_owned()))
+        }
+        step => well(step, number),
+    });
+    assert!(done);
+    let reopened = [Step::Move { attempt: 1 }, Step::Reopen { attempt: 1 }];
+    assert!(drive.steps.windows(2).any(|pair| pair == reopened));
+    let failed = Ending::Failed("unknown table".to_owned());
+    assert_eq!(drive.persisted.phase, Phase::Ended(failed));
+}
+
 /// The answer to `move` was lost, and the pause is over: opening again finds out that it has moved.
 #[test]
 fn a_move_whose_answer_was_lost_is_not_done_again() {
