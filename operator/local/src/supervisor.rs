@@ -347,7 +347,7 @@ impl Supervisor {
     async fn plan_and_carry_out(&mut self) -> Result<bool, SupervisorError> {
         self.places = databases::write(&self.store, &self.directory, &self.cluster)?;
         self.look_at_trust()?;
-        let observed = self.observe()?;
+        let mut observed = self.observe()?;
         self.revision = Intent::of(&observed).revision;
         let plan = tim_plan::plan(&observed);
         let mut busy = !plan.actions.is_empty();
@@ -364,6 +364,8 @@ impl Supervisor {
             self.cluster.status = Some(plan.status.clone());
         }
         self.tell_problems(plan.problems);
+        // A repartition must see the rolling update that this plan has just begun.
+        observed.cluster.status = Some(plan.status);
         busy |= self.drive_repartitions(&observed).await?;
         Ok(busy || !self.progress.is_ready() || plan.requeue < Duration::from_secs(5))
     }

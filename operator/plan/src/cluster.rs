@@ -50,6 +50,8 @@ struct Work {
     focus: Option<Focus>,
     /// What a step waits for, in words.
     waiting: Option<String>,
+    /// Why the rolling update is on hold.
+    deferred: Option<Report>,
 }
 
 /// Makes the plan.
@@ -91,8 +93,9 @@ fn wanted(observed: &Observed, intent: &Intent, problems: &[Problem], work: &mut
     metadata(observed, &mut actions);
     volumes::grow(observed, &mut actions);
     let blocked = problems.iter().any(|problem| problem.blocks);
+    work.deferred = disruption::deferred(observed, intent);
     let before = actions.len();
-    let written = workload::shape(observed, intent, blocked, &mut actions);
+    let written = workload::shape(observed, intent, blocked, work, &mut actions);
     // While the template cannot be written no node is replaced, but scale-in continues.
     let stuck = (before..actions.len()).any(|index| {
         matches!(actions[index], Action::ApplyWorkload { .. }) && steps::is_stuck(observed, &actions, index)

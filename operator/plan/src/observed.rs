@@ -318,6 +318,8 @@ pub struct RepartitionSummary {
     pub started: bool,
     /// Whether it cannot start for a reason of its own, and so does not hold the queue.
     pub blocked: bool,
+    /// Whether a rolling update must wait for it.
+    pub defers_rollout: bool,
     /// Databases it moves data to: they cannot leave the spec meanwhile.
     pub targets: Vec<String>,
 }
@@ -340,6 +342,7 @@ impl RepartitionSummary {
                 .map_or(Timestamp::UNIX_EPOCH, |time| time.0),
             started: status.is_some_and(|status| status.operation_id.is_some()),
             blocked: status.is_some_and(crate::repartition::is_blocked),
+            defers_rollout: crate::repartition::defers_rollout(repartition),
             targets: targets.map(|target| target.database.clone()).collect(),
         })
     }

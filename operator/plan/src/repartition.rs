@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::Report;
+use tim_catalogue::repartition::{ONE_AT_A_TIME, ROLLOUT_IN_PROGRESS};
 use tim_crds::{
     TimCluster, TimRepartition, TimRepartitionStatus, labels,
     repartition::{RepartitionPhase, Split},
@@ -19,7 +20,7 @@ use tim_crds::{
 
 use crate::observed::{RepartitionSummary, ReportedRange};
 
-pub(crate) use checks::is_blocked;
+pub(crate) use checks::{defers_rollout, is_blocked};
 
 /// When to look again while data moves or is about to.
 const REQUEUE_BUSY: Duration = Duration::from_secs(2);
@@ -170,8 +171,8 @@ pub fn plan(observed: &Observed) -> Plan {
     } else {
         status::build(observed, before, waiting.as_ref(), &actions)
     };
-    let problem =
-        waiting.filter(|report| report.cause().code != tim_catalogue::repartition::ONE_AT_A_TIME.code);
+    let queued = [ONE_AT_A_TIME.code, ROLLOUT_IN_PROGRESS.code];
+    let problem = waiting.filter(|report| !queued.contains(&report.cause().code));
     let idle = status.phase.is_final() && actions.is_empty() && !deleting;
     Plan {
         actions,

@@ -5,6 +5,7 @@
 //! a broken revision never stands in the way of a corrected one.
 
 use jiff::{SignedDuration, Timestamp};
+use tim_catalogue::{Report, repartition::ROLLOUT_DEFERRED};
 use tim_crds::cluster::DrainTimeout;
 
 use super::{Work, facts};
@@ -43,7 +44,7 @@ pub(super) fn plan(
     actions: &mut Vec<Action>,
 ) {
     delete_broken(observed, intent, blocked, actions);
-    let chosen = choose(observed, intent, blocked);
+    let chosen = choose(observed, intent, blocked || work.deferred.is_some());
     let others = observed
         .nodes
         .iter()
@@ -83,6 +84,19 @@ pub(super) fn plan(
         });
     }
     work.focus = Some(focus);
+}
+
+/// Why outdated nodes that work must keep running: a repartition is moving data.
+pub(super) fn deferred(observed: &Observed, intent: &Intent) -> Option<Report> {
+    let mut repartitions = observed.repartitions.iter();
+    let running = repartitions.find(|repartition| repartition.defers_rollout)?;
+    let outdated = observed.nodes.iter().any(|node| {
+        facts::is_wanted(intent, node)
+            && node.revision != intent.revision
+            && !facts::is_broken(observed, node)
+    });
+    let detail = format!("the rolling update is waiting for repartition {}", running.name);
+    outdated.then(|| Report::new(&ROLLOUT_DEFERRED, detail))
 }
 
 /// Nodes of a wrong revision that do nothing for anybody are made anew at once.

@@ -11,7 +11,13 @@ use crate::{
 
 /// Plans the workload's shape: that it is there, its template, more ordinals. New templates come before the nodes that
 /// are made anew, or they would be made of the old one. Says whether it is written.
-pub(super) fn shape(observed: &Observed, intent: &Intent, blocked: bool, actions: &mut Vec<Action>) -> bool {
+pub(super) fn shape(
+    observed: &Observed,
+    intent: &Intent,
+    blocked: bool,
+    work: &Work,
+    actions: &mut Vec<Action>,
+) -> bool {
     let Some(workload) = &observed.workload else {
         if !blocked {
             // Nodes may be there without it: it was orphaned, or deleted by hand.
@@ -30,7 +36,11 @@ pub(super) fn shape(observed: &Observed, intent: &Intent, blocked: bool, actions
         return false;
     }
     let changed = workload.hash.as_deref() != Some(observed.desired_workload.as_str()) || workload.drifted;
-    let mut replicas = workload.replicas.max(intent.replicas);
+    // Added nodes would run the new revision. The template is still written, so that a broken node can be replaced.
+    let mut replicas = match work.deferred {
+        Some(_) => workload.replicas,
+        None => workload.replicas.max(intent.replicas),
+    };
     if volumes::template_is_outdated(observed, workload) {
         let orphan = Action::OrphanWorkload {
             uid: workload.uid.clone(),

@@ -1,9 +1,10 @@
 //! Why an operation cannot start yet.
 
 use tim_catalogue::{Report, node, repartition};
-use tim_crds::TimRepartitionStatus;
+use tim_crds::{TimCluster, TimRepartition, TimRepartitionStatus};
 
 use super::{Known, Observed, cut};
+use crate::condition::is_true;
 
 /// What it waits for; nothing: it may start, or has.
 pub(super) fn waiting(observed: &Observed) -> Option<Report> {
@@ -17,7 +18,12 @@ pub(super) fn waiting(observed: &Observed) -> Option<Report> {
             format!("clusterRef: there is no TimCluster {name} in this namespace"),
         ));
     };
-    let split = observed.repartition.spec.operation.split.as_ref()?;
+    let Some(split) = &observed.repartition.spec.operation.split else {
+        return Some(Report::new(
+            &repartition::OPERATION_UNSUPPORTED,
+            "spec.operation has no operation that this version knows; it can only split",
+        ));
+    };
     let (at, target) = cut(split)?;
     if !cluster
         .spec
@@ -42,7 +48,35 @@ pub(super) fn waiting(observed: &Observed) -> Option<Report> {
             format!("no node of {name} is reachable"),
         ));
     }
-    range(observed, split.from, at, &target)
+    range(observed, split.from, at, &target).or_else(|| rollout(cluster, name))
+}
+
+/// The rolling update that is running or due, according to the cluster's status.
+fn rollout(cluster: &TimCluster, name: &str) -> Option<Report> {
+    let status = cluster.status.as_ref()?;
+    let unfinished = status.current_revision.is_some() && status.current_revision != status.update_revision;
+    let observed = if status.observed_generation < cluster.metadata.generation {
+        format!("the latest change to TimCluster {name} has not been processed yet")
+    } else if unfinished || status.updated_replicas < status.replicas {
+        format!("the nodes of TimCluster {name} are being updated")
+    } else {
+        return None;
+    };
+    Some(Report::new(&repartition::ROLLOUT_IN_PROGRESS, observed))
+}
+
+/// Whether a rolling update must wait for a repartition that has not ended.
+///
+/// It must not if the repartition may itself be waiting for the update: to start, or for a version that knows the schema.
+/// Cancelling releases the update at once, because the rollback can be stuck on a database that only the update restores.
+pub(crate) fn defers_rollout(object: &TimRepartition) -> bool {
+    let Some(status) = &object.status else {
+        return false;
+    };
+    let running = status.operation_id.is_some() && !is_true(&status.conditions, "Waiting");
+    let cancelled = object.spec.cancel || object.metadata.deletion_timestamp.is_some();
+    let reason = status.phase_reason.as_deref().unwrap_or_default();
+    running && !cancelled && !reason.starts_with(repartition::UNKNOWN_SCHEMA.code)
 }
 
 /// Whether a repartition last failed to start because of its own request or target. Causes that delay all repartitions
@@ -54,6 +88,7 @@ pub(crate) fn is_blocked(status: &TimRepartitionStatus) -> bool {
         &repartition::TARGET_UNREACHABLE,
         &repartition::STEP_REFUSED,
         &repartition::OPERATION_UNSUPPORTED,
+        &repartition::UNKNOWN_SCHEMA,
     ];
     status.conditions.iter().any(|condition| {
         condition.type_ == "Waiting"

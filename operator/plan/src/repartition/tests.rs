@@ -175,6 +175,7 @@ fn one_runs_at_a_time_the_one_that_has_begun_then_the_oldest() {
         created: now() + SignedDuration::from_secs(seconds),
         started,
         blocked: false,
+        defers_rollout: started,
         targets: Vec::new(),
     };
     for (other, waits) in [

@@ -3,6 +3,7 @@
 mod failures;
 mod model;
 mod pages;
+mod rollouts;
 mod scenarios;
 mod volumes;
 mod walks;

@@ -84,6 +84,9 @@ fn progressing(type_: &'static str, picture: &Picture<'_>) -> Judgement {
             "reconciliation is blocked until the error is fixed",
         );
     }
+    if let Some(report) = &picture.work.deferred {
+        return Judgement::because(type_, "True", report);
+    }
     let starting = picture
         .observed
         .nodes

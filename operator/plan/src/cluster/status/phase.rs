@@ -80,6 +80,14 @@ fn under_way(picture: &Picture<'_>) -> Option<(ClusterPhase, String)> {
     if let Some(focus) = &picture.work.focus {
         return Some((ClusterPhase::Updating, draining(picture, focus)));
     }
+    if let Some(report) = picture
+        .work
+        .deferred
+        .as_ref()
+        .filter(|_| picture.problems.is_empty())
+    {
+        return Some((ClusterPhase::Updating, report.condition_message()));
+    }
     let stale = observed
         .nodes
         .iter()

@@ -22,7 +22,7 @@ use tim_plan::{
     intent::{Intent, hash},
     observed::{
         Certificate, Dsn, FailedAction, ListenerCertificate, Node, NodePhase, NodeReport, Present,
-        ReportedDrain, ReportedRange, ReportedState, Secrets, Trouble, Workload,
+        RepartitionSummary, ReportedDrain, ReportedRange, ReportedState, Secrets, Trouble, Workload,
     },
     plan, steps,
 };
@@ -69,6 +69,7 @@ pub(crate) struct Model {
     pub(crate) lives: u32,
     pub(crate) versions: u32,
     pub(crate) deleted: bool,
+    pub(crate) repartitions: Vec<RepartitionSummary>,
     /// Everything done, for messages of failed assertions.
     pub(crate) log: Vec<String>,
 }
@@ -94,6 +95,7 @@ impl Model {
             lives: 0,
             versions: 0,
             deleted: false,
+            repartitions: Vec::new(),
             log: Vec::new(),
         }
     }
@@ -141,7 +143,7 @@ impl Model {
             workload: self.workload.clone(),
             volumes: BTreeMap::new(),
             nodes: self.nodes.iter().map(|node| self.observe(node)).collect(),
-            repartitions: Vec::new(),
+            repartitions: self.repartitions.clone(),
             kubernetes: Default::default(),
         };
         observed.desired_workload = Intent::of(&observed).revision;
