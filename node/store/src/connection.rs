@@ -3,6 +3,7 @@
 //! Pools connect on first use, so a database that is down does not prevent a start. PostgreSQL and MySQL use the pool in
 //! this module, for partitions and for the external user database. SQLite uses the driver's pool.
 
+mod ddl;
 mod deadline;
 mod driver;
 mod handshake;
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use crate::dsn::Target;
 
+pub(crate) use ddl::run_ddl;
 pub use deadline::within;
 pub(crate) use driver::{Driver, Isolation, Response};
 pub(crate) use handshake::Purpose;

@@ -203,6 +203,22 @@ pub enum StoreError {
         /// Which condition failed.
         reason: &'static str,
     },
+    /// A database holds something that this version cannot move. Nothing changed; it stays so for this version.
+    #[error("database {database} has {found}, which this node does not know")]
+    UnknownSchema {
+        /// The database's name.
+        database: DatabaseName,
+        /// The migration, table, column or record.
+        found: String,
+    },
+    /// The source of a repartition is behind its target in a backfill. Nothing changed; retry when it is complete.
+    #[error("backfill {migration} is not complete on database {database}")]
+    BackfillPending {
+        /// The source database.
+        database: DatabaseName,
+        /// The name of the backfill.
+        migration: String,
+    },
     /// Anything else the engine refused. Nothing changed, as the transaction was rolled back.
     #[error("database {database} rejected a statement: {reason}")]
     Engine {
@@ -246,6 +262,8 @@ impl StoreError {
             | Self::WrongStorageKey { .. }
             | Self::OtherAccountIds { .. }
             | Self::TooLarge { .. }
+            | Self::UnknownSchema { .. }
+            | Self::BackfillPending { .. }
             | Self::DamagedRow { .. } => Retry::AfterRemedy,
         }
     }
@@ -276,6 +294,8 @@ impl StoreError {
             Self::FenceRefused { .. } => &storage::FENCE_REFUSED,
             Self::StaleTerm { .. } => &repartition::STALE_TERM,
             Self::StepRefused { .. } => &repartition::STEP_REFUSED,
+            Self::UnknownSchema { .. } => &repartition::UNKNOWN_SCHEMA,
+            Self::BackfillPending { .. } => &repartition::BACKFILL_IN_PROGRESS,
             Self::Engine { .. } => &storage::ENGINE,
         }
     }

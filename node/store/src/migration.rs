@@ -8,19 +8,12 @@
 //! nodes of the version before go on working with the new schema, unless `tim_binding.schema_minimum` is
 //! raised.
 //!
-//! # How the schema is changed
-//! A database that exists gets nothing but the steps it has not taken, so what `schema.rs` says and what the steps add up to
-//! must be the same; a test compares the two on every engine.
-//!
-//! 1. Change `schema.rs`.
-//! 2. Run `cargo test -p tim-store --lib migration`: it fails, says what is missing, and gives the statements for it. They become a new
-//!    step, `steps/m0004_what_it_is.{sqlite,postgres,mysql}.sql`, named at the end of `STEPS`. A new column needs a default: nodes of
-//!    the version before write rows without it.
-//! 3. Run `cargo test -p tim-store --test suite -- --ignored fill_a_database`: it writes down a filled database of the new schema,
-//!    which every later version must be able to take over, and notes the text of the steps, which is final from then on.
+//! These steps run before the node serves, within the pool's timeouts. Work that grows with a table belongs in [`online`].
+//! `CONTRIBUTING.md` has the recipe for both kinds.
 
 mod account_rule;
 mod bind;
+pub mod online;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -213,18 +206,25 @@ impl Transaction {
     async fn pending_steps(&self) -> Result<Vec<steps::Step>, StoreError> {
         let mut pending = steps::STEPS.to_vec();
         if self.has_table("tim_migration").await? {
-            let text = "SELECT version FROM tim_migration";
-            for row in self
-                .rows(summary("SELECT", "tim_migration"), text, Vec::new())
-                .await?
-            {
-                let applied: String = row
-                    .try_get_by_index(0)
-                    .map_err(|error| self.database.error(error))?;
-                pending.retain(|step| step.name != applied);
-            }
+            let applied = self.applied_steps().await?;
+            pending.retain(|step| !applied.iter().any(|name| name == step.name));
         }
         Ok(pending)
+    }
+
+    /// Returns the name of a step that a newer node has applied.
+    pub(crate) async fn unknown_step(&self) -> Result<Option<String>, StoreError> {
+        let mut applied = self.applied_steps().await?.into_iter();
+        Ok(applied.find(|name| !steps::STEPS.iter().any(|step| name == step.name)))
+    }
+
+    async fn applied_steps(&self) -> Result<Vec<String>, StoreError> {
+        let text = "SELECT version FROM tim_migration";
+        let rows = self
+            .rows(summary("SELECT", "tim_migration"), text, Vec::new())
+            .await?;
+        let names: Result<_, _> = rows.iter().map(|row| row.try_get_by_index(0)).collect();
+        names.map_err(|error| self.database.error(error))
     }
 
     async fn migrate_and_bind(&self) -> Result<(), StoreError> {

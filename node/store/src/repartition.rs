@@ -13,6 +13,7 @@
 
 mod changes;
 mod clean;
+mod compatibility;
 mod copy;
 mod count;
 mod cutover;
@@ -42,9 +43,20 @@ pub fn step_result(result: Result<Done, StoreError>) -> Result<Done, StepError> 
         // A database whose DSN has not arrived at this node yet is no reason to give up.
         StoreError::UnknownDatabase { .. } => StepError::Retry(error.to_string()),
         StoreError::StepRefused { .. } => StepError::Never(error.to_string()),
-        _ if error.retry() == Retry::AfterRemedy => StepError::Never(error.to_string()),
+        _ if error.retry() == Retry::AfterRemedy => StepError::Never(failure_reason(&error)),
         _ => StepError::Retry(error.to_string()),
     })
+}
+
+/// The text under which a failed step is recorded. It starts with the error code if the failure has its own remedy.
+#[must_use]
+pub fn failure_reason(error: &StoreError) -> String {
+    match error {
+        StoreError::UnknownSchema { .. } | StoreError::BackfillPending { .. } => {
+            format!("{} {error}", error.cause().code)
+        }
+        _ => error.to_string(),
+    }
 }
 
 /// Both sides of a plan, and the term of who asks.
@@ -73,6 +85,14 @@ impl Store {
     pub async fn verify_move(&self, plan: &Plan, term: Term) -> Result<Verification, StoreError> {
         let moving = self.start_move(plan, term)?;
         moving.verify().instrument(span(plan, &Step::Verify)).await
+    }
+
+    /// Checks that this version can move everything in the plan's range. The steps repeat this check.
+    ///
+    /// # Errors
+    /// [`StoreError::UnknownSchema`], [`StoreError::BackfillPending`], or any of the two databases.
+    pub async fn check_move(&self, plan: &Plan) -> Result<(), StoreError> {
+        self.start_move(plan, Term(0))?.check_compatible().await
     }
 
     fn start_move<'a>(&self, plan: &'a Plan, term: Term) -> Result<Move<'a>, StoreError> {

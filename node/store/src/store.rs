@@ -54,7 +54,7 @@ pub struct Database {
 
 pub(crate) struct Inner {
     name: DatabaseName,
-    dsn: Dsn,
+    pub(crate) dsn: Dsn,
     pub(crate) connections: Connections,
     pub(crate) limits: Limits,
     pub(crate) shared: Arc<Shared>,

@@ -38,6 +38,8 @@ mod foreign;
 mod history;
 #[path = "suite/model.rs"]
 mod model;
+#[path = "suite/online_migration.rs"]
+mod online_migration;
 #[path = "suite/outbox.rs"]
 mod outbox;
 #[path = "suite/poolers.rs"]

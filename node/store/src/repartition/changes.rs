@@ -11,6 +11,7 @@ use crate::error::StoreError;
 use crate::fence::Access;
 use crate::schema::{CHANGE, Kind, Table};
 use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows, read_row};
+use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
 /// Most notes that one step copies.
@@ -28,8 +29,7 @@ impl Move<'_> {
         }
         self.announce_term(&self.target).await?;
         let notes = self.notes(range).await?;
-        for of_table in by_table(&notes) {
-            let (table, notes) = of_table;
+        for (table, notes) in by_table(&self.source, &notes)? {
             for notes in notes.chunks(MAX_DRAIN_READ) {
                 let rows = self.noted_rows(table, notes).await?;
                 self.write_target(table, rows, None).await?;
@@ -96,20 +96,22 @@ impl Move<'_> {
     }
 }
 
-/// Notes by their table; those of tables we do not know stay where they are, and with them the source.
-fn by_table(notes: &[Row]) -> Vec<(&'static Table, Vec<&Row>)> {
+/// Change records grouped by table.
+type ByTable<'a> = Vec<(&'static Table, Vec<&'a Row>)>;
+
+/// Fails on a record of an unknown table, whose row could not be copied.
+fn by_table<'a>(source: &Database, notes: &'a [Row]) -> Result<ByTable<'a>, StoreError> {
     let mut tables: BTreeMap<i16, (&'static Table, Vec<&Row>)> = BTreeMap::new();
     for note in notes {
         let code = i16::try_from(note[1].as_number()).unwrap_or_default();
-        if let Some(table) = Table::of_code(code) {
-            tables
-                .entry(code)
-                .or_insert_with(|| (table, Vec::new()))
-                .1
-                .push(note);
-        }
+        let table = Table::of_code(code).ok_or_else(|| source.unknown_change(code))?;
+        tables
+            .entry(code)
+            .or_insert_with(|| (table, Vec::new()))
+            .1
+            .push(note);
     }
-    tables.into_values().collect()
+    Ok(tables.into_values().collect())
 }
 
 impl Transaction {

@@ -25,6 +25,7 @@ impl Move<'_> {
                     if !self.has_moved(&fence) {
                         return Err(self.refuse(&self.source, "the source has not moved the range"));
                     }
+                    transaction.check_known_schema(self.range()).await?;
                     let finished = transaction.delete_some(self.range()).await?;
                     Ok((transaction, Done::Cleaned { finished }))
                 })
@@ -56,6 +57,7 @@ impl Move<'_> {
                             self.refuse(&self.target, "the target is not marked as incoming for this move")
                         );
                     }
+                    transaction.check_known_copies(&self.plan.operation.0).await?;
                     let finished = transaction.delete_some(self.range()).await?;
                     if finished {
                         transaction.forget_checkpoints(&self.plan.operation.0).await?;

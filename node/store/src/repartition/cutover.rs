@@ -13,6 +13,7 @@ use crate::transaction::{Transaction, summary};
 impl Move<'_> {
     /// `open` → `closing(attempt)`.
     pub(super) async fn close(&self, attempt: u64) -> Result<Done, StoreError> {
+        self.check_compatible().await?;
         self.source
             .transact(Access::Write, &move |mut transaction| {
                 Box::pin(async move {
@@ -55,6 +56,8 @@ impl Move<'_> {
                     if !closing || transaction.changes_left(self).await? > 0 {
                         return Ok((transaction, Done::Moved(false)));
                     }
+                    // The fence is held exclusively, so no newer node can write to the range after this check.
+                    transaction.check_known_schema(self.range()).await?;
                     self.write_moved(&mut transaction, fence).await?;
                     Ok((transaction, Done::Moved(true)))
                 })

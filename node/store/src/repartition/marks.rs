@@ -88,6 +88,7 @@ impl Move<'_> {
 
     /// Source: every writer notes its writes from now on. The fence is taken exclusively, so none is left that does not.
     pub(super) async fn mark_source(&self) -> Result<Done, StoreError> {
+        self.check_compatible().await?;
         self.source
             .transact(Access::Write, &move |mut transaction| {
                 Box::pin(async move {

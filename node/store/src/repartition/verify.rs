@@ -65,6 +65,7 @@ impl Move<'_> {
             return Err(self.refuse(&self.source, "the source is not marked for this move"));
         }
         self.announce_term(&self.target).await?;
+        self.check_compatible().await?;
         let mut rows = 0;
         for sub_range in sub_ranges(self.range()) {
             let Some(compared) = self.verify_sub_range(sub_range).await? else {

@@ -1,5 +1,7 @@
 //! Moving a range between databases of any two engines while people write, and every way it can be disturbed.
 
+#[path = "repartition/compatibility.rs"]
+mod compatibility;
 #[path = "repartition/coordinated.rs"]
 mod coordinated;
 #[path = "repartition/counts.rs"]

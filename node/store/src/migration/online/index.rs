@@ -1,0 +1,161 @@
+//! Index builds: `CREATE INDEX CONCURRENTLY` on PostgreSQL, online DDL on MySQL, and a blocking build on SQLite.
+//!
+//! A server continues a build after its client has died, so a runner that takes over waits for such a build first.
+
+use std::time::Duration;
+
+use sea_orm::Value;
+
+use super::{Outcome, Runner};
+use crate::connection::run_ddl;
+use crate::dsn::Engine;
+use crate::error::{DriverError, StoreError};
+use crate::fence::Access;
+use crate::transaction::{Transaction, summary};
+
+/// Lock wait on MySQL and SQLite. On MySQL chat queues behind the waiting build, so this is below chat's own limit of 2 s.
+const BLOCKING_LOCK_WAIT: Duration = Duration::from_secs(1);
+
+/// A statement that the server has not been running for this many polls was lost with its connection.
+const MISSED_POLLS_MAX: u32 = 30;
+
+/// The statements for one index.
+struct Index<'a> {
+    name: &'a str,
+    create: String,
+    /// Removes the invalid index that a failed build leaves on PostgreSQL.
+    remove: String,
+}
+
+enum State {
+    Missing,
+    /// A session is building or removing it.
+    Busy,
+    Invalid,
+    Valid,
+}
+
+impl Runner<'_> {
+    /// Takes the next step towards a valid index.
+    pub(super) async fn build_index(&self, name: &str, columns: &str) -> Result<Outcome, StoreError> {
+        let table = self.step.table;
+        let index = &Index {
+            name,
+            create: match self.database.engine() {
+                Engine::Sqlite => format!("CREATE INDEX IF NOT EXISTS {name} ON {table} ({columns})"),
+                Engine::Postgres => format!("CREATE INDEX CONCURRENTLY {name} ON {table} ({columns})"),
+                // The server fails the statement rather than lock the table.
+                Engine::MySql => {
+                    format!("ALTER TABLE {table} ADD INDEX {name} ({columns}), ALGORITHM=INPLACE, LOCK=NONE")
+                }
+            },
+            remove: format!("DROP INDEX CONCURRENTLY IF EXISTS {name}"),
+        };
+        let statement = match self.poll(index).await? {
+            (Some(instead), _) => return Ok(instead),
+            (None, State::Valid) => return Ok(Outcome::Done),
+            (None, State::Busy) => return Ok(Outcome::Wait),
+            (None, State::Invalid) => &index.remove,
+            (None, State::Missing) => &index.create,
+        };
+        tracing::info!(database = %self.database.name(), statement, "running a schema change");
+        let inner = &self.database.inner;
+        let lock_wait = match self.database.engine() {
+            Engine::Postgres => self.pace.postgres_lock_wait,
+            Engine::MySql | Engine::Sqlite => BLOCKING_LOCK_WAIT,
+        };
+        let result = tokio::select! {
+            result = Box::pin(run_ddl(&inner.dsn.target, inner.limits, lock_wait, statement)) => result,
+            () = Box::pin(self.supervise(index)) => Err(DriverError::timeout()),
+        };
+        result.map_err(|error| self.database.driver_error(error))?;
+        Ok(Outcome::Continue(Duration::ZERO))
+    }
+
+    /// Renews the lease during a statement. Returns if the server no longer runs it.
+    async fn supervise(&self, index: &Index<'_>) {
+        if self.database.engine() == Engine::Sqlite {
+            // The build holds the file's write lock, so no node can renew or take the lease.
+            return std::future::pending().await;
+        }
+        let mut missed = 0;
+        while missed < MISSED_POLLS_MAX {
+            tokio::time::sleep(self.pace.poll()).await;
+            match self.poll(index).await {
+                Ok((_, State::Busy)) => missed = 0,
+                Ok(_) => missed += 1,
+                Err(error) => tracing::debug!(%error, "failed to renew the migration lease"),
+            }
+        }
+    }
+
+    /// Claims the lease and returns the state of the index. Marks the step as done if the index is valid.
+    async fn poll(&self, index: &Index<'_>) -> Result<(Option<Outcome>, State), StoreError> {
+        self.database
+            .transact(Access::Write, &move |transaction| {
+                Box::pin(async move {
+                    let instead = self.claim(&transaction).await?;
+                    let state = match self.is_busy(&transaction, index).await? {
+                        true => State::Busy,
+                        false => self.state(&transaction, index).await?,
+                    };
+                    if matches!(state, State::Valid) {
+                        transaction.mark_done(self.step).await?;
+                    }
+                    Ok((transaction, (instead, state)))
+                })
+            })
+            .await
+    }
+
+    /// Whether the server runs one of the index's statements. On PostgreSQL it also cancels one that has waited too long for a
+    /// lock, because `lock_timeout` cannot be set through a pooler.
+    async fn is_busy(&self, transaction: &Transaction, index: &Index<'_>) -> Result<bool, StoreError> {
+        let mut values = vec![Value::from(index.create.as_str())];
+        let text = match transaction.engine() {
+            Engine::Sqlite => return Ok(false),
+            Engine::MySql => {
+                "SELECT 1 FROM information_schema.processlist WHERE db = DATABASE() AND info = ?"
+            }
+            Engine::Postgres => {
+                values.insert(0, self.pace.postgres_lock_wait.as_secs_f64().into());
+                values.push(index.remove.as_str().into());
+                "SELECT CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.pid = a.pid AND NOT l.granted \
+                 AND l.waitstart < clock_timestamp() - make_interval(secs => ?)) THEN pg_cancel_backend(a.pid) END \
+                 FROM pg_catalog.pg_stat_activity a WHERE a.datname = current_database() AND a.usename = session_user \
+                 AND a.state = 'active' AND a.query IN (?, ?)"
+            }
+        };
+        let rows = transaction
+            .rows_unexplained(summary("SELECT", ""), text, values)
+            .await?;
+        Ok(!rows.is_empty())
+    }
+
+    async fn state(&self, transaction: &Transaction, index: &Index<'_>) -> Result<State, StoreError> {
+        let text = match transaction.engine() {
+            Engine::Sqlite => {
+                "SELECT 1 FROM sqlite_master WHERE type = 'index' AND tbl_name = ? AND name = ?"
+            }
+            Engine::Postgres => {
+                "SELECT indisvalid FROM pg_catalog.pg_index WHERE indrelid = to_regclass(?) AND indexrelid = to_regclass(?)"
+            }
+            Engine::MySql => {
+                "SELECT 1 FROM information_schema.statistics \
+                 WHERE table_schema = DATABASE() AND table_name = ? AND index_name = ?"
+            }
+        };
+        let values = vec![self.step.table.into(), index.name.into()];
+        let rows = transaction
+            .rows_unexplained(summary("SELECT", ""), text, values)
+            .await?;
+        let Some(row) = rows.first() else {
+            return Ok(State::Missing);
+        };
+        let is_valid = transaction.engine() != Engine::Postgres
+            || row
+                .try_get_by_index::<bool>(0)
+                .map_err(|error| self.database.error(error))?;
+        Ok(if is_valid { State::Valid } else { State::Invalid })
+    }
+}
