@@ -2,16 +2,17 @@
 
 use std::collections::HashMap;
 
-use sea_orm::QueryResult;
-use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq};
+use sea_orm::{DbErr, QueryResult};
+use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq, Slot};
 use tim_core::placement;
 
 use crate::admit::Admitted;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::projection::{Projection, Selected};
 use crate::queries::Query;
-use crate::read;
 use crate::schema::MEMBER;
 use crate::statement::{Cell, KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
@@ -65,35 +66,47 @@ impl Database {
 /// Position and version of a member row.
 type Held = (Seq, i64);
 
+/// The key of a member row, in the order of the table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct MemberKey {
+    slot: Slot,
+    conversation: RowKey,
+    account: RowKey,
+    class: i8,
+}
+
+const HELD_COLUMNS: Projection<3> = Projection([
+    Selected::Big("k.place"),
+    Selected::Big("m.position"),
+    Selected::Big("m.version"),
+]);
+
 impl Transaction {
     async fn advance_cursors(
         &mut self,
         advances: &[CursorAdvance],
     ) -> Result<Vec<Admitted<Advanced>>, StoreError> {
-        let uses: Vec<_> = advances
+        let rows: Vec<MemberKey> = advances.iter().map(|advance| self.member_key(advance)).collect();
+        let uses: Vec<_> = rows
             .iter()
-            .map(|advance| (placement::slot(&advance.conversation.0), advance.epoch))
-            .collect();
-        let rows: Vec<Vec<Cell>> = advances
-            .iter()
-            .zip(&uses)
-            .map(|(advance, (slot, _))| self.member_key(advance, slot.0))
+            .zip(advances)
+            .map(|(key, advance)| (key.slot, advance.epoch))
             .collect();
         let (admitted, [members]) = self
             .admit_and_read(&uses, Access::Write, |transaction, is_read| {
                 [transaction.member_query(&rows, is_read)]
             })
             .await?;
-        let mut held = self.members_held(&rows, &members)?;
-        let mut writes: HashMap<&[Cell], Held> = HashMap::new();
+        let held = self.members_held(&rows, &members);
+        let mut held = held.map_err(|error| self.database.error(error))?;
+        let mut writes: HashMap<MemberKey, Held> = HashMap::with_capacity(rows.len());
         let answers = admitted
             .into_iter()
             .enumerate()
             .map(|(place, admitted)| {
                 admitted?;
-                let advance = &advances[place];
-                let key = rows[place].as_slice();
-                let version = match held.get(key) {
+                let (advance, key) = (&advances[place], rows[place]);
+                let version = match held.get(&key) {
                     Some((position, _)) if *position != advance.from => {
                         return Ok(Advanced::Elsewhere(*position));
                     }
@@ -101,7 +114,7 @@ impl Transaction {
                     Some((_, version)) => version + 1,
                     None => 1,
                 };
-                held.insert(key.to_vec(), (advance.to, version));
+                held.insert(key, (advance.to, version));
                 writes.insert(key, (advance.to, version));
                 Ok(Advanced::Moved)
             })
@@ -109,40 +122,44 @@ impl Transaction {
         let writes = writes
             .into_iter()
             .map(|(key, (position, version))| {
-                let mut row = key.to_vec();
-                row.extend([Cell::Number(position.0 as i64), Cell::Number(version)]);
-                row
+                vec![
+                    Cell::Number(i64::from(key.slot.0)),
+                    Cell::bytes(&key.conversation),
+                    Cell::bytes(&key.account),
+                    Cell::Number(i64::from(key.class)),
+                    Cell::Number(position.0 as i64),
+                    Cell::Number(version),
+                ]
             })
             .collect();
         self.upsert(&MEMBER, writes).await?;
         Ok(answers)
     }
 
-    /// The key columns of the member row.
-    fn member_key(&self, advance: &CursorAdvance, slot: u32) -> Vec<Cell> {
+    fn member_key(&self, advance: &CursorAdvance) -> MemberKey {
         let keys = self.database.keys();
-        vec![
-            Cell::Number(i64::from(slot)),
-            Cell::bytes(&keys.conversation(&advance.conversation)),
-            Cell::bytes(&keys.account(&advance.account)),
-            Cell::Number(i64::from(advance.class.0)),
-        ]
+        MemberKey {
+            slot: placement::slot(&advance.conversation.0),
+            conversation: keys.conversation(&advance.conversation),
+            account: keys.account(&advance.account),
+            class: advance.class.0,
+        }
     }
 
     /// Locks and reads the member rows of those that are to be read, in key order.
-    fn member_query(&self, rows: &[Vec<Cell>], is_read: impl Fn(usize) -> bool) -> Option<Query> {
+    fn member_query(&self, rows: &[MemberKey], is_read: impl Fn(usize) -> bool) -> Option<Query> {
         let mut order: Vec<usize> = (0..rows.len()).filter(|place| is_read(*place)).collect();
-        order.sort_unstable_by_key(|place| (rows[*place][0].as_number(), MEMBER.row_key(&rows[*place])));
+        order.sort_unstable_by_key(|place| &rows[*place]);
         order.dedup_by_key(|place| &rows[*place]);
         let mut keys = KeyRows::new();
         for place in order {
             let row = &rows[place];
             keys.row()
                 .number(place as i64)
-                .number(row[0].as_number())
-                .bytes(row[1].as_bytes())
-                .bytes(row[2].as_bytes())
-                .number(row[3].as_number());
+                .number(i64::from(row.slot.0))
+                .bytes(&row.conversation)
+                .bytes(&row.account)
+                .number(i64::from(row.class));
         }
         let engine = self.engine();
         let suffix = match engine {
@@ -159,8 +176,9 @@ impl Transaction {
         ];
         Query::over(keys, summary("SELECT", "tim_member"), || {
             format!(
-                "SELECT k.place, m.position, m.version FROM {keys} {join} tim_member m ON m.slot = k.slot \
+                "SELECT {selected} FROM {keys} {join} tim_member m ON m.slot = k.slot \
                  AND m.conversation = k.conversation AND m.account = k.account AND m.class = k.class{suffix}",
+                selected = HELD_COLUMNS.list(engine),
                 keys = key_rows(engine, &columns),
                 join = join(engine),
             )
@@ -170,16 +188,14 @@ impl Transaction {
     /// What [`Self::member_query`] has found, by the key of the row.
     fn members_held(
         &self,
-        rows: &[Vec<Cell>],
+        rows: &[MemberKey],
         found: &[QueryResult],
-    ) -> Result<HashMap<Vec<Cell>, Held>, StoreError> {
-        found
-            .iter()
-            .map(|row| {
-                let key = rows[read::place(row, 0)?].clone();
-                Ok((key, (Seq(read::number(row, 1)?), row.try_get_by_index::<i64>(2)?)))
-            })
-            .collect::<Result<_, _>>()
-            .map_err(|error| self.database.error(error))
+    ) -> Result<HashMap<MemberKey, Held>, DbErr> {
+        let mut held = HashMap::with_capacity(rows.len());
+        for [place, position, version] in HELD_COLUMNS.read(self.engine(), found)? {
+            let key = rows[place.number::<usize>()?];
+            held.insert(key, (Seq(position.number()?), version.number()?));
+        }
+        Ok(held)
     }
 }

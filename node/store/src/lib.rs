@@ -34,6 +34,7 @@ pub mod migration;
 pub mod outbox;
 mod page;
 mod probe;
+mod projection;
 mod queries;
 mod read;
 pub mod repartition;

@@ -14,13 +14,10 @@ use crate::fence::Access;
 use crate::statement::KeyRows;
 use crate::transaction::{Summary, Transaction, summary};
 
-/// Stands alone in a row between the answers of two queries that were sent as one text.
-const BOUNDARY: i64 = -1;
-
 /// What such a text is called in spans, by the OpenTelemetry conventions.
 const TOGETHER: Summary = summary("BATCH SELECT", "");
 
-/// A query of which each row begins with a number that is not negative.
+/// A query with one parameter.
 #[derive(Debug)]
 pub(crate) struct Query {
     summary: Summary,
@@ -83,28 +80,28 @@ impl Transaction {
         &self,
         queries: impl IntoIterator<Item = Option<Query>>,
     ) -> Result<Vec<Vec<QueryResult>>, StoreError> {
-        let boundary = format!("SELECT {BOUNDARY}");
-        let (mut texts, mut values, mut answers) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut texts, mut values, mut is_sent) = (Vec::new(), Vec::new(), Vec::new());
         for query in queries {
-            if !answers.is_empty() {
-                texts.push(boundary.clone());
-            }
-            answers.push(Vec::new());
+            is_sent.push(query.is_some());
             if let Some(Query { summary, text, value }) = query {
                 self.explain(summary, &text, std::slice::from_ref(&value)).await?;
                 texts.push(text);
                 values.push(value);
             }
         }
-        let rows = self.rows_unexplained(TOGETHER, &texts.join("; "), values).await?;
-        let mut place = 0;
-        for row in rows {
-            let first = row.try_get_by_index::<i64>(0);
-            if first.map_err(|error| self.database.error(error))? == BOUNDARY {
-                place += 1;
-            } else if let Some(answer) = answers.get_mut(place) {
-                answer.push(row);
-            }
+        let mut answers: Vec<Vec<QueryResult>> = is_sent.iter().map(|_| Vec::new()).collect();
+        if texts.is_empty() {
+            return Ok(answers);
+        }
+        let mut response = self.run_unexplained(TOGETHER, &texts.join("; "), values).await?;
+        // From the end, because deferred statements run before the queries.
+        for (answer, _) in answers
+            .iter_mut()
+            .zip(is_sent)
+            .rev()
+            .filter(|(_, is_sent)| *is_sent)
+        {
+            *answer = response.pop_statement();
         }
         Ok(answers)
     }

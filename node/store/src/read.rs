@@ -57,7 +57,11 @@ pub(crate) fn conversation_state(
 
 /// What the two accounts of a conversation are to each other; `None` for a room.
 pub(crate) fn relations(row: &QueryResult, column: usize) -> Result<Option<Relations>, DbErr> {
-    let stored = row.try_get_by_index::<i16>(column)?;
+    decode_relations(row.try_get_by_index(column)?)
+}
+
+/// [`relations`] of a stored value.
+pub(crate) fn decode_relations(stored: i16) -> Result<Option<Relations>, DbErr> {
     if stored == ROOM_RELATIONS {
         return Ok(None);
     }

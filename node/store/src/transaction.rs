@@ -75,11 +75,18 @@ impl Transaction {
         text: &str,
         values: Vec<Value>,
     ) -> Result<Vec<QueryResult>, StoreError> {
+        Ok(self.run_unexplained(summary, text, values).await?.rows)
+    }
+
+    /// Runs a text whose statements were explained.
+    pub(crate) async fn run_unexplained(
+        &self,
+        summary: Summary,
+        text: &str,
+        values: Vec<Value>,
+    ) -> Result<Response, StoreError> {
         self.database.count_statement();
-        Ok(self
-            .traced(summary, self.database.statement(text, values))
-            .await?
-            .rows)
+        self.traced(summary, self.database.statement(text, values)).await
     }
 
     /// Runs a statement. One without a list of values is not prepared.
@@ -128,9 +135,7 @@ impl Transaction {
         values: Vec<Value>,
     ) -> Result<u64, StoreError> {
         self.explain(summary, text, &values).await?;
-        self.database.count_statement();
-        let statement = self.database.statement(text, values);
-        Ok(self.traced(summary, statement).await?.touched)
+        Ok(self.run_unexplained(summary, text, values).await?.touched)
     }
 
     /// Runs a statement before the next one whose answer counts, or with the commit: at a server at once.

@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 
-use sea_orm::QueryResult;
+use sea_orm::{DbErr, QueryResult};
 use tim_core::conversation::{ConversationState, KnownEntry, MemberCursor, Operation, RoomMember, concerned};
-use tim_core::id::{AccountId, DeviceClass, Seq};
+use tim_core::id::{AccountId, DeviceClass, Seq, Version};
 
 use super::Prepared;
 use crate::admit::{Admitted, BY_CONVERSATION};
@@ -12,11 +12,27 @@ use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
+use crate::projection::{Projection, Selected};
 use crate::queries::Query;
 use crate::read;
 use crate::schema::LANE;
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::transaction::{Transaction, summary};
+
+const STATE_COLUMNS: Projection<5> = Projection([
+    Selected::Big("k.place"),
+    Selected::Big("c.head"),
+    Selected::Big("c.version"),
+    Selected::Big("c.last_timestamp_ns"),
+    Selected::Small("c.relations"),
+]);
+
+const CURSOR_COLUMNS: Projection<4> = Projection([
+    Selected::Big("k.place"),
+    Selected::Key("m.account"),
+    Selected::Small("m.class"),
+    Selected::Big("m.position"),
+]);
 
 /// Values of conversations by their place in the call.
 type ByPlace<T> = HashMap<usize, T>;
@@ -58,7 +74,9 @@ impl Transaction {
             admitted,
             states: self.states_of(prepared, &conversations).await?,
             known: self.known_entries(prepared, &known)?,
-            cursors: self.cursors(prepared, &cursors)?,
+            cursors: self
+                .cursors(prepared, &cursors)
+                .map_err(|error| self.database.error(error))?,
         })
     }
 
@@ -79,8 +97,9 @@ impl Transaction {
         let keys = conversation_keys(prepared, order);
         Query::over(keys, summary("SELECT", "tim_conversation"), || {
             format!(
-                "SELECT k.place, c.head, c.version, c.last_timestamp_ns, c.relations FROM {keys} \
+                "SELECT {columns} FROM {keys} \
                  {join} tim_conversation c ON c.slot = k.slot AND c.conversation = k.conversation{suffix}",
+                columns = STATE_COLUMNS.list(engine),
                 keys = key_rows(engine, &BY_CONVERSATION),
                 join = join(engine),
             )
@@ -93,17 +112,9 @@ impl Transaction {
         prepared: &[Prepared<'_>],
         rows: &[QueryResult],
     ) -> Result<ByPlace<ConversationState>, StoreError> {
-        let mut states = HashMap::with_capacity(rows.len());
-        let mut rooms = Vec::new();
-        for row in rows {
-            let error = |error| self.database.error(error);
-            let place = read::place(row, 0).map_err(error)?;
-            let (state, is_room) = read::conversation_state(row, 1).map_err(error)?;
-            states.insert(place, state);
-            if is_room {
-                rooms.push(place);
-            }
-        }
+        let (mut states, rooms) = self
+            .read_states(rows)
+            .map_err(|error| self.database.error(error))?;
         let keys = conversation_keys(prepared, rooms);
         let found = self.rooms_by(keys, |place| prepared[place].conversation).await?;
         for (place, room) in found {
@@ -112,6 +123,29 @@ impl Transaction {
             }
         }
         Ok(states)
+    }
+
+    /// Decodes conversation rows. Also returns the places of the rooms among them.
+    fn read_states(&self, rows: &[QueryResult]) -> Result<(ByPlace<ConversationState>, Vec<usize>), DbErr> {
+        let rows = STATE_COLUMNS.read(self.engine(), rows)?;
+        let mut states = HashMap::with_capacity(rows.len());
+        let mut rooms = Vec::new();
+        for [place, head, version, last_timestamp_ns, relations] in rows {
+            let place = place.number()?;
+            let relations = read::decode_relations(relations.number()?)?;
+            if relations.is_none() {
+                rooms.push(place);
+            }
+            let state = ConversationState {
+                head: Seq(head.number()?),
+                version: Version(version.number()?),
+                last_timestamp_ns: last_timestamp_ns.number()?,
+                relations: relations.unwrap_or_default(),
+                room: None,
+            };
+            states.insert(place, state);
+        }
+        Ok((states, rooms))
     }
 
     /// The rows of the accounts that what is asked of rooms concerns: not of everybody in them.
@@ -292,8 +326,9 @@ impl Transaction {
         let keys = conversation_keys(prepared, of_two);
         Query::over(keys, summary("SELECT", "tim_member"), || {
             format!(
-                "SELECT k.place, m.account, m.class, m.position FROM {keys} {join} tim_member m \
+                "SELECT {columns} FROM {keys} {join} tim_member m \
                  ON m.slot = k.slot AND m.conversation = k.conversation",
+                columns = CURSOR_COLUMNS.list(engine),
                 keys = key_rows(engine, &BY_CONVERSATION),
                 join = join(engine),
             )
@@ -304,34 +339,32 @@ impl Transaction {
         &self,
         prepared: &[Prepared<'_>],
         rows: &[QueryResult],
-    ) -> Result<ByPlace<Vec<MemberCursor>>, StoreError> {
-        let mut names: ByPlace<HashMap<RowKey, AccountId>> = HashMap::new();
-        let mut cursors: ByPlace<Vec<MemberCursor>> = HashMap::new();
-        for row in rows {
-            let error = |error| self.database.error(error);
-            let place = read::place(row, 0).map_err(error)?;
-            let names = names
-                .entry(place)
-                .or_insert_with(|| self.names_in(&prepared[place]));
-            let Some(account) = names.get(&read::key(row, 1).map_err(error)?) else {
+    ) -> Result<ByPlace<Vec<MemberCursor>>, DbErr> {
+        let mut names: ByPlace<Vec<(RowKey, &AccountId)>> = HashMap::with_capacity(prepared.len());
+        let mut cursors: ByPlace<Vec<MemberCursor>> = HashMap::with_capacity(prepared.len());
+        for [place, account, class, position] in CURSOR_COLUMNS.read(self.engine(), rows)? {
+            let place: usize = place.number()?;
+            let Some(one) = prepared.get(place) else { continue };
+            let names = names.entry(place).or_insert_with(|| self.names_in(one));
+            let Some((_, account)) = names.iter().find(|(key, _)| *key == account.key()) else {
                 continue;
             };
             cursors.entry(place).or_default().push(MemberCursor {
-                account: account.clone(),
-                class: DeviceClass(read::small(row, 2).map_err(error)?),
-                cursor: Seq(read::number(row, 3).map_err(error)?),
+                account: AccountId::clone(account),
+                class: DeviceClass(class.number()?),
+                cursor: Seq(position.number()?),
             });
         }
         Ok(cursors)
     }
 
     /// Accounts stand in the rows as keys; who they are is known from the submissions.
-    fn names_in(&self, one: &Prepared<'_>) -> HashMap<RowKey, AccountId> {
-        let mut names = HashMap::new();
+    fn names_in<'a>(&self, one: &Prepared<'a>) -> Vec<(RowKey, &'a AccountId)> {
+        let mut names = Vec::new();
         for submission in &one.batch.submissions {
             for account in [&submission.sender, &submission.peer] {
-                if !names.values().any(|known| known == account) {
-                    names.insert(self.database.keys().account(account), account.clone());
+                if !names.iter().any(|(_, known)| *known == account) {
+                    names.push((self.database.keys().account(account), account));
                 }
             }
         }

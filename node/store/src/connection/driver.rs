@@ -38,9 +38,23 @@ pub(crate) struct Response {
     pub(crate) rows: Vec<QueryResult>,
     /// Rows affected by the last statement.
     pub(crate) touched: u64,
+    /// The length of `rows` after each statement.
+    ends: Vec<usize>,
 }
 
 impl Response {
+    /// Records the end of a statement and the number of rows that it affected.
+    pub(crate) fn end_statement(&mut self, touched: u64) {
+        self.touched = touched;
+        self.ends.push(self.rows.len());
+    }
+
+    /// Removes the last statement and returns its rows.
+    pub(crate) fn pop_statement(&mut self) -> Vec<QueryResult> {
+        self.ends.pop();
+        self.rows.split_off(self.ends.last().copied().unwrap_or(0))
+    }
+
     /// A text column of the last row.
     pub(super) fn text(&self, column: usize) -> Option<String> {
         self.rows.last()?.try_get_by_index(column).ok()
@@ -130,7 +144,7 @@ async fn collect<Done, Row: Into<QueryResult>>(
     let mut response = Response::default();
     while let Some(result) = results.try_next().await? {
         match result {
-            Either::Left(done) => response.touched = affected(&done),
+            Either::Left(done) => response.end_statement(affected(&done)),
             Either::Right(row) => response.rows.push(row.into()),
         }
     }

@@ -139,7 +139,7 @@ impl Held {
         let mut turn = Response::default();
         while let Some(answer) = answers.try_next().await.map_err(refused)? {
             match answer {
-                Either::Left(done) => turn.touched = done.rows_affected(),
+                Either::Left(done) => turn.end_statement(done.rows_affected()),
                 Either::Right(row) => turn.rows.push(row.into()),
             }
         }
