@@ -14,7 +14,7 @@ use crate::store::Database;
 use crate::transaction::Summary;
 
 /// The alias of key rows, and what they are unpacked by: made for the statement, and read whole.
-const KEY_ROWS: [&str; 3] = ["k", "j", "json_each"];
+const KEY_ROWS: [&str; 2] = ["k", "j"];
 
 /// One statement and its plan.
 #[derive(Debug, Clone, PartialEq, Eq)]

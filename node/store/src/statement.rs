@@ -57,7 +57,7 @@ pub(crate) fn key_rows(engine: Engine, columns: &[KeyColumn]) -> String {
         };
     }
     match engine {
-        Engine::Sqlite => format!("(SELECT {list} FROM json_each(?)) AS k"),
+        Engine::Sqlite => format!("(SELECT {list} FROM jsonb_each(?) AS j) AS k"),
         Engine::Postgres => format!("(SELECT {list} FROM json_array_elements(?::json) AS t(j)) AS k"),
         Engine::MySql => {
             let definitions: Vec<String> = columns
