@@ -292,6 +292,14 @@ impl Table {
         let text = match manner {
             Manner::Upsert => self.upsert(engine, &sources),
             Manner::Absent => self.insert_absent(engine, &sources),
+            // The caller rolls back after any error. Without `OR FAIL`, SQLite copies every page that the statement changes.
+            Manner::New if engine == Engine::Sqlite => {
+                format!(
+                    "INSERT OR FAIL INTO {} ({}) {sources}",
+                    self.name,
+                    self.column_list()
+                )
+            }
             Manner::New => self.insert(&sources),
         };
         (text, self.values(rows.into_iter()))
