@@ -12,6 +12,12 @@ use tim_store::{Advanced, CursorAdvance, PositionQuery};
 /// How long confirmations are gathered. Until then a device that breaks off is given its last messages again, which it
 /// knows by their ids; in return a transaction carries the confirmations of many.
 const GATHER: Duration = Duration::from_millis(50);
+/// A transaction with more cursors than this indicates a busy node: about 2,000 updates per second.
+const BUSY_ABOVE: usize = 100;
+/// How long a busy node withholds the results of updates. A session has one update in flight per conversation, so its next
+/// one covers all confirmations of this period. A crash redelivers them; a session that ends saves them without this delay.
+/// Two delays fit into the default `drain.confirmation_wait_millis`.
+const BUSY_DELAY: Duration = Duration::from_millis(800);
 /// Most cursors in one transaction.
 const CURSORS_PER_TRANSACTION: usize = 2_000;
 /// For this long after a failed transaction, cursors are checked against their conversation's head. The failure may have been a
@@ -136,6 +142,7 @@ impl Databases {
             self.queues(name).cursor_failure.record();
         }
         let mut answers = answers.into_iter().flatten();
+        let mut moved = Vec::with_capacity(jobs.len());
         for job in jobs {
             let answer = answers.next();
             if let (true, Some(Ok(Advanced::Elsewhere(cursor)))) = (job.last, &answer)
@@ -145,10 +152,10 @@ impl Databases {
                 continue;
             }
             let event = match answer {
-                Some(Ok(Advanced::Moved)) => Event::CursorMoved {
-                    conversation: job.conversation,
-                    cursor: job.to,
-                },
+                Some(Ok(Advanced::Moved)) => {
+                    moved.push((job.mailbox, job.conversation, job.to));
+                    continue;
+                }
                 // Cursors only move forward.
                 Some(Ok(Advanced::Elsewhere(cursor))) if cursor < job.from => {
                     commits_lost(name, job.conversation)
@@ -165,6 +172,7 @@ impl Databases {
             };
             tell(&job.mailbox, event);
         }
+        report_moved(moved);
     }
 
     /// The last move of a session, once more from where the cursor stands now.
@@ -179,5 +187,46 @@ impl Databases {
                 true,
             );
         }
+    }
+}
+
+/// Notifies sessions that their cursors are durable: at once, or after [`BUSY_DELAY`] if there are many.
+fn report_moved(moved: Vec<(Arc<Mailbox>, ConversationId, Seq)>) {
+    let is_busy = moved.len() > BUSY_ABOVE;
+    let report = move || {
+        for (mailbox, conversation, cursor) in moved {
+            tell(&mailbox, Event::CursorMoved { conversation, cursor });
+        }
+    };
+    if is_busy {
+        tokio::spawn(async move {
+            tokio::time::sleep(BUSY_DELAY).await;
+            report();
+        });
+    } else {
+        report();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::future::poll_fn;
+
+    #[tokio::test]
+    async fn results_are_delayed_only_on_a_busy_node() {
+        let mailbox = Arc::new(Mailbox::default());
+        let moved = |count| vec![(Arc::clone(&mailbox), ConversationId([1; 16]), Seq(1)); count];
+        report_moved(moved(BUSY_ABOVE));
+        assert_eq!(mailbox.length(), BUSY_ABOVE);
+        let mut inputs = Vec::new();
+        poll_fn(|context| mailbox.poll_take(context, &mut inputs)).await;
+
+        let start = Instant::now();
+        report_moved(moved(BUSY_ABOVE + 1));
+        inputs.clear();
+        poll_fn(|context| mailbox.poll_take(context, &mut inputs)).await;
+        assert_eq!(inputs.len(), BUSY_ABOVE + 1);
+        assert!(start.elapsed() >= BUSY_DELAY);
     }
 }
