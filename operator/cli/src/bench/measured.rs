@@ -13,34 +13,55 @@ const MICROSECONDS_MAX: u64 = 600_000_000;
 /// Digits that are kept.
 const SIGNIFICANT_DIGITS: u8 = 3;
 
+/// Times kept as a list before a histogram is allocated. A histogram takes 170 KB, and each pair has two.
+const LISTED_MAX: usize = 4_096;
+
 /// Times, in microseconds.
-#[derive(Debug)]
-pub(super) struct Times(Option<Histogram<u64>>);
+#[derive(Debug, Default)]
+pub(super) struct Times {
+    listed: Vec<u64>,
+    histogram: Option<Histogram<u64>>,
+}
 
 impl Times {
     pub(super) fn new() -> Self {
-        // Fails for senseless bounds only; without it nothing would be recorded, and shown as none.
-        Self(Histogram::new_with_bounds(1, MICROSECONDS_MAX, SIGNIFICANT_DIGITS).ok())
+        Self::default()
     }
 
     pub(super) fn record(&mut self, time: Duration) {
-        let microseconds = u64::try_from(time.as_micros())
-            .unwrap_or(MICROSECONDS_MAX)
-            .clamp(1, MICROSECONDS_MAX);
-        if let Some(histogram) = &mut self.0 {
-            histogram.saturating_record(microseconds);
+        let microseconds = u64::try_from(time.as_micros()).unwrap_or(MICROSECONDS_MAX);
+        self.listed.push(microseconds.clamp(1, MICROSECONDS_MAX));
+        if self.listed.len() >= LISTED_MAX {
+            self.flush();
+        }
+    }
+
+    /// Moves the listed times into the histogram.
+    fn flush(&mut self) {
+        if self.histogram.is_none() {
+            // Fails for senseless bounds only; without it nothing would be recorded, and shown as none.
+            self.histogram = Histogram::new_with_bounds(1, MICROSECONDS_MAX, SIGNIFICANT_DIGITS).ok();
+        }
+        for microseconds in self.listed.drain(..) {
+            if let Some(histogram) = &mut self.histogram {
+                histogram.saturating_record(microseconds);
+            }
         }
     }
 
     pub(super) fn add(&mut self, other: &Self) {
-        if let (Some(own), Some(other)) = (&mut self.0, &other.0) {
+        self.listed.extend(&other.listed);
+        self.flush();
+        if let (Some(own), Some(other)) = (&mut self.histogram, &other.histogram) {
             // Both have the same bounds.
             let _ = own.add(other);
         }
     }
 
     pub(super) fn percentiles(&self) -> Option<Percentiles> {
-        let histogram = self.0.as_ref().filter(|histogram| !histogram.is_empty())?;
+        let mut all = Self::new();
+        all.add(self);
+        let histogram = all.histogram.filter(|histogram| !histogram.is_empty())?;
         let milliseconds = |microseconds: u64| microseconds as f64 / 1_000.0;
         Some(Percentiles {
             p50_milliseconds: milliseconds(histogram.value_at_quantile(0.5)),
