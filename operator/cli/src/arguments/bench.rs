@@ -33,6 +33,9 @@ pub struct BenchArguments {
     /// Number of sender-receiver pairs
     #[arg(long, default_value_t = 8, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub pairs: u32,
+    /// Make each receiver the sender of the next pair, so that N pairs need N+1 connections instead of 2N
+    #[arg(long)]
+    pub chain: bool,
     /// Number of rooms, each with one sender
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub rooms: u32,

@@ -92,10 +92,9 @@ fn begin(bench: &Bench<'_>, pairs: Vec<Pair>, period: Period) -> (Sending, Vec<A
         let both = Arc::new(Shared::new(&bench.live, period.start));
         let live = || Arc::clone(&bench.live);
         tokio::spawn(arriving::receive(pair.receiver, live(), Arc::clone(&both)));
-        tokio::spawn(arriving::ignore_events(pair.sender.events, live()));
         let lane = Arc::clone(&both);
         let sender = Sender {
-            client: pair.sender.client,
+            client: pair.sender,
             message: TimMessage::direct(&pair.receiver_node, operation::NORMAL),
             pace: bench.pace(number, senders, period.start),
             period,

@@ -2,12 +2,14 @@
 
 use super::Bench;
 use super::accounts::LoggedIn;
+use super::arriving;
 use super::measured::Live;
 use crate::failure::{Failure, Outcome};
-use futures::stream::{FuturesUnordered, StreamExt};
+use futures::stream::{self, StreamExt};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tim_catalogue::command_line;
-use tim_client::SendError;
+use tim_client::{Client, SendError};
 use tim_client::wire::TimMessage;
 use tim_client::wire::structs::operation;
 
@@ -18,19 +20,22 @@ const FRIENDS_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the first message between them may take. Servers that work on one client's requests at once may lose it.
 const PROBE_MAX: Duration = Duration::from_secs(5);
 
+/// Pairs that are introduced at once, so that thousands do not time out together.
+const INTRODUCTIONS_MAX: usize = 256;
+
 /// A pair and the id of its receiver.
 pub(super) struct Pair {
-    pub(super) sender: LoggedIn,
+    pub(super) sender: Client,
     pub(super) receiver: LoggedIn,
     pub(super) receiver_node: String,
 }
 
-/// Two accounts per pair who may write to each other, spread over the nodes: the two of a pair are on different ones where
+/// Two accounts per pair, shared with its neighbours in a chain, who may write to each other, spread over the nodes: the two of a pair are on different ones where
 /// there are several.
 pub(super) async fn ready(bench: &Bench<'_>) -> Outcome<Vec<Pair>> {
-    let count = usize::try_from(bench.arguments.pairs)
-        .unwrap_or(usize::MAX)
-        .saturating_mul(2);
+    let is_chain = bench.arguments.chain;
+    let n_pairs = usize::try_from(bench.arguments.pairs).unwrap_or(usize::MAX);
+    let count = n_pairs.saturating_add(if is_chain { 1 } else { n_pairs });
     let server = |number: usize| bench.server(number);
     let live = &bench.live;
     bench.ensure_accounts(count).await?;
@@ -47,17 +52,25 @@ pub(super) async fn ready(bench: &Bench<'_>) -> Outcome<Vec<Pair>> {
         .accounts
         .log_in_all(count, &server, &adjust, || Live::raise(&live.sessions))
         .await?;
-    let mut clients = clients.into_iter();
     let mut pairs = Vec::new();
-    while let (Some(sender), Some(receiver)) = (clients.next(), clients.next()) {
+    let mut next_sender = None;
+    for account in clients {
+        let Some(sender) = next_sender.take() else {
+            next_sender = Some(account.client);
+            tokio::spawn(arriving::ignore_events(account.events, Arc::clone(live)));
+            continue;
+        };
+        next_sender = is_chain.then(|| account.client.clone());
         pairs.push(Pair {
-            receiver_node: receiver.node.clone(),
+            receiver_node: account.node.clone(),
             sender,
-            receiver,
+            receiver: account,
         });
     }
     let befriending = !bench.arguments.no_friends;
-    let mut waiting: FuturesUnordered<_> = pairs.iter().map(|pair| introduce(pair, befriending)).collect();
+    let mut waiting = stream::iter(&pairs)
+        .map(|pair| introduce(pair, befriending))
+        .buffer_unordered(INTRODUCTIONS_MAX);
     while let Some(outcome) = waiting.next().await {
         outcome?;
     }
@@ -72,14 +85,14 @@ async fn introduce(pair: &Pair, befriending: bool) -> Outcome<()> {
     loop {
         if befriending {
             // A connection that broke is made again meanwhile.
-            sender.client.add_friend(&receiver.node, "bench").await.ok();
-            receiver.client.add_friend(&sender.node, "bench").await.ok();
+            sender.add_friend(&receiver.node, "bench").await.ok();
+            receiver.client.add_friend(sender.node(), "bench").await.ok();
         }
         let probe = TimMessage {
             data_string: Some("probe".into()),
             ..TimMessage::direct(&receiver.node, operation::NORMAL)
         };
-        let passed = tokio::time::timeout(PROBE_MAX, sender.client.send_message(probe)).await;
+        let passed = tokio::time::timeout(PROBE_MAX, sender.send_message(probe)).await;
         match passed.unwrap_or(Err(SendError::Timeout)) {
             Ok(_) => return Ok(()),
             Err(error) if Instant::now() >= deadline => {

@@ -2,7 +2,6 @@
 
 use super::Bench;
 use super::accounts::LoggedIn;
-use super::arriving::ignore_events;
 use super::checker::Found;
 use super::direct::Shared;
 use super::measured::{Live, Times};
@@ -42,9 +41,8 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
             room: Notify::new(),
         });
         tokio::spawn(receive(pair.receiver, Arc::clone(&both)));
-        tokio::spawn(ignore_events(pair.sender.events, Arc::clone(&bench.live)));
         let sender = Sender {
-            client: pair.sender.client,
+            client: pair.sender,
             to: pair.receiver_node,
             pace: bench.pace(number, senders, period.start),
             pair: Arc::clone(&both),

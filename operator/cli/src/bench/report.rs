@@ -42,6 +42,8 @@ pub struct Setting {
     pub addresses: Vec<String>,
     /// Number of sender-receiver pairs (direct, relay, storm).
     pub pairs: u32,
+    /// True if each receiver is the sender of the next pair (`--chain`).
+    pub chain: bool,
     /// Number of rooms, each with one sender (rooms).
     pub rooms: u32,
     /// Online members per room (rooms).
@@ -213,6 +215,7 @@ impl Setting {
             load: name(arguments.load),
             addresses: addresses.iter().map(ToString::to_string).collect(),
             pairs: arguments.pairs,
+            chain: arguments.chain,
             rooms: arguments.rooms,
             members: arguments.members,
             absent: arguments.absent,

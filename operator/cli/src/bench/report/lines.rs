@@ -220,6 +220,7 @@ mod tests {
             load: load.into(),
             addresses: Vec::new(),
             pairs: 1,
+            chain: false,
             rooms: 1,
             members: 2,
             absent: 0,
