@@ -21,9 +21,8 @@ use tim_node_runtime::listener::Arrival;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tower_http::cors::{Any, CorsLayer};
 
-/// Read buffer of one WebSocket, which every idle client has: with 1 KiB it was a fifth of what one costs. Most frames fit; a
-/// larger one is read in several parts.
-const READ_BUFFER_BYTES: usize = 256;
+/// Initial read buffer of one WebSocket, which every idle client has. It does not determine the size of reads from the socket.
+const READ_BUFFER_BYTES: usize = 128;
 /// Frames smaller than this are gathered before they are written.
 const WRITE_BUFFER_BYTES: usize = 8 * 1_024;
 

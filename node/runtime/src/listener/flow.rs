@@ -5,6 +5,7 @@
 //! frames take another way, so that they leave no large buffers behind.
 
 use super::parts::Parts;
+use super::read_ahead::ReadAhead;
 use bytes::buf::Chain;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
@@ -142,6 +143,7 @@ pub struct Watched<S> {
     parts: Option<Parts>,
     /// What goes on next of what was read.
     ready: Vec<u8>,
+    ahead: ReadAhead,
 }
 
 impl<S> Watched<S> {
@@ -151,6 +153,7 @@ impl<S> Watched<S> {
             flow,
             parts: None,
             ready: Vec::new(),
+            ahead: ReadAhead::default(),
         }
     }
 
@@ -190,20 +193,28 @@ impl<S: AsyncRead + Unpin> Watched<S> {
         if most == 0 {
             return Poll::Pending;
         }
-        let socket = Pin::new(&mut self.socket);
         let read = if most >= buffer.remaining() {
             let before = buffer.filled().len();
-            ready!(socket.poll_read(context, buffer))?;
+            ready!(self.poll_fill(context, buffer))?;
             buffer.filled().len() - before
         } else {
             let mut part = ReadBuf::new(buffer.initialize_unfilled_to(most));
-            ready!(socket.poll_read(context, &mut part))?;
+            ready!(self.poll_fill(context, &mut part))?;
             let read = part.filled().len();
             buffer.advance(read);
             read
         };
         self.flow.unfinished_bytes.fetch_add(read, Ordering::Relaxed);
         Poll::Ready(Ok(read))
+    }
+
+    /// Reads ahead only after login: until then, the excess stays in the socket.
+    fn poll_fill(&mut self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let socket = Pin::new(&mut self.socket);
+        match self.flow.most_bytes.load(Ordering::Relaxed) {
+            usize::MAX => self.ahead.poll_read(socket, context, buffer),
+            _ => socket.poll_read(context, buffer),
+        }
     }
 
     fn poll_frames(

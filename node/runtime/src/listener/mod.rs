@@ -7,6 +7,7 @@ mod certificate;
 mod flow;
 mod parts;
 mod proxies;
+mod read_ahead;
 
 pub use admission::{Admission, Call, Place, StrangerPlace};
 pub use certificate::{ListenerTls, ListenersTls};
