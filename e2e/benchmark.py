@@ -1,0 +1,329 @@
+#!/usr/bin/env python3
+"""Benchmarks one node with `tim bench` and prints Markdown tables. docs/benchmarks.md describes the method."""
+
+import argparse
+import json
+import os
+import resource
+import shutil
+import socket
+import sqlite3
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+Figures = dict[str, Any]
+
+MANIFEST = "{apiVersion: timcluster.io/v1alpha1, kind: TimCluster, metadata: {name: bench}, spec: {replicas: 1}}"
+
+# Only keys that every release knows.
+CONFIG = """
+node = {{name = "bench-0", cluster_id = "default.bench", data_directory = "{data}/control"}}
+storage = {{databases = ["d0"], dsn_directory = "{data}/dsn"}}
+membership.seeds = ["127.0.0.1:{peer}"]
+listeners.peer = "127.0.0.1:{peer}"
+listeners.client.address = "127.0.0.1:{client}"
+listeners.admin.address = "127.0.0.1:{admin}"
+trust.keyring_file = "{keys}/keys/keyring.toml"
+trust.storage_key_file = "{keys}/keys/storage.key"
+trust.tls_directory = "{keys}/tls/nodes"
+accounts.passwords = {{memory_kib = 64, iterations = 1}}
+drain.settle_seconds = 0
+limits.registrations_per_address_per_minute = 0
+limits.session_requests_per_second = 0
+limits.account_requests_per_second = 0
+"""
+
+# Filler rows have realistic sizes but cannot be decrypted, so every cursor moves past them.
+FILL = """
+INSERT INTO tim_message (slot, conversation, lane, seq, message, client_key, kind, timestamp_ns, sealed, version)
+WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {count})
+SELECT slot, conversation, 0, head + i, {random_key}, {growing_key}, {kind}, last_timestamp_ns, {body}, version
+FROM tim_conversation CROSS JOIN n {order};
+UPDATE tim_conversation SET head = head + {count}, version = version + 1;
+UPDATE tim_member SET version = version + 1, position =
+    (SELECT head FROM tim_conversation c WHERE c.slot = tim_member.slot AND c.conversation = tim_member.conversation);
+"""
+SAMPLE = "(SELECT {} FROM tim_message WHERE client_key IS NOT NULL ORDER BY length(sealed) DESC LIMIT 1)"
+
+
+def rate(figures: Figures) -> float:
+    return float(figures["operations"] / figures["seconds"])
+
+
+@dataclass(frozen=True)
+class Workload:
+    title: str
+    arguments: str
+    result: Callable[[Figures], float]
+    target: float
+    lower_is_better: bool = False
+
+
+WORKLOADS = {
+    "many": Workload("1,000 pairs, window 1, messages/s", "direct --pairs 1000 --window 1", rate, 2.5),
+    "8": Workload("8 pairs, window 32, messages/s", "direct --pairs 8", rate, 1.6),
+    "32": Workload("32 pairs, window 32, messages/s", "direct --pairs 32", rate, 1.5),
+    "latency": Workload(
+        "Delivery p99 at 4,000 messages/s, ms",
+        "direct --pairs 8 --rate 4000",
+        lambda figures: figures["delivery"]["p99Milliseconds"],
+        2.0,
+        lower_is_better=True,
+    ),
+    "idle": Workload(
+        "Bytes per idle session, 5,000 sessions",
+        "idle --sessions 5000 --duration 1s",
+        lambda figures: figures["bytesPerSession"],
+        1.2,
+        lower_is_better=True,
+    ),
+}
+
+
+def run(*command: object, env: dict[str, str] | None = None) -> str:
+    words = [str(word) for word in command]
+    done = subprocess.run(words, capture_output=True, text=True, timeout=900, env=env, cwd="/", check=False)
+    if done.returncode != 0:
+        sys.exit(f"{' '.join(words)} failed:\n{done.stdout}{done.stderr[-2000:]}")
+    return done.stdout
+
+
+def free_port() -> int:
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return int(probe.getsockname()[1])
+
+
+class Sqlite:
+    title = "SQLite"
+
+    def __init__(self, directory: Path) -> None:
+        self.path = directory / "d0.db"
+        self.dsn = f"sqlite:{self.path}"
+
+    def count(self, table: str) -> int:
+        with closing(sqlite3.connect(self.path)) as connection:
+            return int(connection.execute(f"SELECT count(*) FROM {table}").fetchone()[0])
+
+    def fill(self, count: int) -> None:
+        script = FILL.format(
+            count=count,
+            random_key="randomblob(16)",
+            growing_key="CAST(char(1) || printf('%015d', head + i) AS BLOB)",
+            kind=SAMPLE.format("kind"),
+            body=SAMPLE.format("sealed"),
+            order="",
+        )
+        with closing(sqlite3.connect(self.path)) as connection:
+            connection.executescript(f"PRAGMA journal_mode = OFF; {script} PRAGMA journal_mode = WAL;")
+
+    def close(self) -> None:
+        pass
+
+
+class Postgres:
+    """A private server with the default configuration."""
+
+    title = "PostgreSQL"
+
+    def __init__(self, directory: Path) -> None:
+        self.bin = Path(run("pg_config", "--bindir").strip())
+        self.user = ["runuser", "-u", "postgres", "--"] if os.geteuid() == 0 else []
+        self.data = directory / "postgres"
+        self.data.mkdir()
+        if self.user:
+            shutil.chown(self.data, "postgres")
+        port = free_port()
+        self.dsn = f"postgres://postgres@127.0.0.1:{port}/postgres?sslmode=disable"
+        run(*self.user, self.bin / "initdb", "--auth=trust", "--username=postgres", "--no-sync", self.data)
+        self.control("start", "-l", self.data / "log", "-o", f"-h 127.0.0.1 -p {port} -k ''")
+
+    def control(self, *arguments: object) -> None:
+        run(*self.user, self.bin / "pg_ctl", "-D", self.data, *arguments)
+
+    def sql(self, text: str) -> str:
+        return run(self.bin / "psql", "-XAtq", self.dsn, "-c", text)
+
+    def count(self, table: str) -> int:
+        return int(self.sql(f"SELECT count(*) FROM {table}"))
+
+    def fill(self, count: int) -> None:
+        script = FILL.format(
+            count=count,
+            random_key="int8send(hashint8extended(head + i, slot)) || int8send(head + i)",
+            growing_key="int8send(head + i) || int8send(head + i)",
+            kind=SAMPLE.format("kind"),
+            body=SAMPLE.format("sealed"),
+            order="ORDER BY slot, conversation",
+        )
+        self.sql(f"SET enable_sort = off; SET jit = off; {script}")
+        self.sql("VACUUM ANALYZE")
+        self.sql("CHECKPOINT")
+
+    def close(self) -> None:
+        self.control("stop", "-m", "immediate")
+
+
+Database = Sqlite | Postgres
+DATABASES: dict[str, Callable[[Path], Database]] = {"sqlite": Sqlite, "postgres": Postgres}
+
+
+class Site:
+    """The configuration, database and bench accounts of one node."""
+
+    def __init__(self, options: argparse.Namespace, directory: Path, database: Database) -> None:
+        self.options, self.directory, self.database = options, directory, database
+        self.ports = {name: free_port() for name in ("peer", "client", "admin")}
+        (directory / "dsn").mkdir()
+        (directory / "dsn/d0").write_text(database.dsn)
+        config = CONFIG.format(data=directory, keys=directory.parent / ".tim/bench", **self.ports)
+        (directory / "node.toml").write_text(config)
+
+    def bench(self, program: Path, arguments: str) -> Figures:
+        """Starts the node, runs one workload and stops the node. Exits if a message is lost, duplicated or reordered."""
+        words = arguments.split()
+        if "--duration" not in words:
+            words += ["--duration", self.options.duration]
+        with (self.directory / "node.log").open("w") as log:
+            command = [str(program), "run", "--config", str(self.directory / "node.toml")]
+            node = subprocess.Popen(command, stdout=log, stderr=log)
+        try:
+            self.await_ready(node)
+            words += ["--url", f"ws://127.0.0.1:{self.ports['client']}/tim", "--server-pid", str(node.pid)]
+            env = os.environ | {"XDG_DATA_HOME": str(self.directory)}
+            figures: Figures = json.loads(run(self.options.tim, "bench", *words, "-o", "json", env=env))["figures"]
+            return figures
+        finally:
+            node.terminate()
+            with suppress(subprocess.TimeoutExpired):
+                node.wait(30)
+            node.kill()
+            node.wait()
+
+    def await_ready(self, node: subprocess.Popen[bytes]) -> None:
+        deadline = time.monotonic() + 60
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        while node.poll() is None and time.monotonic() < deadline:
+            try:
+                opener.open(f"http://127.0.0.1:{self.ports['admin']}/readyz", timeout=5).close()
+                return
+            except OSError:
+                time.sleep(0.05)
+        sys.exit(f"the node did not become ready:\n{(self.directory / 'node.log').read_text()[-2000:]}")
+
+
+@contextmanager
+def fresh_site(options: argparse.Namespace, root: Path, engine: str) -> Iterator[Site]:
+    with tempfile.TemporaryDirectory(dir=root) as name:
+        directory = Path(name)
+        directory.chmod(0o711)
+        with closing(DATABASES[engine](directory)) as database:
+            yield Site(options, directory, database)
+
+
+def cpu_microseconds(figures: Figures) -> float:
+    return float(1e6 * figures["server"]["processorSeconds"] / figures["operations"])
+
+
+def spread(values: list[float]) -> str:
+    digits = 1 if max(values) < 100 else 0
+    return f"{statistics.median(values):,.{digits}f} ({min(values):,.{digits}f}–{max(values):,.{digits}f})"
+
+
+def ratio(options: argparse.Namespace, root: Path) -> None:
+    print("| Workload | Baseline | Current | Improvement | Target | Node CPU per message, µs |")
+    print("|---|---|---|---|---|---|")
+    for name in options.workloads:
+        workload = WORKLOADS[name]
+        runs: tuple[list[Figures], list[Figures]] = ([], [])
+        for _ in range(options.runs):
+            for program, results in zip((options.baseline, options.node), runs, strict=True):
+                with fresh_site(options, root, options.database) as site:
+                    results.append(site.bench(program, workload.arguments))
+        before, after = ([workload.result(figures) for figures in results] for results in runs)
+        gain = (statistics.median(after) / statistics.median(before)) ** (-1 if workload.lower_is_better else 1)
+        target = f"{workload.target}×" + ("" if gain >= workload.target else ", **missed**")
+        cpu = " → ".join(f"{statistics.median(map(cpu_microseconds, results)):.0f}" for results in runs)
+        cells = [workload.title, spread(before), spread(after), f"{gain:.2f}×", target, "" if name == "idle" else cpu]
+        print(f"| {' | '.join(cells)} |", flush=True)
+
+
+def scale(options: argparse.Namespace, root: Path) -> None:
+    print("| Database | Stored messages | Conversations | Messages/s | Node CPU per message, µs | Node memory, MiB |")
+    print("|---|---|---|---|---|---|")
+    for engine in options.databases:
+        with fresh_site(options, root, engine) as site:
+            database = site.database
+            load = "direct --chain --window 1 --pairs"
+            site.bench(options.node, f"{load} {max(options.conversations)} --duration 1s")
+            for wanted in sorted(options.messages):
+                missing = wanted - database.count("tim_message")
+                database.fill(max(1, missing // database.count("tim_conversation")))
+                for conversations in options.conversations:
+                    stored = database.count("tim_message")
+                    os.sync()
+                    figures = site.bench(options.node, f"{load} {conversations} --no-friends")
+                    memory = figures["server"]["residentBytes"][0] / 2**20
+                    numbers = [stored, conversations, rate(figures), cpu_microseconds(figures), memory]
+                    print(f"| {database.title} | {' | '.join(f'{n:,.0f}' for n in numbers)} |", flush=True)
+
+
+def program(text: str) -> Path:
+    if not os.access(text, os.X_OK):
+        raise argparse.ArgumentTypeError(f"{text} is not an executable file")
+    return Path(text).resolve()
+
+
+def positive(text: str) -> int:
+    if int(text) < 1:
+        raise argparse.ArgumentTypeError("must be at least 1")
+    return int(text)
+
+
+def parse() -> argparse.Namespace:
+    common = argparse.ArgumentParser(add_help=False)
+    common.add_argument("--tim", type=program, required=True, help="the CLI, with a tim-node beside it")
+    common.add_argument("--node", type=program, required=True, help="the tim-node to measure")
+    common.add_argument("--duration", default="5s", help="of each run (default: 5s)")
+    parser = argparse.ArgumentParser(description=__doc__)
+    parts = parser.add_subparsers(required=True)
+    part = parts.add_parser("ratio", parents=[common], help="compare two builds in alternating runs")
+    part.set_defaults(part=ratio)
+    part.add_argument("--baseline", type=program, required=True, help="the tim-node to compare with")
+    part.add_argument("--runs", type=positive, default=3)
+    part.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
+    part.add_argument("--database", choices=DATABASES, default="sqlite")
+    part = parts.add_parser("scale", parents=[common], help="vary conversations and stored messages")
+    part.set_defaults(part=scale)
+    part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
+    part.add_argument("--conversations", nargs="+", type=positive, default=[1_000, 10_000])
+    part.add_argument("--messages", nargs="+", type=positive, default=[1_000_000, 10_000_000])
+    return parser.parse_args()
+
+
+def main() -> None:
+    options = parse()
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    with tempfile.TemporaryDirectory(prefix="tim-benchmark-") as name:
+        root = Path(name)
+        root.chmod(0o711)
+        # `tim up` creates the keys and certificates.
+        (root / "bench.yaml").write_text(MANIFEST)
+        run(options.tim, "--dir", root, "up", root / "bench.yaml", "--detach", "--port", free_port())
+        run(options.tim, "--dir", root, "down")
+        os.sync()
+        options.part(options, root)
+
+
+if __name__ == "__main__":
+    main()
