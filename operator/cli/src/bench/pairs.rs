@@ -23,6 +23,9 @@ const PROBE_MAX: Duration = Duration::from_secs(5);
 /// Pairs that are introduced at once, so that thousands do not time out together.
 const INTRODUCTIONS_MAX: usize = 256;
 
+/// Generous size of a message frame without its text.
+const FRAME_OVERHEAD_BYTES: usize = 512;
+
 /// A pair and the id of its receiver.
 pub(super) struct Pair {
     pub(super) sender: Client,
@@ -40,9 +43,12 @@ pub(super) async fn ready(bench: &Bench<'_>) -> Outcome<Vec<Pair>> {
     let live = &bench.live;
     bench.ensure_accounts(count).await?;
     let in_flight = bench.in_flight_max();
+    // The WebSocket library zeroes its whole buffer before every read.
+    let buffer_bytes = in_flight.saturating_mul(bench.payload_bytes() + FRAME_OVERHEAD_BYTES);
     let adjust = move |options: &mut tim_client::Options| {
         bench.adjust(options);
         options.limits.in_flight_max = in_flight;
+        options.limits.read_buffer_bytes = options.limits.read_buffer_bytes.min(buffer_bytes);
         options.limits.commands_max = 4_096;
         options.limits.events_max = 16_384;
         // The checker wants to see every repetition.
