@@ -32,6 +32,7 @@ pub mod cursor_sets;
 pub mod delivery;
 pub mod drain;
 pub mod engine;
+pub mod feature;
 #[cfg(test)]
 mod fixture;
 pub mod home;

@@ -1,0 +1,88 @@
+//! The cluster's feature level: which formats every node can read, and so which ones may be written.
+//!
+//! Code that writes a new format asks [`FeatureGate::enables`] first. [`upgrade`] decides when the level rises.
+//! `CONTRIBUTING.md` explains how to add a feature.
+
+pub mod upgrade;
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+/// A format or behaviour that nodes below some level do not understand.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Feature {
+    /// Encrypted rows record the level at which they were written.
+    VersionedRows,
+}
+
+impl Feature {
+    /// Returns the level that enables the feature. A released level never gains or loses features.
+    #[must_use]
+    pub const fn level(self) -> FeatureLevel {
+        match self {
+            Self::VersionedRows => FeatureLevel(2),
+        }
+    }
+}
+
+/// A set of formats. Each level includes all lower ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FeatureLevel(pub u8);
+
+impl FeatureLevel {
+    /// The level of a new database, and of a node that reports none.
+    pub const BASE: Self = Self(1);
+    /// The highest level that this build can read.
+    pub const SUPPORTED: Self = Self(2);
+
+    /// Converts a stored or received number, clamping it to the valid range.
+    #[must_use]
+    pub fn clamped(number: impl Into<i64>) -> Self {
+        Self(u8::try_from(number.into().max(1)).unwrap_or(u8::MAX))
+    }
+
+    /// Returns whether the feature may be used at this level.
+    #[must_use]
+    pub fn enables(self, feature: Feature) -> bool {
+        self >= feature.level()
+    }
+}
+
+impl From<FeatureLevel> for u32 {
+    fn from(level: FeatureLevel) -> Self {
+        level.0.into()
+    }
+}
+
+impl fmt::Display for FeatureLevel {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(formatter)
+    }
+}
+
+/// The cluster's active level as far as this node knows. It only rises, and clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct FeatureGate(Arc<AtomicU8>);
+
+impl FeatureGate {
+    /// Returns the active level.
+    #[must_use]
+    pub fn level(&self) -> FeatureLevel {
+        FeatureLevel(self.0.load(Ordering::Relaxed)).max(FeatureLevel::BASE)
+    }
+
+    /// Returns whether every node can read what the feature writes.
+    #[must_use]
+    pub fn enables(&self, feature: Feature) -> bool {
+        self.level().enables(feature)
+    }
+
+    /// Records a level that a database holds as active. Returns whether the level rose.
+    pub fn raise(&self, level: FeatureLevel) -> bool {
+        self.0
+            .fetch_max(level.0, Ordering::Relaxed)
+            .max(FeatureLevel::BASE.0)
+            < level.0
+    }
+}
