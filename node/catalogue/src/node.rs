@@ -56,9 +56,9 @@ pub static UNSUPPORTED_VERSION: Cause = Cause {
     name: "unsupported_peer_version",
     reason: "UnsupportedPeerVersion",
     what: "Two nodes have no protocol version in common.",
-    why: "They are more than one minor version apart.",
-    meaning: "They cannot connect to each other, but each keeps working with compatible nodes.",
-    remedy: "upgrade one minor version at a time",
+    why: "One of them is too old for the cluster's feature level.",
+    meaning: "The older node cannot join the cluster. The other nodes keep working.",
+    remedy: "upgrade the older node to the version that the rest of the cluster runs",
     severity: Severity::Stays,
 };
 

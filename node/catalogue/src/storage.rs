@@ -68,9 +68,9 @@ pub static SCHEMA_TOO_NEW: Cause = Cause {
     name: "database_schema_too_new",
     reason: "DatabaseSchemaTooNew",
     what: "A database schema is too new for this node.",
-    why: "A node running a newer version migrated it.",
+    why: "Newer nodes migrated it or raised the cluster's feature level.",
     meaning: "This node does not use or modify the database.",
-    remedy: "upgrade to the version that migrated the schema, or later",
+    remedy: "upgrade this node to the version that the rest of the cluster runs",
     severity: Severity::Stays,
 };
 
@@ -230,6 +230,18 @@ pub static READ_ONLY: Cause = Cause {
     severity: Severity::Retried,
 };
 
+/// A row has a format that this version does not know.
+pub static ROW_TOO_NEW: Cause = Cause {
+    code: "TIM-S120",
+    name: "database_row_too_new",
+    reason: "DatabaseRowTooNew",
+    what: "A database row was written by a newer version.",
+    why: "Its format or entry kind is unknown to this node.",
+    meaning: "The row is left unchanged. Delivery and history skip such an entry; other operations that need the row fail.",
+    remedy: "upgrade this node to the version that wrote the row",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &UNKNOWN_SCHEME,
@@ -251,4 +263,5 @@ pub(crate) static ALL: &[&Cause] = &[
     &TOO_LARGE,
     &OTHER_ACCOUNT_IDS,
     &READ_ONLY,
+    &ROW_TOO_NEW,
 ];

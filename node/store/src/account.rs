@@ -6,6 +6,7 @@ use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
 
 use crate::admit::{Admitted, BY_ACCOUNT};
+use crate::contents::Fields;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -113,10 +114,8 @@ impl Credential {
 
     /// Returns the credential and `revoked_ms`.
     fn decode(plain: &[u8]) -> postcard::Result<(Self, i64)> {
-        match postcard::take_from_bytes(plain)? {
-            (credential, []) => Ok((credential, 0)),
-            (credential, rest) => Ok((credential, postcard::from_bytes(rest)?)),
-        }
+        let mut fields = Fields(plain);
+        Ok((fields.required()?, fields.added()?))
     }
 }
 
@@ -258,7 +257,8 @@ impl Database {
 
     fn account_row(&self, account: &Account, version: i64) -> Result<Row, StoreError> {
         let key = self.keys().account(&account.id);
-        let credential = Credential::encode(account).map_err(|_| self.damaged_account("encoding failed"))?;
+        let credential =
+            Credential::encode(account).map_err(|_| self.corrupt(&ACCOUNT, "encoding failed"))?;
         let seal = |column, plain: &[u8]| {
             let place = Place {
                 table: &ACCOUNT,
@@ -325,15 +325,7 @@ impl Database {
         };
         Credential::decode(&self.open_sealed(place, sealed)?)
             .map(Some)
-            .map_err(|_| self.damaged_account("cannot decode the encrypted payload"))
-    }
-
-    fn damaged_account(&self, reason: &'static str) -> StoreError {
-        StoreError::DamagedRow {
-            database: self.name().clone(),
-            table: ACCOUNT.name,
-            reason,
-        }
+            .map_err(|_| self.undecodable(&ACCOUNT))
     }
 }
 

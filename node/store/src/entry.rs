@@ -1,11 +1,14 @@
 //! Entries in their stored form: what is in columns, and what is sealed.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::{Entry, EntryKind, KnownEntry, Submission};
 use tim_core::id::{AccountId, ContentHash, DeviceClass, MessageKey, Seq};
 
+use crate::contents::Fields;
 use crate::error::StoreError;
 use crate::keys::RowKey;
 use crate::read;
@@ -20,7 +23,7 @@ const BESIDE_BODY_BYTES: usize = 1_024;
 pub const MAX_BODY_BYTES: usize = MAX_SEALED_BYTES - BESIDE_BODY_BYTES;
 
 /// What of an entry nobody reads without the storage key.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Secret<'a> {
     sender: &'a str,
     sender_class: i8,
@@ -35,6 +38,8 @@ struct Secret<'a> {
 struct Opened {
     entry: Entry,
     content_hash: ContentHash,
+    /// Set if a newer version wrote the row. `entry` is then a placeholder that keeps its place and is shown to nobody.
+    too_new: Option<StoreError>,
 }
 
 impl Database {
@@ -52,8 +57,7 @@ impl Database {
             audience: Vec::new(),
             body: &submission.body,
         };
-        let plain = postcard::to_stdvec(&secret).map_err(|_| self.damaged_entry("encoding failed"))?;
-        self.seal(place(&[conversation, &submission.key.0]), &plain)
+        self.encrypt(place(&[conversation, &submission.key.0]), &secret)
     }
 
     /// Seals what is secret of a decided entry: of a room, who is told is known only then.
@@ -71,29 +75,45 @@ impl Database {
             audience: entry.audience.iter().map(AccountId::as_str).collect(),
             body: &entry.body,
         };
-        let plain = postcard::to_stdvec(&secret).map_err(|_| self.damaged_entry("encoding failed"))?;
-        self.seal(place(&[conversation, &entry.key.0]), &plain)
+        self.encrypt(place(&[conversation, &entry.key.0]), &secret)
     }
 
-    /// Reads an entry from the columns of [`read::ENTRY_COLUMNS`].
+    /// Reads an entry from the columns of [`read::ENTRY_COLUMNS`]. One from a newer version becomes a placeholder.
     pub(crate) fn entry(
         &self,
         conversation: &RowKey,
         row: &QueryResult,
         column: usize,
     ) -> Result<Entry, StoreError> {
-        Ok(self.opened(conversation, row, column)?.entry)
+        let Opened { entry, too_new, .. } = self.opened(conversation, row, column)?;
+        if let Some(error) = too_new {
+            let count = self.inner.shared.skipped_entries.fetch_add(1, Ordering::Relaxed) + 1;
+            // A backlog may hold any number of them.
+            if count.is_power_of_two() {
+                let code = error.cause().code;
+                tracing::warn!(
+                    code,
+                    seq = entry.seq.0,
+                    count,
+                    "skipping an entry: {}",
+                    error.report()
+                );
+            }
+        }
+        Ok(entry)
     }
 
-    /// [`Self::entry`] with the hash of its content.
+    /// Reads an entry and its content hash in order to rewrite it. Fails for one from a newer version.
     pub(crate) fn hashed_entry(
         &self,
         conversation: &RowKey,
         row: &QueryResult,
         column: usize,
     ) -> Result<(Entry, ContentHash), StoreError> {
-        let Opened { entry, content_hash } = self.opened(conversation, row, column)?;
-        Ok((entry, content_hash))
+        let opened = self.opened(conversation, row, column)?;
+        opened
+            .too_new
+            .map_or(Ok((opened.entry, opened.content_hash)), Err)
     }
 
     /// Reads of an entry what decides whether a submission is it.
@@ -103,7 +123,9 @@ impl Database {
         row: &QueryResult,
         column: usize,
     ) -> Result<KnownEntry, StoreError> {
-        let Opened { entry, content_hash } = self.opened(conversation, row, column)?;
+        let Opened {
+            entry, content_hash, ..
+        } = self.opened(conversation, row, column)?;
         Ok(KnownEntry::of(&entry, content_hash))
     }
 
@@ -122,40 +144,52 @@ impl Database {
     fn opened(&self, conversation: &RowKey, row: &QueryResult, column: usize) -> Result<Opened, StoreError> {
         let error = |error| self.error(error);
         let key = read::key(row, column + 1).map_err(error)?;
-        let kind = row.try_get_by_index::<i16>(column + 2).map_err(error)?;
-        let kind = EntryKind::from_code(kind).ok_or_else(|| self.damaged_entry("unknown entry kind"))?;
+        let code = row.try_get_by_index::<i16>(column + 2).map_err(error)?;
         let sealed: Vec<u8> = row.try_get_by_index(column + 4).map_err(error)?;
-        let plain = self.open_sealed(place(&[conversation, &key]), sealed)?;
-        let secret: Secret<'_> = postcard::from_bytes(&plain)
-            .map_err(|_| self.damaged_entry("cannot decode the encrypted payload"))?;
-        let sender = AccountId::new(secret.sender).map_err(|_| self.damaged_entry("invalid sender ID"))?;
+        let (plain, mut too_new) = match self.open_sealed(place(&[conversation, &key]), sealed) {
+            Err(error @ StoreError::RowTooNew { .. }) => (Vec::new(), Some(error)),
+            plain => (plain?, None),
+        };
+        let system = too_new.is_some().then(AccountId::system);
+        let mut secret = match &system {
+            Some(system) => Secret {
+                sender: system.as_str(),
+                ..Secret::default()
+            },
+            None => Fields(&plain)
+                .required()
+                .map_err(|_| self.undecodable(&MESSAGE))?,
+        };
+        let kind = EntryKind::from_code(code).filter(|_| too_new.is_none());
+        if kind.is_none() {
+            (secret.audience, secret.body) = Default::default();
+            too_new.get_or_insert_with(|| StoreError::RowTooNew {
+                database: self.name().clone(),
+                table: MESSAGE.name,
+                property: "entry kind",
+                value: code,
+            });
+        }
+        let account = |id: &str| AccountId::new(id).map_err(|_| self.corrupt(&MESSAGE, "invalid account ID"));
         Ok(Opened {
             content_hash: ContentHash(secret.content_hash),
+            too_new,
             entry: Entry {
                 seq: Seq(read::number(row, column).map_err(error)?),
-                kind,
+                kind: kind.unwrap_or(EntryKind::Unannounced),
                 key: MessageKey(key),
-                sender,
+                sender: account(secret.sender)?,
                 sender_class: DeviceClass(secret.sender_class),
                 client_id: secret.client_id,
                 timestamp_ns: row.try_get_by_index(column + 3).map_err(error)?,
                 audience: secret
                     .audience
                     .into_iter()
-                    .map(AccountId::new)
-                    .collect::<Result<_, _>>()
-                    .map_err(|_| self.damaged_entry("invalid recipient ID"))?,
+                    .map(account)
+                    .collect::<Result<_, _>>()?,
                 body: Bytes::copy_from_slice(secret.body),
             },
         })
-    }
-
-    fn damaged_entry(&self, reason: &'static str) -> StoreError {
-        StoreError::DamagedRow {
-            database: self.name().clone(),
-            table: MESSAGE.name,
-            reason,
-        }
     }
 }
 

@@ -64,7 +64,7 @@ pub struct Deletion {
     pub sent: SentMessages,
 }
 
-/// The sealed part of the task. New fields go to the end of a new version of it.
+/// The sealed part of the task.
 #[derive(Serialize, Deserialize)]
 struct Task {
     account: AccountId,
@@ -149,21 +149,12 @@ impl Database {
         let key = read::key(row, column).map_err(error)?;
         let begun_ms = row.try_get_by_index::<i64>(column + 1).map_err(error)?;
         let sealed = row.try_get_by_index::<Vec<u8>>(column + 2).map_err(error)?;
-        let plain = self.open_sealed(place(&[&key]), sealed)?;
-        let task: Task = postcard::from_bytes(&plain).map_err(|_| self.damaged_deletion())?;
+        let task: Task = self.decrypt(place(&[&key]), sealed)?;
         Ok(Deletion {
             account: task.account,
             begun_ms,
             sent: task.sent,
         })
-    }
-
-    fn damaged_deletion(&self) -> StoreError {
-        StoreError::DamagedRow {
-            database: self.name().clone(),
-            table: ACCOUNT_DELETION.name,
-            reason: "cannot decode the encrypted payload",
-        }
     }
 }
 
@@ -235,8 +226,7 @@ impl Transaction {
             account: deletion.account.clone(),
             sent: deletion.sent,
         };
-        let plain = postcard::to_stdvec(&task).map_err(|_| self.database.damaged_deletion())?;
-        let sealed = self.database.seal(place(&[key]), &plain)?;
+        let sealed = self.database.encrypt(place(&[key]), &task)?;
         let row = vec![
             Cell::Number(i64::from(slot)),
             Cell::bytes(key),

@@ -3,6 +3,7 @@
 mod driver;
 
 use tim_catalogue::{Cause, Report, repartition, storage};
+use tim_core::feature::FeatureLevel;
 use tim_core::id::{DatabaseName, Slot, Term};
 
 use crate::dsn::BadDsn;
@@ -139,6 +140,29 @@ pub enum StoreError {
         /// The version of this node.
         known: i64,
     },
+    /// The cluster's feature level needs a newer node. Nothing changed.
+    #[error(
+        "database {database} requires feature level {required}; this node supports {}",
+        FeatureLevel::SUPPORTED
+    )]
+    LevelTooHigh {
+        /// The database's name.
+        database: DatabaseName,
+        /// The lowest level that may use it.
+        required: FeatureLevel,
+    },
+    /// A row was written by a newer version. Nothing changed.
+    #[error("database {database}: a row in {table} has {property} {value}, which this version cannot read")]
+    RowTooNew {
+        /// The database's name.
+        database: DatabaseName,
+        /// The table.
+        table: &'static str,
+        /// What is unknown: the feature level or the entry kind.
+        property: &'static str,
+        /// Its number.
+        value: i16,
+    },
     /// The database was sealed with another storage key. Nothing changed; it stays so.
     #[error("database {database} is encrypted with a different storage key")]
     WrongStorageKey {
@@ -259,6 +283,8 @@ impl StoreError {
             | Self::ForeignCluster { .. }
             | Self::ForeignName { .. }
             | Self::SchemaTooNew { .. }
+            | Self::LevelTooHigh { .. }
+            | Self::RowTooNew { .. }
             | Self::WrongStorageKey { .. }
             | Self::OtherAccountIds { .. }
             | Self::TooLarge { .. }
@@ -286,7 +312,8 @@ impl StoreError {
             Self::DiskFull { .. } => &storage::DISK_FULL,
             Self::ForeignCluster { .. } => &storage::FOREIGN_CLUSTER,
             Self::ForeignName { .. } => &storage::DATABASE_TWICE,
-            Self::SchemaTooNew { .. } => &storage::SCHEMA_TOO_NEW,
+            Self::SchemaTooNew { .. } | Self::LevelTooHigh { .. } => &storage::SCHEMA_TOO_NEW,
+            Self::RowTooNew { .. } => &storage::ROW_TOO_NEW,
             Self::WrongStorageKey { .. } => &storage::WRONG_STORAGE_KEY,
             Self::OtherAccountIds { .. } => &storage::OTHER_ACCOUNT_IDS,
             Self::DamagedRow { .. } => &storage::DAMAGED_ROW,

@@ -44,7 +44,7 @@ pub struct HistoryQuery {
 }
 
 impl Database {
-    /// Messages newest first; notices and what was revoked are left out.
+    /// Messages newest first; notices, revoked messages and those from a newer version are left out.
     ///
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database.
@@ -80,7 +80,13 @@ impl Transaction {
                 least: LEAST_MESSAGES.saturating_sub(entries.len()),
             };
             let page = self.page(&query.conversation, piece, allowance).await?;
-            entries.extend(page.entries);
+            if let Some(last) = page.entries.last()
+                && page.entries.iter().any(|entry| !entry.kind.is_message())
+            {
+                // Placeholders have used up part of the allowance, and clients take a short page for the last one.
+                walk.resume_before(last.seq);
+            }
+            entries.extend(page.entries.into_iter().filter(|entry| entry.kind.is_message()));
             bytes += page.bytes;
             if page.is_full {
                 break;

@@ -219,8 +219,7 @@ impl Database {
         at_ns: i64,
         happened: &Happened,
     ) -> Result<Row, StoreError> {
-        let plain = postcard::to_stdvec(happened).map_err(|_| self.damaged_event("encoding failed"))?;
-        let sealed = self.seal(place(&[&id]), &plain)?;
+        let sealed = self.encrypt(place(&[&id]), happened)?;
         Ok(vec![
             Cell::Number(i64::from(slot.0)),
             Cell::bytes(&id),
@@ -230,14 +229,6 @@ impl Database {
             Cell::Bytes(sealed),
             Cell::Number(1),
         ])
-    }
-
-    fn damaged_event(&self, reason: &'static str) -> StoreError {
-        StoreError::DamagedRow {
-            database: self.name().clone(),
-            table: OUTBOX.name,
-            reason,
-        }
     }
 
     /// The oldest events that wait for a recipient, at most so many.
@@ -318,11 +309,11 @@ impl Database {
         let at_ns = row.try_get_by_index::<i64>(2).map_err(error)?;
         let sealed = row.try_get_by_index::<Vec<u8>>(3).map_err(error)?;
         // One damaged row must not make the rows around it unreadable.
-        let plain = self.open_sealed(place(&[&id]), sealed).ok();
+        let happened = self.decrypt(place(&[&id]), sealed).ok();
         Ok(Event {
             id,
             at_ns,
-            happened: plain.and_then(|plain| postcard::from_bytes(&plain).ok()),
+            happened,
             slot: Slot(slot.max(0) as u32),
         })
     }

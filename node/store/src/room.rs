@@ -9,10 +9,11 @@ use serde::{Deserialize, Serialize};
 use tim_core::conversation::{Room, RoomMember, Standing, Window, Windows};
 use tim_core::id::{AccountId, Slot};
 
+use crate::contents::Fields;
 use crate::error::StoreError;
 use crate::keys::RowKey;
 use crate::read;
-use crate::schema::{ROOM, ROOM_MEMBER, Table};
+use crate::schema::{ROOM, ROOM_MEMBER};
 use crate::seal::Place;
 use crate::statement::{Cell, Row};
 use crate::store::Database;
@@ -34,8 +35,7 @@ impl Database {
         room: &Room,
         version: i64,
     ) -> Result<Row, StoreError> {
-        let plain = postcard::to_stdvec(room).map_err(|_| self.damaged_room(&ROOM, "encoding failed"))?;
-        let sealed = self.seal(room_place(&[conversation]), &plain)?;
+        let sealed = self.encrypt(room_place(&[conversation]), room)?;
         Ok(vec![
             Cell::Number(i64::from(slot.0)),
             Cell::bytes(conversation),
@@ -46,9 +46,7 @@ impl Database {
 
     /// Reads the sealed part of a room.
     pub(crate) fn room(&self, conversation: &RowKey, sealed: Vec<u8>) -> Result<Room, StoreError> {
-        let plain = self.open_sealed(room_place(&[conversation]), sealed)?;
-        postcard::from_bytes(&plain)
-            .map_err(|_| self.damaged_room(&ROOM, "cannot decode the encrypted payload"))
+        self.decrypt(room_place(&[conversation]), sealed)
     }
 
     /// The row of an account of a room; its version is that of the conversation.
@@ -64,9 +62,7 @@ impl Database {
             account: member.account.as_str(),
             windows: member.windows.as_slice().to_vec(),
         };
-        let plain = postcard::to_stdvec(&(secret, member.applied))
-            .map_err(|_| self.damaged_room(&ROOM_MEMBER, "encoding failed"))?;
-        let sealed = self.seal(member_place(&[conversation, &account]), &plain)?;
+        let sealed = self.encrypt(member_place(&[conversation, &account]), &(secret, member.applied))?;
         Ok(vec![
             Cell::Number(i64::from(slot.0)),
             Cell::bytes(conversation),
@@ -88,16 +84,16 @@ impl Database {
         let error = |error| self.error(error);
         let standing = row.try_get_by_index::<i16>(column).map_err(error)?;
         let sealed: Vec<u8> = row.try_get_by_index(column + 1).map_err(error)?;
-        let damaged = |reason| self.damaged_room(&ROOM_MEMBER, reason);
+        let damaged = |reason| self.corrupt(&ROOM_MEMBER, reason);
         let standing = u8::try_from(standing).ok().and_then(Standing::from_byte);
         let plain = self.open_sealed(member_place(&[conversation, account]), sealed)?;
-        let (secret, rest): (Secret<'_>, &[u8]) =
-            postcard::take_from_bytes(&plain).map_err(|_| damaged("cannot decode the encrypted payload"))?;
+        let mut fields = Fields(&plain);
+        let secret: Secret<'_> = fields.required().map_err(|_| self.undecodable(&ROOM_MEMBER))?;
         Ok(RoomMember {
             account: AccountId::new(secret.account).map_err(|_| damaged("invalid account ID"))?,
             standing: standing.ok_or_else(|| damaged("unknown membership status"))?,
             windows: Windows::from_stored(secret.windows),
-            applied: postcard::from_bytes(rest).unwrap_or_default(),
+            applied: fields.added().unwrap_or_default(),
         })
     }
 
@@ -110,14 +106,6 @@ impl Database {
     ) -> Result<RoomMember, StoreError> {
         let account = read::key(row, column).map_err(|error| self.error(error))?;
         self.member(conversation, &account, row, column + 1)
-    }
-
-    fn damaged_room(&self, table: &'static Table, reason: &'static str) -> StoreError {
-        StoreError::DamagedRow {
-            database: self.name().clone(),
-            table: table.name,
-            reason,
-        }
     }
 }
 

@@ -200,13 +200,12 @@ impl Database {
     ) -> Result<Row, StoreError> {
         let slot = placement::slot(account.as_bytes());
         let account = self.keys().account(account);
-        let plain = postcard::to_stdvec(content).map_err(|_| self.damaged_list("encoding failed"))?;
         let place = Place {
             table: &ACCOUNT_CONVERSATION,
             column: "sealed",
             keys: &[&account, key],
         };
-        let sealed = self.seal(place, &plain)?;
+        let sealed = self.encrypt(place, content)?;
         Ok(vec![
             Cell::Number(i64::from(slot.0)),
             Cell::bytes(&account),
@@ -215,14 +214,6 @@ impl Database {
             Cell::Bytes(sealed),
             Cell::Number(1),
         ])
-    }
-
-    fn damaged_list(&self, reason: &'static str) -> StoreError {
-        StoreError::DamagedRow {
-            database: self.name().clone(),
-            table: ACCOUNT_CONVERSATION.name,
-            reason,
-        }
     }
 }
 
@@ -292,14 +283,12 @@ impl Transaction {
                 column: "sealed",
                 keys: &[&wanted[place].keys[0], &key],
             };
-            let plain = self.database.open_sealed(seal_place, sealed)?;
-            let damaged = |_| self.database.damaged_list("cannot decode the encrypted payload");
             let Ok(list) = &mut lists[place] else { continue };
             if i64::from(listed) == DEVICE_CLASS {
-                list.classes.push(postcard::from_bytes(&plain).map_err(damaged)?);
+                list.classes.push(self.database.decrypt(seal_place, sealed)?);
             } else {
                 list.conversations
-                    .push(postcard::from_bytes(&plain).map_err(damaged)?);
+                    .push(self.database.decrypt(seal_place, sealed)?);
             }
         }
         for list in lists.iter_mut().flatten() {

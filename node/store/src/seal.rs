@@ -5,17 +5,18 @@
 //! its life, and message keys are random, so that limit is out of reach however much a cluster writes.
 //! The additional data repeats table and row, so a sealed value that was moved to another row does not open.
 //!
-//! A sealed value: format (1 byte) ‖ key id (4) ‖ nonce (12) ‖ ciphertext ‖ tag (16).
+//! A sealed value: version (1 byte) ‖ key id (4) ‖ nonce (12) ‖ ciphertext ‖ tag (16). The version is the feature level at which
+//! the value was written. From level 2 on it ends the additional data, so it cannot be changed.
 
 use std::fmt;
 
 use aws_lc_rs::{aead, hkdf};
+use tim_core::feature::{Feature, FeatureLevel};
 use zeroize::Zeroizing;
 
 use crate::keys::{BadStorageKeys, RowKey, STORAGE_KEY_BYTES, derive};
 use crate::schema::Table;
 
-const FORMAT: u8 = 1;
 const KEY_ID_BYTES: usize = 4;
 const NONCE_START: usize = 1 + KEY_ID_BYTES;
 const BODY_START: usize = NONCE_START + aead::NONCE_LEN;
@@ -34,6 +35,8 @@ const LABEL_KEY_ID: &[u8] = b"tim store key id v1";
 pub(crate) enum Unsealable {
     #[error("unknown encryption format")]
     Form,
+    #[error("written at feature level {0}")]
+    TooNew(u8),
     #[error("unknown encryption key")]
     Key,
     #[error("decryption failed")]
@@ -43,7 +46,7 @@ pub(crate) enum Unsealable {
 impl Unsealable {
     pub(crate) fn reason(self) -> &'static str {
         match self {
-            Self::Form => "unknown encryption format",
+            Self::Form | Self::TooNew(_) => "unknown encryption format",
             Self::Key => "unknown encryption key",
             Self::Broken => "decryption failed",
         }
@@ -61,7 +64,7 @@ pub(crate) struct Place<'a> {
 impl Place<'_> {
     /// Table and column end with a zero byte, keys have one length: no two places give the same bytes.
     fn bytes(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(64);
+        let mut bytes = Vec::with_capacity(80);
         bytes.extend_from_slice(self.table.name.as_bytes());
         bytes.push(0);
         bytes.extend_from_slice(self.column.as_bytes());
@@ -71,6 +74,13 @@ impl Place<'_> {
         }
         bytes
     }
+}
+
+fn additional_data(mut place: Vec<u8>, level: FeatureLevel) -> aead::Aad<Vec<u8>> {
+    if level.enables(Feature::VersionedRows) {
+        place.push(level.0);
+    }
+    aead::Aad::from(place)
 }
 
 /// The generations of the seal secret.
@@ -107,20 +117,25 @@ impl SealKeys {
     }
 
     /// Seals under the newest generation.
-    pub(crate) fn seal(&self, place: Place<'_>, plain: &[u8]) -> Result<Vec<u8>, Unsealable> {
+    pub(crate) fn seal(
+        &self,
+        level: FeatureLevel,
+        place: Place<'_>,
+        plain: &[u8],
+    ) -> Result<Vec<u8>, Unsealable> {
         let generation = self.generations.last().ok_or(Unsealable::Key)?;
         let place = place.bytes();
         let key = generation.row_key(&place)?;
         let nonce: [u8; aead::NONCE_LEN] = rand::random();
         let mut sealed = Vec::with_capacity(plain.len() + SEAL_OVERHEAD_BYTES);
-        sealed.push(FORMAT);
+        sealed.push(level.0);
         sealed.extend_from_slice(&generation.id);
         sealed.extend_from_slice(&nonce);
         sealed.extend_from_slice(plain);
         let tag = key
             .seal_in_place_separate_tag(
                 aead::Nonce::assume_unique_for_key(nonce),
-                aead::Aad::from(&place),
+                additional_data(place, level),
                 &mut sealed[BODY_START..],
             )
             .map_err(|_| Unsealable::Broken)?;
@@ -130,8 +145,12 @@ impl SealKeys {
 
     /// Opens what any known generation has sealed for this very place.
     pub(crate) fn open(&self, place: Place<'_>, mut sealed: Vec<u8>) -> Result<Vec<u8>, Unsealable> {
-        if sealed.len() < SEAL_OVERHEAD_BYTES || sealed[0] != FORMAT {
+        if sealed.len() < SEAL_OVERHEAD_BYTES || sealed[0] == 0 {
             return Err(Unsealable::Form);
+        }
+        let level = FeatureLevel(sealed[0]);
+        if level > FeatureLevel::SUPPORTED {
+            return Err(Unsealable::TooNew(level.0));
         }
         let id = &sealed[1..NONCE_START];
         let generation = self
@@ -146,7 +165,7 @@ impl SealKeys {
         let length = key
             .open_in_place(
                 aead::Nonce::assume_unique_for_key(nonce),
-                aead::Aad::from(&place),
+                additional_data(place, level),
                 &mut sealed[BODY_START..],
             )
             .map_err(|_| Unsealable::Broken)?
@@ -193,10 +212,11 @@ mod tests {
         #[test]
         fn what_was_sealed_opens_at_its_place_and_nowhere_else(
             plain: Vec<u8>, conversation: RowKey, message: RowKey, other: RowKey, flipped: prop::sample::Index,
+            level in 1..=FeatureLevel::SUPPORTED.0,
         ) {
             prop_assume!(message != other);
             let sealer = keys(&[1]);
-            let sealed = sealer.seal(place(&[&conversation, &message]), &plain).unwrap();
+            let sealed = sealer.seal(FeatureLevel(level), place(&[&conversation, &message]), &plain).unwrap();
             prop_assert_eq!(sealed.len(), plain.len() + SEAL_OVERHEAD_BYTES);
             let opened = sealer.open(place(&[&conversation, &message]), sealed.clone());
             prop_assert_eq!(opened.as_ref(), Ok(&plain));
@@ -212,12 +232,30 @@ mod tests {
     }
 
     #[test]
+    fn version_is_authenticated() {
+        let (keys, row) = (keys(&[1]), [7; 16]);
+        for (written, claimed, error) in [
+            (1, 2, Unsealable::Broken),
+            (2, 1, Unsealable::Broken),
+            (2, 0, Unsealable::Form),
+            (200, 200, Unsealable::TooNew(200)),
+        ] {
+            let mut sealed = keys.seal(FeatureLevel(written), place(&[&row]), b"text").unwrap();
+            assert_eq!(sealed[0], written);
+            sealed[0] = claimed;
+            assert_eq!(keys.open(place(&[&row]), sealed), Err(error));
+        }
+    }
+
+    #[test]
     fn a_new_generation_seals_and_the_old_one_still_opens() {
         let row = [7; 16];
-        let old = keys(&[1]).seal(place(&[&row]), b"text").unwrap();
+        let old = keys(&[1])
+            .seal(FeatureLevel::BASE, place(&[&row]), b"text")
+            .unwrap();
         let both = keys(&[1, 2]);
         assert_eq!(both.open(place(&[&row]), old).unwrap(), b"text");
-        let new = both.seal(place(&[&row]), b"text").unwrap();
+        let new = both.seal(FeatureLevel::BASE, place(&[&row]), b"text").unwrap();
         assert_eq!(keys(&[2]).open(place(&[&row]), new.clone()).unwrap(), b"text");
         assert_eq!(keys(&[1]).open(place(&[&row]), new), Err(Unsealable::Key));
         assert_eq!(both.open(place(&[&row]), vec![1; 8]), Err(Unsealable::Form));

@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, RwLock};
 
 use sea_orm::{DatabaseBackend, DbErr, Statement, Value};
+use tim_core::feature::FeatureGate;
+use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::map::HomePlacement;
 use tracing::Span;
@@ -15,7 +17,7 @@ use crate::dsn::{Dsn, Engine};
 use crate::error::{DriverError, Fault, StoreError};
 use crate::keys::{RowKey, StorageKeys};
 use crate::outbox::Announce;
-use crate::seal::{MAX_SEALED_BYTES, Place};
+use crate::seal::{MAX_SEALED_BYTES, Place, Unsealable};
 use crate::statement::placeholders;
 use crate::transaction::{Summary, count};
 
@@ -44,6 +46,8 @@ pub(crate) struct Shared {
     pub(crate) announce: Announce,
     /// By which rule accounts get their ids; nothing for who makes none.
     pub(crate) account_rule: Option<RowKey>,
+    features: FeatureGate,
+    pub(crate) skipped_entries: AtomicU64,
 }
 
 /// One database. Cloning is cheap.
@@ -59,6 +63,7 @@ pub(crate) struct Inner {
     pub(crate) limits: Limits,
     pub(crate) shared: Arc<Shared>,
     layout: RwLock<Layout>,
+    pub(crate) level: RwLock<Option<StoredLevel>>,
     statements: Arc<AtomicU64>,
     #[cfg(feature = "explain")]
     plans: crate::explain::Plans,
@@ -94,30 +99,41 @@ impl Store {
     /// [`Self::new`], and messages leave events in the outbox.
     #[must_use]
     pub fn announcing(config: StoreConfig, announce: Announce) -> Self {
-        Self::of(Shared {
-            cluster: config.cluster,
-            keys: config.keys,
-            announce,
-            account_rule: None,
-        })
+        Self::of(config, announce, None)
     }
 
     /// [`Self::announcing`], for who makes accounts: a database whose accounts have their ids by another rule is refused.
     #[must_use]
     pub fn with_accounts(config: StoreConfig, announce: Announce, rule: &[u8]) -> Self {
-        Self::of(Shared {
-            account_rule: Some(config.keys.account_rule(rule)),
+        let rule = config.keys.account_rule(rule);
+        Self::of(config, announce, Some(rule))
+    }
+
+    fn of(config: StoreConfig, announce: Announce, account_rule: Option<RowKey>) -> Self {
+        let shared = Shared {
             cluster: config.cluster,
             keys: config.keys,
             announce,
-        })
-    }
-
-    fn of(shared: Shared) -> Self {
+            account_rule,
+            features: FeatureGate::default(),
+            skipped_entries: AtomicU64::default(),
+        };
         Self {
             shared: Arc::new(shared),
             databases: Arc::default(),
         }
+    }
+
+    /// Returns the highest feature level that any of the databases has shown as active.
+    #[must_use]
+    pub fn features(&self) -> &FeatureGate {
+        &self.shared.features
+    }
+
+    /// Returns how often a read has skipped an entry that a newer version wrote.
+    #[must_use]
+    pub fn skipped_entries(&self) -> u64 {
+        self.shared.skipped_entries.load(Ordering::Relaxed)
     }
 
     /// Calls [`Self::add`] with the default limits for each database.
@@ -154,6 +170,7 @@ impl Store {
                 dsn,
                 shared: self.shared.clone(),
                 layout: RwLock::default(),
+                level: RwLock::default(),
                 statements: Arc::default(),
                 #[cfg(feature = "explain")]
                 plans: crate::explain::Plans::default(),
@@ -262,7 +279,7 @@ impl Database {
         }
         self.keys()
             .seal
-            .seal(place, plain)
+            .seal(self.features().level(), place, plain)
             .map_err(|error| StoreError::DamagedRow {
                 database: database(),
                 table,
@@ -272,15 +289,19 @@ impl Database {
 
     /// Opens a value that was sealed for its place.
     pub(crate) fn open_sealed(&self, place: Place<'_>, sealed: Vec<u8>) -> Result<Vec<u8>, StoreError> {
-        let table = place.table.name;
-        self.keys()
-            .seal
-            .open(place, sealed)
-            .map_err(|error| StoreError::DamagedRow {
+        self.keys().seal.open(place, sealed).map_err(|error| match error {
+            Unsealable::TooNew(level) => StoreError::RowTooNew {
                 database: self.name().clone(),
-                table,
-                reason: error.reason(),
-            })
+                table: place.table.name,
+                property: "feature level",
+                value: level.into(),
+            },
+            _ => self.corrupt(place.table, error.reason()),
+        })
+    }
+
+    pub(crate) fn features(&self) -> &FeatureGate {
+        &self.inner.shared.features
     }
 
     pub(crate) fn keys(&self) -> &StorageKeys {

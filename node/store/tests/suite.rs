@@ -36,6 +36,8 @@ mod figures;
 mod foreign;
 #[path = "suite/history.rs"]
 mod history;
+#[path = "suite/level.rs"]
+mod level;
 #[path = "suite/model.rs"]
 mod model;
 #[path = "suite/online_migration.rs"]

@@ -42,6 +42,7 @@ impl Evidence {
             // Other writers, or one row: the database itself is well.
             StoreError::Contention { .. }
             | StoreError::DamagedRow { .. }
+            | StoreError::RowTooNew { .. }
             | StoreError::TooLarge { .. }
             | StoreError::StaleTerm { .. }
             | StoreError::StepRefused { .. }

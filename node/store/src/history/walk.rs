@@ -46,6 +46,11 @@ impl Walk {
         Some((after, until))
     }
 
+    /// Makes the next piece end just before `seq`.
+    pub(super) fn resume_before(&mut self, seq: Seq) {
+        self.place = Seq(seq.0.saturating_sub(1));
+    }
+
     /// Whether it is worth asking what may be passed over.
     pub(super) fn is_long(&self) -> bool {
         !self.is_known && self.place > Seq(0)

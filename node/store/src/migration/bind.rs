@@ -1,12 +1,14 @@
 //! Whose a database is: one row with cluster, name and a value that only the right storage key gives; and in the first
 //! database the row that says which node may found the control group.
 
+use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::NodeName;
 
 use super::SCHEMA_VERSION;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::level;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
@@ -126,7 +128,7 @@ impl Transaction {
             .ok_or_else(|| self.database.damaged("tim_bootstrap"))
     }
 
-    /// Whether the database is bound, to us.
+    /// Returns whether the database is bound to this cluster, and adopts its feature level.
     pub(crate) async fn check_binding(&self) -> Result<bool, StoreError> {
         let text = "SELECT cluster, name, key_check, schema_minimum FROM tim_binding WHERE id = 1";
         let rows = self
@@ -154,7 +156,7 @@ impl Transaction {
         if key_check != self.database.keys().check_value() {
             return Err(StoreError::WrongStorageKey { database });
         }
-        let needed: i64 = row.try_get_by_index(3).map_err(error)?;
+        let (stored, needed) = level::decode(row.try_get_by_index(3).map_err(error)?);
         if needed > SCHEMA_VERSION {
             return Err(StoreError::SchemaTooNew {
                 database,
@@ -162,6 +164,7 @@ impl Transaction {
                 known: SCHEMA_VERSION,
             });
         }
+        self.database.observe_level(stored)?;
         Ok(true)
     }
 
@@ -172,13 +175,14 @@ impl Transaction {
         }
         let text =
             "INSERT INTO tim_binding (id, cluster, name, key_check, schema_minimum) VALUES (1, ?, ?, ?, ?)";
+        let stored = StoredLevel::at(self.database.features().level());
         let values = vec![
             self.database.inner.shared.cluster.as_str().into(),
             self.database.name().as_str().into(),
             self.database.keys().check_value().to_vec().into(),
-            SCHEMA_MINIMUM.into(),
+            (level::encode(stored) + SCHEMA_MINIMUM).into(),
         ];
         self.run(summary("INSERT", "tim_binding"), text, values).await?;
-        Ok(())
+        self.database.observe_level(stored)
     }
 }

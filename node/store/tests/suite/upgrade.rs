@@ -3,6 +3,9 @@
 //! `upgrade/NNNN.sql` holds the rows of a database of schema NNNN, written down when that schema was new, and what the steps to it
 //! said then.
 
+#[path = "upgrade/levels.rs"]
+mod levels;
+
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};

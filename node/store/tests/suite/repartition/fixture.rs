@@ -40,8 +40,8 @@ pub(super) const MOVED_TABLES: [&str; 12] = [
 
 /// Two databases, of which d1 is empty, and the plan to move the upper half of d0 there.
 pub(crate) struct Split {
-    pub(super) source: Fresh,
-    pub(super) target: Fresh,
+    pub(crate) source: Fresh,
+    pub(crate) target: Fresh,
     pub(super) plan: Plan,
 }
 

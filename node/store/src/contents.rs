@@ -1,0 +1,82 @@
+//! The plaintext of encrypted rows: a sequence of postcard fields.
+//!
+//! A row's version is the feature level at which it was written (see [`crate::seal`]). A later level appends fields and reads them
+//! with [`Fields::added`]. A node refuses a row from a level that it does not support, so it cannot drop them by rewriting the row.
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::error::StoreError;
+use crate::schema::Table;
+use crate::seal::Place;
+use crate::store::Database;
+
+/// The fields of a row that have not been read yet.
+pub(crate) struct Fields<'a>(pub(crate) &'a [u8]);
+
+impl<'a> Fields<'a> {
+    /// Reads a field that every version of the row has.
+    pub(crate) fn required<T: Deserialize<'a>>(&mut self) -> postcard::Result<T> {
+        let (field, rest) = postcard::take_from_bytes(self.0)?;
+        self.0 = rest;
+        Ok(field)
+    }
+
+    /// Reads a field that older rows lack, and returns the default for those.
+    pub(crate) fn added<T: Deserialize<'a> + Default>(&mut self) -> postcard::Result<T> {
+        match self.0 {
+            [] => Ok(T::default()),
+            _ => self.required(),
+        }
+    }
+}
+
+impl Database {
+    /// Encodes and encrypts a row's contents. Pass several fields as a tuple.
+    pub(crate) fn encrypt(&self, place: Place<'_>, fields: &impl Serialize) -> Result<Vec<u8>, StoreError> {
+        let plain = postcard::to_stdvec(fields).map_err(|_| self.corrupt(place.table, "encoding failed"))?;
+        self.seal(place, &plain)
+    }
+
+    /// Decrypts and decodes a row that has a single field.
+    pub(crate) fn decrypt<T: DeserializeOwned>(
+        &self,
+        place: Place<'_>,
+        sealed: Vec<u8>,
+    ) -> Result<T, StoreError> {
+        let plain = self.open_sealed(place, sealed)?;
+        Fields(&plain)
+            .required()
+            .map_err(|_| self.undecodable(place.table))
+    }
+
+    pub(crate) fn undecodable(&self, table: &'static Table) -> StoreError {
+        self.corrupt(table, "cannot decode the encrypted payload")
+    }
+
+    pub(crate) fn corrupt(&self, table: &'static Table, reason: &'static str) -> StoreError {
+        StoreError::DamagedRow {
+            database: self.name().clone(),
+            table: table.name,
+            reason,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn added_field_defaults_only_when_it_is_absent() {
+        let read = |plain: &[u8]| {
+            let mut fields = Fields(plain);
+            postcard::Result::Ok((fields.required::<String>()?, fields.added::<u64>()?))
+        };
+        let old = postcard::to_stdvec("name").unwrap();
+        let new = postcard::to_stdvec(&("name", 300_u64)).unwrap();
+        assert_eq!(read(&old), Ok(("name".to_owned(), 0)));
+        assert_eq!(read(&new), Ok(("name".to_owned(), 300)));
+        assert!(read(&new[..new.len() - 1]).is_err());
+    }
+}

@@ -1,0 +1,62 @@
+//! `level-N.sql` pins the bytes that feature level N writes. Its first line names the schema of that time.
+
+use tim_core::feature::FeatureLevel;
+use tim_core::feature::upgrade::StoredLevel;
+
+use super::*;
+
+on_every_engine!(rows_of_every_feature_level_are_read);
+
+fn fixtures() -> impl Iterator<Item = (FeatureLevel, PathBuf)> {
+    let path = |level| folder("tests/suite/upgrade").join(format!("level-{level}.sql"));
+    (2..=FeatureLevel::SUPPORTED.0).map(move |level| (FeatureLevel(level), path(level)))
+}
+
+async fn rows_of_every_feature_level_are_read(engine: Engine) {
+    for (level, path) in fixtures() {
+        let text = fs::read_to_string(&path)
+            .unwrap_or_else(|error| panic!("{}: {error}: {HOW_TO_FILL}", path.display()));
+        let (schema, rows) = text.split_once('\n').unwrap();
+        let schema: usize = schema.trim_start_matches("-- schema ").parse().unwrap();
+        let (fresh, steps) = (Fresh::new(engine).await, steps());
+        leave_filled(&fresh, &steps[..schema]).await;
+        let mut raw = Raw::open(&fresh).await;
+        for table in TABLES
+            .into_iter()
+            .filter(|table| is_made_by(&steps[..schema], table))
+        {
+            raw.run(&format!("DELETE FROM tim_{table}")).await;
+        }
+        for row in rows.lines() {
+            match engine {
+                Engine::Postgres => raw.run(&row.replace(", X'", r", '\x")).await,
+                Engine::Sqlite | Engine::MariaDb => raw.run(row).await,
+            }
+        }
+        let database = fresh.node().await;
+        assert_eq!(database.stored_level(), Some(StoredLevel::at(level)));
+        is_as_filled(&database, schema).await;
+        let events = database.waiting_events(Recipient::Webhook, 100).await.unwrap();
+        assert!(events.iter().all(|event| event.happened.is_some()));
+    }
+}
+
+#[tokio::test]
+#[ignore = "writes files of the sources, once for every new feature level"]
+async fn fill_a_database_of_each_new_level() {
+    let schema = steps().len();
+    for (level, path) in fixtures().filter(|(_, path)| !path.exists()) {
+        let fresh = Fresh::new(Engine::Sqlite).await;
+        let database = announcing(&fresh, true).await;
+        let raised = database.replace_level(StoredLevel::at(FeatureLevel::BASE), StoredLevel::at(level));
+        assert!(raised.await.unwrap());
+        fill(&database, schema).await;
+        let mut text = format!("-- schema {schema}\n");
+        for table in TABLES {
+            for row in rows_as_statements(&fresh, table).await {
+                writeln!(text, "{row}").unwrap();
+            }
+        }
+        fs::write(path, text).unwrap();
+    }
+}
