@@ -33,7 +33,7 @@ fn to_entry(entry: &Entry, traces: &Traces) -> peer::DeliverEntry {
 fn entry(entry: &peer::DeliverEntry) -> Option<Entry> {
     Some(Entry {
         seq: Seq(entry.seq),
-        kind: kind(entry.kind())?,
+        kind: kind(entry.kind)?,
         key: MessageKey(bytes16(&entry.message_key)?),
         sender: AccountId::new(&entry.sender).ok()?,
         sender_class: class(entry.sender_class)?,

@@ -233,7 +233,7 @@ fn from_answer(answer: AnswerKind) -> Option<Answer> {
             cursor: stored.cursor.map(Seq),
             entry: Arc::new(Entry {
                 seq: Seq(stored.seq),
-                kind: kind(stored.kind())?,
+                kind: kind(stored.kind)?,
                 timestamp_ns: stored.timestamp_ns,
                 audience: audience(&stored.audience)?,
                 ..unfilled()?
@@ -247,7 +247,7 @@ fn from_answer(answer: AnswerKind) -> Option<Answer> {
                 client_id: known.client_id,
                 content_hash: ContentHash(bytes16(&known.content_hash)?),
                 seq: Seq(known.seq),
-                kind: kind(known.kind())?,
+                kind: kind(known.kind)?,
                 timestamp_ns: known.timestamp_ns,
                 audience: audience(&known.audience)?,
             },

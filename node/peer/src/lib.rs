@@ -73,7 +73,9 @@ fn to_kind(kind: EntryKind) -> peer::EntryKind {
     }
 }
 
-fn kind(kind: peer::EntryKind) -> Option<EntryKind> {
+/// A kind from a newer version becomes one that keeps its place and is shown to nobody, as it does in the store.
+fn kind(code: i32) -> Option<EntryKind> {
+    let kind = peer::EntryKind::try_from(code).unwrap_or(peer::EntryKind::Unannounced);
     Some(match kind {
         peer::EntryKind::Unspecified => return None,
         peer::EntryKind::Message => EntryKind::Message,

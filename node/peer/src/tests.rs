@@ -193,6 +193,24 @@ fn deliveries_carry_an_entry_once() {
 }
 
 #[test]
+fn delivery_of_an_unknown_kind_keeps_its_place_and_is_not_shown() {
+    let push = Push {
+        session: SessionId(1),
+        conversation: lane().conversation,
+        entries: vec![entry(2), entry(3)],
+        cursor: None,
+    };
+    let mut request = deliver_request(vec![(vec![push], Vec::new())]);
+    request.entries[0].kind = 999;
+    let (arrived, _) = pushes(request).unwrap();
+    let shown = arrived[0]
+        .entries
+        .iter()
+        .map(|entry| (entry.seq.0, entry.shown_to(&account("bob"))));
+    assert_eq!(shown.collect::<Vec<_>>(), [(2, false), (3, true)]);
+}
+
+#[test]
 fn deliveries_are_parted_into_calls_of_a_size_that_arrives() {
     let sized = |seq, bytes| {
         let entry = (*entry(seq)).clone();
