@@ -3,7 +3,8 @@
 //! Two packages: [`peer`] is spoken by nodes among themselves, and only after
 //! `Link.Handshake` has passed on a connection; [`control`] is what an operator or a
 //! supervisor may ask of one node. Both are documented in `proto/`, which is the contract:
-//! fields are only added, versions N and N-1 work together.
+//! fields are only added. The version that a handshake negotiates is the highest feature level
+//! that both nodes support.
 
 /// Node to node.
 pub mod peer {
@@ -38,8 +39,3 @@ pub mod control {
         tonic::include_proto!("tim.control.v1");
     }
 }
-
-/// Lowest version of the peer protocol this build speaks.
-pub const PROTOCOL_VERSION_MIN: u32 = 1;
-/// Highest version of the peer protocol this build speaks.
-pub const PROTOCOL_VERSION_MAX: u32 = 1;

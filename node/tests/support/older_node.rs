@@ -11,6 +11,7 @@ use tim_cluster::keyring::KeyRing;
 use tim_cluster::links::{Handshaker, PeerServer};
 use tim_cluster::membership::{self, Gossip, MemberState, Membership, Settings, SystemResolver};
 use tim_cluster::tls::{Material, PeerIdentity, Trust};
+use tim_core::feature::FeatureGate;
 use tim_core::id::NodeName;
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::Notify;
@@ -51,6 +52,7 @@ impl OlderNode {
             seeds: vec![format!("127.0.0.1:{}", cluster.nodes[0].peer_port)],
             resolver: Arc::new(SystemResolver),
             settings: Settings::default(),
+            features: FeatureGate::default(),
         });
         tokio::spawn(async move { while events.recv().await.is_some() {} });
         let generation = membership.members().borrow().get(&name).unwrap().generation;

@@ -5,7 +5,10 @@ use super::handshake::{Handshaker, Refusal, VerifiedPeer};
 use super::{CONNECT_TIMEOUT, MESSAGE_BYTES_MAX};
 use crate::tls::{PeerIdentity, Trust};
 use std::net::SocketAddr;
+use tim_core::feature::FeatureLevel;
+use tim_core::feature::upgrade::Support;
 use tim_core::id::NodeName;
+use tim_proto::peer::v1::FeaturesRequest;
 use tim_proto::peer::v1::delivery_client::DeliveryClient;
 use tim_proto::peer::v1::home_client::HomeClient;
 use tim_proto::peer::v1::link_client::LinkClient;
@@ -46,6 +49,20 @@ impl Link {
     /// Waits until the connection has ended. Calls under way have failed then, or will.
     pub fn closed(&self) -> WaitForCancellationFutureOwned {
         self.closed.clone().cancelled_owned()
+    }
+
+    /// Queries which feature levels the peer agrees to; `None` if the call fails.
+    pub async fn feature_support(&self) -> Option<Support> {
+        let mut client = LinkClient::new(self.channel.clone());
+        let reply = match client.features(FeaturesRequest {}).await {
+            Ok(reply) => reply.into_inner(),
+            Err(status) if status.code() == Code::Unimplemented => Default::default(),
+            Err(_) => return None,
+        };
+        Some(Support::reported(
+            FeatureLevel::clamped(reply.supported),
+            reply.hold,
+        ))
     }
 
     /// Calls to conversation homes.

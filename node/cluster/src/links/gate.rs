@@ -10,14 +10,14 @@ use tonic::codegen::http::{Request, Response};
 use tower::{Layer, Service};
 
 const CONTROL: &str = "/tim.control.v1.";
-const LINK: &str = "/tim.peer.v1.Link/";
+const HANDSHAKE: &str = "/tim.peer.v1.Link/Handshake";
 const PEER: &str = "/tim.peer.v1.";
 
 /// Whether a call of that path may be made on that connection.
 pub(super) fn allows(connection: &PeerConnection, path: &str) -> bool {
     match connection.identity() {
         PeerIdentity::Operator { .. } => path.starts_with(CONTROL),
-        PeerIdentity::Node { .. } if path.starts_with(LINK) => true,
+        PeerIdentity::Node { .. } if path == HANDSHAKE => true,
         PeerIdentity::Node { .. } => path.starts_with(PEER) && connection.verified().is_some(),
     }
 }
@@ -83,6 +83,7 @@ mod tests {
         let table = [
             ("/tim.control.v1.NodeControl/Status", true, false, false),
             ("/tim.peer.v1.Link/Handshake", false, true, true),
+            ("/tim.peer.v1.Link/Features", false, false, true),
             ("/tim.peer.v1.Home/Append", false, false, true),
             ("/tim.peer.v1.Raft/Vote", false, false, true),
             ("/grpc.reflection.v1.ServerReflection/X", false, false, false),

@@ -12,10 +12,10 @@ use aws_lc_rs::hmac;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tim_catalogue::node;
+use tim_core::feature::{FeatureGate, FeatureLevel};
 use tim_core::id::{Generation, NodeName};
 use tim_proto::peer::v1::link_server::Link;
-use tim_proto::peer::v1::{HandshakeReply, HandshakeRequest};
-use tim_proto::{PROTOCOL_VERSION_MAX, PROTOCOL_VERSION_MIN};
+use tim_proto::peer::v1::{FeaturesReply, FeaturesRequest, HandshakeReply, HandshakeRequest};
 use tonic::{Request, Response, Status};
 
 const NONCE_BYTES: usize = 16;
@@ -29,7 +29,7 @@ pub struct VerifiedPeer {
     pub node: NodeName,
     /// Its life when it connected.
     pub generation: Generation,
-    /// The protocol version both speak on this connection.
+    /// The highest feature level that both support.
     pub version: u32,
 }
 
@@ -40,6 +40,8 @@ pub struct Handshaker {
     node: NodeName,
     generation: Arc<AtomicU64>,
     keys: Arc<ArcSwap<KeyRing>>,
+    features: FeatureGate,
+    hold: u32,
 }
 
 /// Why a handshake failed, for the caller.
@@ -65,6 +67,18 @@ impl Handshaker {
             node,
             generation: Arc::new(AtomicU64::new(0)),
             keys,
+            features: FeatureGate::default(),
+            hold: 0,
+        }
+    }
+
+    /// Refuses peers that do not support the active level, and reports `hold` (0 for none) to the leader.
+    #[must_use]
+    pub fn with_features(self, features: FeatureGate, hold: u32) -> Self {
+        Self {
+            features,
+            hold,
+            ..self
         }
     }
 
@@ -93,8 +107,8 @@ impl Handshaker {
         let generation = self.generation.load(Ordering::Relaxed);
         let mut request = HandshakeRequest {
             cluster_id: self.cluster_id.clone(),
-            version_min: PROTOCOL_VERSION_MIN,
-            version_max: PROTOCOL_VERSION_MAX,
+            version_min: self.features.level().into(),
+            version_max: FeatureLevel::SUPPORTED.into(),
             nonce: offer.nonce.to_vec().into(),
             proof: Vec::new().into(),
             key_tag: offer.key_tag.clone().into(),
@@ -120,7 +134,7 @@ impl Handshaker {
         if reply.node != expected.as_str() {
             return Err(Refusal::Secret);
         }
-        if !(PROTOCOL_VERSION_MIN..=PROTOCOL_VERSION_MAX).contains(&reply.version) {
+        if !(u32::from(self.features.level())..=FeatureLevel::SUPPORTED.into()).contains(&reply.version) {
             return Err(Refusal::Version);
         }
         Ok(VerifiedPeer {
@@ -150,8 +164,8 @@ impl Handshaker {
             &request.proof,
         )
         .map_err(|_| Refused::Secret)?;
-        let version = request.version_max.min(PROTOCOL_VERSION_MAX);
-        if version < request.version_min.max(PROTOCOL_VERSION_MIN) {
+        let version = request.version_max.min(FeatureLevel::SUPPORTED.into());
+        if version < request.version_min.max(self.features.level().into()) {
             return Err(Refused::Version);
         }
         let nonce: [u8; NONCE_BYTES] = rand::random();
@@ -186,6 +200,13 @@ enum Refused {
 
 #[tonic::async_trait]
 impl Link for Handshaker {
+    async fn features(&self, _: Request<FeaturesRequest>) -> Result<Response<FeaturesReply>, Status> {
+        Ok(Response::new(FeaturesReply {
+            supported: FeatureLevel::SUPPORTED.into(),
+            hold: self.hold,
+        }))
+    }
+
     async fn handshake(
         &self,
         request: Request<HandshakeRequest>,

@@ -10,6 +10,7 @@ use arc_swap::ArcSwap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use tim_core::feature::FeatureGate;
 use tim_core::id::{Generation, NodeName};
 use tim_core::time::Moment;
 use tokio::net::{TcpStream, UdpSocket};
@@ -50,6 +51,8 @@ pub struct Gossip {
     pub resolver: Arc<dyn Resolver>,
     /// Times of the protocol.
     pub settings: Settings,
+    /// Nodes that do not support the active level are ignored.
+    pub features: FeatureGate,
 }
 
 /// What the node must react to.
@@ -141,7 +144,7 @@ pub fn start(gossip: Gossip) -> (Membership, mpsc::Receiver<MembershipEvent>) {
         began: Instant::now(),
         // Not the generation: a clock that goes back must not make two lives seal alike.
         sealer: Sealer::new(&gossip.cluster_id, rand::random()),
-        opener: Opener::new(&gossip.cluster_id),
+        opener: Opener::new(&gossip.cluster_id).with_features(gossip.features.clone()),
         gossip,
         members: members_sender,
         events,
@@ -289,6 +292,12 @@ impl Agent {
             let _ = self.events.try_send(MembershipEvent::UnknownKey);
             let code = tim_catalogue::node::WRONG_CLUSTER_SECRET.code;
             tracing::warn!(code, %from, "{code}: gossip encrypted with an unknown key; check for a node from another cluster or with a different key ring");
+        } else if rejection == Rejection::FeatureLevel {
+            let (code, level) = (
+                tim_catalogue::node::UNSUPPORTED_VERSION.code,
+                self.gossip.features.level(),
+            );
+            tracing::warn!(code, %from, "{code}: ignoring a node that does not support feature level {level}; upgrade it");
         } else {
             tracing::info!(%from, error.type = rejection.error_type(), "gossip refused");
         }

@@ -3,6 +3,7 @@
 use super::Rejection;
 use crate::keyring::{ClusterKey, KEY_TAG_BYTES, KeyTag, expand};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use tim_core::feature::FeatureLevel;
 
 /// Largest datagram: the smallest MTU of IPv6 (1,280) less its headers, so that none is ever fragmented.
 pub const DATAGRAM_BYTES_MAX: usize = 1_232;
@@ -14,6 +15,8 @@ pub const PAYLOAD_BYTES_MAX: usize = DATAGRAM_BYTES_MAX - OVERHEAD_BYTES;
 pub(super) const VERSION: u8 = 1;
 pub(super) const HEADER_BYTES: usize = 1 + KEY_TAG_BYTES + 8 + 8;
 const AEAD_TAG_BYTES: usize = 16;
+/// Position of the sender's feature level in the counter.
+pub(super) const LEVEL_SHIFT: u32 = 56;
 
 /// What stands before the ciphertext.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,6 +48,10 @@ impl Header {
             boot: u64::from_be_bytes(array(&datagram[9..17])),
             counter: u64::from_be_bytes(array(&datagram[17..25])),
         })
+    }
+
+    pub(super) fn supported_level(self) -> FeatureLevel {
+        FeatureLevel::clamped((self.counter >> LEVEL_SHIFT).cast_signed())
     }
 
     pub(super) fn nonce(self) -> Nonce {

@@ -7,6 +7,9 @@
 //! that never repeats. Header and cluster id are authenticated with the content: a datagram of another cluster is a forgery
 //! even where both share a secret. Pure: bytes in, bytes out.
 //!
+//! The counter's top byte is the highest feature level that the sender supports. Nodes that predate feature levels send 0 there
+//! and accept any counter.
+//!
 //! What a receiver remembers of a boot ends with its own restart; a datagram replayed to its next life is addressed to an
 //! identity that is no more, and membership ignores it.
 
@@ -37,6 +40,9 @@ pub enum Rejection {
     /// Seen before, or too old to know.
     #[error("replayed datagram")]
     Replayed,
+    /// Authentic, but the sender does not support the cluster's feature level.
+    #[error("datagram from a node below the cluster's feature level")]
+    FeatureLevel,
     /// Authentic, but its content is not what membership says.
     #[error("malformed datagram content")]
     Malformed,
@@ -51,6 +57,7 @@ impl Rejection {
             Self::UnknownKey => "unknown_key",
             Self::Forged => "forged",
             Self::Replayed => "replayed",
+            Self::FeatureLevel => "feature_level",
             Self::Malformed => "malformed",
         }
     }

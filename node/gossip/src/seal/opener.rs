@@ -6,6 +6,7 @@ use super::replay::ReplayWindow;
 use crate::keyring::{KeyRing, KeyTag};
 use aws_lc_rs::aead::LessSafeKey;
 use std::collections::HashMap;
+use tim_core::feature::FeatureGate;
 
 /// Most senders' lives remembered; beyond it the one unheard for longest is forgotten. Only authentic datagrams count.
 pub const BOOTS_MAX: usize = 1_024;
@@ -16,6 +17,7 @@ pub struct Opener {
     cluster_id: String,
     lives: HashMap<(KeyTag, u64), Life>,
     n_opened: u64,
+    features: FeatureGate,
 }
 
 #[derive(Debug)]
@@ -32,7 +34,14 @@ impl Opener {
             cluster_id: cluster_id.to_owned(),
             lives: HashMap::new(),
             n_opened: 0,
+            features: FeatureGate::default(),
         }
+    }
+
+    /// Rejects senders that do not support the active level, which keeps them out of the membership.
+    #[must_use]
+    pub fn with_features(self, features: FeatureGate) -> Self {
+        Self { features, ..self }
     }
 
     /// Gives the payload of an authentic datagram that was not seen before.
@@ -43,6 +52,12 @@ impl Opener {
         let header = Header::read(datagram)?;
         // Looked up each time: a key that has left the ring ends with it.
         let ring_key = ring.find(&header.tag).ok_or(Rejection::UnknownKey)?;
+        if header.supported_level() < self.features.level() {
+            // Authenticated first, so that only a real node is reported as too old.
+            let key = boot_key(ring_key, header.boot).ok_or(Rejection::Forged)?;
+            decrypt(&key, header, datagram, &self.cluster_id)?;
+            return Err(Rejection::FeatureLevel);
+        }
         let id = (header.tag, header.boot);
         if let Some(life) = self.lives.get_mut(&id) {
             if !life.window.is_new(header.counter) {

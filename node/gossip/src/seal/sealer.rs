@@ -1,9 +1,10 @@
 //! The sender's side.
 
 use super::SealError;
-use super::header::{HEADER_BYTES, Header, PAYLOAD_BYTES_MAX, associated, boot_key};
+use super::header::{HEADER_BYTES, Header, LEVEL_SHIFT, PAYLOAD_BYTES_MAX, associated, boot_key};
 use crate::keyring::{KeyRing, KeyTag};
 use aws_lc_rs::aead::LessSafeKey;
+use tim_core::feature::FeatureLevel;
 
 /// Seals what one life of a node sends.
 #[derive(Debug)]
@@ -17,10 +18,14 @@ pub struct Sealer {
 impl Sealer {
     /// A sealer for a life whose number was drawn at random; the same number must never be used for two lives.
     pub fn new(cluster_id: &str, boot: u64) -> Self {
+        Self::supporting(FeatureLevel::SUPPORTED, cluster_id, boot)
+    }
+
+    pub(super) fn supporting(level: FeatureLevel, cluster_id: &str, boot: u64) -> Self {
         Self {
             cluster_id: cluster_id.to_owned(),
             boot,
-            counter: 0,
+            counter: u64::from(level.0) << LEVEL_SHIFT,
             key: None,
         }
     }

@@ -1,6 +1,7 @@
 use super::*;
 use crate::keyring::KeyRing;
 use base64::Engine;
+use tim_core::feature::{FeatureGate, FeatureLevel};
 
 fn ring(secrets: &[u8]) -> KeyRing {
     let mut text = format!("primary = \"k{}\"\n", secrets[0]);
@@ -99,4 +100,26 @@ fn the_memory_of_lives_is_bounded_and_forgets_the_one_unheard_for_longest() {
     }
     assert_eq!(opener.open(&ring, &second), Err(Rejection::Replayed));
     assert!(opener.open(&ring, &first).is_ok());
+}
+
+#[test]
+fn sender_below_the_active_feature_level_is_rejected() {
+    let (ring, features) = (ring(&[1]), FeatureGate::default());
+    let mut opener = Opener::new("chat").with_features(features.clone());
+    // Nodes that predate feature levels count from 0.
+    let (mut old, mut new) = (
+        Sealer::supporting(FeatureLevel(0), "chat", 1),
+        Sealer::new("chat", 2),
+    );
+    let mut open = |sealer: &mut Sealer| opener.open(&ring, &sealer.seal(&ring, b"x").unwrap()).err();
+    assert_eq!((open(&mut old), open(&mut new)), (None, None));
+    features.raise(FeatureLevel(2));
+    assert_eq!(
+        (open(&mut old), open(&mut new)),
+        (Some(Rejection::FeatureLevel), None)
+    );
+    assert_eq!(
+        open(&mut Sealer::supporting(FeatureLevel(0), "other", 3)),
+        Some(Rejection::Forged)
+    );
 }

@@ -41,7 +41,7 @@ fn both_prove_themselves_to_each_other() {
         .unwrap();
     assert_eq!(
         (seen.node, seen.generation, seen.version),
-        (name("chat-1"), Generation(6), 1)
+        (name("chat-1"), Generation(6), FeatureLevel::SUPPORTED.into())
     );
 }
 
@@ -140,4 +140,29 @@ fn a_ring_that_is_being_replaced_is_understood_either_way() {
             .unwrap();
         assert!(caller.accept_reply(&offer, &reply, &name(to), &[9; 32]).is_ok());
     }
+}
+
+#[test]
+fn caller_below_the_active_feature_level_is_refused() {
+    let features = FeatureGate::default();
+    let server = handshaker("chat", "chat-1", &[1]).with_features(features.clone(), 0);
+    let caller = handshaker("chat", "chat-0", &[1]);
+    let (new, _) = caller.offer(&[9; 32]);
+    let mut old = HandshakeRequest {
+        version_max: 1,
+        ..new.clone()
+    };
+    let proof = hmac::sign(
+        caller.keys.load().primary().handshake(),
+        &caller_text(&old, &[9; 32]),
+    );
+    old.proof = proof.as_ref().to_vec().into();
+    let version = |request: &HandshakeRequest| {
+        let judged = server.judge(request, &connection("tim://chat/node/chat-0", 9));
+        judged.map(|(reply, _)| reply.version)
+    };
+    assert_eq!(version(&old), Ok(1));
+    features.raise(FeatureLevel(2));
+    assert_eq!(version(&old), Err(Refused::Version));
+    assert_eq!(version(&new), Ok(FeatureLevel::SUPPORTED.into()));
 }

@@ -37,6 +37,7 @@ impl Agents {
             seeds: self.seeds.clone(),
             resolver: Arc::new(SystemResolver),
             settings: Settings::default(),
+            features: FeatureGate::default(),
         })
     }
 }
