@@ -41,6 +41,8 @@ pub struct StatusDocument {
     pub serving: u32,
     /// Highest epoch in the partition map; 0 if no map exists yet.
     pub epoch: u64,
+    /// The feature level; null if no node responds.
+    pub feature_level: Option<FeatureLevel>,
     /// The partition map.
     pub partitions: Vec<PartitionRow>,
     /// Status of each node.
@@ -88,6 +90,32 @@ impl Verdict {
             Self::Paused => "PAUSED",
             Self::Unknown => "UNKNOWN",
         }
+    }
+}
+
+/// The cluster's feature level, according to the nodes that respond.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct FeatureLevel {
+    /// Level in use. Nodes that do not support it cannot join.
+    pub active: u32,
+    /// Highest level that every node supports.
+    pub supported: u32,
+    /// Lowest `upgrade.hold_feature_level` of any node; null if none holds the level.
+    pub hold: Option<u32>,
+}
+
+impl FeatureLevel {
+    fn of(observation: &Observation) -> Option<Self> {
+        let replies = || observation.nodes.iter().filter_map(|node| node.reply.as_ref());
+        // Nodes that predate feature levels may report nothing.
+        Some(Self {
+            active: replies().map(|reply| reply.protocol_version_min).max()?.max(1),
+            supported: replies().map(|reply| reply.protocol_version_max).min()?.max(1),
+            hold: replies()
+                .map(|reply| reply.feature_level_hold)
+                .filter(|hold| *hold != 0)
+                .min(),
+        })
     }
 }
 
@@ -203,6 +231,7 @@ impl StatusDocument {
             epoch: observation.newest_map().map_or(0, |map| {
                 map.ranges.iter().map(|range| range.epoch).max().unwrap_or(0)
             }),
+            feature_level: FeatureLevel::of(observation),
             partitions: partitions(observation),
             nodes: observation
                 .nodes
@@ -397,6 +426,19 @@ mod tests {
             (Some(8_192), Some(7.5))
         );
         assert_eq!((second.size_bytes, second.commit_p99_milliseconds), (None, None));
+    }
+
+    #[test]
+    fn feature_level_combines_old_new_and_holding_nodes() {
+        let status = told(|index, reply| {
+            (
+                reply.protocol_version_min,
+                reply.protocol_version_max,
+                reply.feature_level_hold,
+            ) = [(0, 0, 0), (1, 2, 0), (1, 2, 1)][index];
+        });
+        let level = status.feature_level.unwrap();
+        assert_eq!((level.active, level.supported, level.hold), (1, 1, Some(1)));
     }
 
     #[test]

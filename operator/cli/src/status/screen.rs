@@ -1,6 +1,6 @@
 //! The screen of `tim status`.
 
-use super::document::{NodeRow, StatusDocument, Verdict};
+use super::document::{FeatureLevel, NodeRow, StatusDocument, Verdict};
 use crate::quantity::{bytes, count, long_duration, milliseconds, rate};
 use crate::table::{Align, Table, WIDTH_MAX, wrap};
 use crate::terminal::{Colour, Painted};
@@ -252,6 +252,22 @@ fn footer(status: &StatusDocument, now: Timestamp) -> Vec<String> {
                 .map(|line| format!("  {line}")),
         );
     }
+    lines.extend(status.feature_level.map(|level| {
+        let FeatureLevel {
+            active,
+            supported,
+            hold,
+        } = level;
+        let available = if supported > active {
+            format!(" of {supported}")
+        } else {
+            String::new()
+        };
+        let held = hold.map_or_else(String::new, |hold| {
+            format!(" (upgrade.hold_feature_level = {hold})")
+        });
+        format!("Feature level: {active}{available}{held}.")
+    }));
     lines
 }
 

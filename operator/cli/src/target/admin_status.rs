@@ -18,12 +18,21 @@ pub(super) struct AdminStatus {
     sessions: u64,
     messages_per_second: f64,
     ack_p99_milliseconds: Option<f64>,
+    feature_level: FeatureLevel,
     view: View,
     partitions: Partitions,
     control: Control,
     databases: Vec<Database>,
     certificates: Vec<Certificate>,
     drain: Option<Drain>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct FeatureLevel {
+    active: u32,
+    supported: u32,
+    hold: Option<u32>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -137,6 +146,9 @@ impl AdminStatus {
             n_sessions: self.sessions,
             messages_per_second: self.messages_per_second,
             ack_p99_milliseconds: self.ack_p99_milliseconds,
+            protocol_version_min: self.feature_level.active,
+            protocol_version_max: self.feature_level.supported,
+            feature_level_hold: self.feature_level.hold.unwrap_or(0),
             view: Some(control::View {
                 members: self
                     .view

@@ -33,6 +33,11 @@ fn document() -> StatusDocument {
         replicas: 3,
         serving: 2,
         epoch: 41,
+        feature_level: Some(FeatureLevel {
+            active: 1,
+            supported: 2,
+            hold: Some(1),
+        }),
         partitions: vec![PartitionRow {
             from: 0,
             to: 524_287,
@@ -159,6 +164,7 @@ fn the_footer_names_certificates_and_the_running_repartition() {
     assert!(text.contains("Certificates: 61 d."), "{text}");
     assert!(text.contains("Repartition: chat-split-1 Copying 42 %."), "{text}");
     assert!(text.contains("Tolerates node loss: no (needs 3 serving)."));
+    assert!(text.contains("Feature level: 1 of 2 (upgrade.hold_feature_level = 1)."));
 }
 
 #[test]
