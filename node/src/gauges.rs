@@ -4,8 +4,9 @@ use crate::node::Node;
 use crate::status::{phase_word, resident_bytes};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
+use tim_core::feature::FeatureLevel;
 use tim_node_runtime::clock;
-use tim_telemetry::{KeyValue, attribute, names, observe_f64, observe_u64};
+use tim_telemetry::{KeyValue, attribute, names, observe_f64, observe_u64, observe_u64_counter};
 
 /// Values with their attributes.
 type Readings = Vec<(u64, Vec<KeyValue>)>;
@@ -67,6 +68,7 @@ pub(crate) fn register(node: &Arc<Node>) {
         }),
     );
     repartition(node);
+    formats(node);
     observe_u64(&names::PROCESS_MEMORY_USAGE, of(|_| plain(resident_bytes())));
     seconds(node, &names::PROCESS_UPTIME, |node| {
         node.started.elapsed().as_secs_f64()
@@ -150,6 +152,20 @@ fn one(
 ) -> impl Fn() -> Readings + Send + Sync + 'static {
     let node = Arc::downgrade(node);
     move || Weak::upgrade(&node).map_or_else(Vec::new, |node| plain(read(&node)))
+}
+
+fn formats(node: &Arc<Node>) {
+    observe_u64(
+        &names::FEATURE_LEVEL,
+        one(node, |node| node.databases.store().features().level().0.into()),
+    );
+    observe_u64(&names::FEATURE_LEVEL_SUPPORTED, || {
+        plain(FeatureLevel::SUPPORTED.0.into())
+    });
+    observe_u64_counter(
+        &names::STORAGE_ENTRY_SKIPPED,
+        one(node, |node| node.databases.store().skipped_entries()),
+    );
 }
 
 fn running(node: &Node, read: impl Fn(&tim_core::repartition::Progress) -> u64) -> u64 {

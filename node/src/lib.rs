@@ -8,6 +8,7 @@ mod admin_port;
 mod command_line;
 mod drain;
 mod drain_request;
+mod feature_level;
 mod founder;
 mod gauges;
 mod node;

@@ -50,6 +50,8 @@ pub(crate) struct Status {
     pub(crate) ack_p99_milliseconds: Option<f64>,
     /// Conversations whose home this node is and which are loaded.
     pub(crate) homes: u64,
+    /// The formats that the cluster and this node use.
+    pub(crate) feature_level: FeatureLevels,
     /// Where it listens.
     pub(crate) addresses: Addresses,
     /// The other nodes as this one sees them.
@@ -83,6 +85,14 @@ pub(crate) struct Cause {
     pub(crate) observed: String,
     /// Keeps clients away.
     pub(crate) blocks_readiness: bool,
+}
+
+/// The cluster's feature level and this node's limits on it.
+#[derive(Debug, Clone, Serialize, PartialEq)]
+pub(crate) struct FeatureLevels {
+    pub(crate) active: u32,
+    pub(crate) supported: u32,
+    pub(crate) hold: Option<u32>,
 }
 
 /// Listening sockets.
@@ -299,6 +309,7 @@ impl Status {
             messages_per_second: recent.per_second,
             ack_p99_milliseconds: recent.p99_milliseconds,
             homes: node.engine.figures.homes.load(Ordering::Relaxed),
+            feature_level: feature_levels(node),
             addresses: Addresses {
                 client: node.addresses.client.to_string(),
                 admin: node.addresses.admin.to_string(),
@@ -325,6 +336,15 @@ impl Status {
             drain: drain_status(node),
             repartition: running(node),
         }
+    }
+}
+
+fn feature_levels(node: &Node) -> FeatureLevels {
+    let support = crate::feature_level::support(&node.config);
+    FeatureLevels {
+        active: node.databases.store().features().level().into(),
+        supported: support.supported.into(),
+        hold: support.hold.map(u32::from),
     }
 }
 

@@ -26,6 +26,7 @@ mod storage;
 mod telemetry;
 pub mod text;
 mod trust;
+mod upgrade;
 mod users;
 mod webhooks;
 
@@ -49,6 +50,7 @@ pub use sessions::{Cursors, Sessions};
 pub use storage::Storage;
 pub use telemetry::Telemetry;
 pub use trust::Trust;
+pub use upgrade::Upgrade;
 pub use users::{UserDatabase, Users};
 pub use webhooks::{WebhookEvent, Webhooks, shown_address};
 
@@ -81,6 +83,8 @@ pub struct NodeConfig {
     pub webhooks: Webhooks,
     /// Graceful shutdown.
     pub drain: Drain,
+    /// Rolling upgrades.
+    pub upgrade: Upgrade,
     /// Rate limits and resource limits.
     pub limits: Limits,
     /// Logs, metrics and traces.
@@ -104,6 +108,7 @@ impl NodeConfig {
         self.admin.validate()?;
         self.webhooks.validate()?;
         self.drain.validate()?;
+        self.upgrade.validate()?;
         self.limits.validate()?;
         self.telemetry.validate()
     }

@@ -48,6 +48,16 @@ pub(super) struct Sockets {
     pub(super) gossip: UdpSocket,
 }
 
+impl Sockets {
+    fn addresses(&self, peer: SocketAddr) -> Addresses {
+        Addresses {
+            client: self.client,
+            admin: self.admin,
+            peer,
+        }
+    }
+}
+
 /// Certificates and keys, which follow their files from now on.
 async fn begin_trust(
     config: &NodeConfig,
@@ -73,20 +83,19 @@ pub(super) async fn build(
     let name = NodeName::new(&config.node.name).context("node.name")?;
     let (trust, ring, keys) = begin_trust(&config, &name, &board, (tls, supervisor)).await;
     let advertise = advertised(&config, sockets.peer_address).await;
-    let handshaker = Handshaker::new(&config.node.cluster_id, name.clone(), Arc::clone(&ring));
-    let (membership, events) = membership::start(gossip(&config, &name, advertise, sockets.gossip, ring));
+    let password_tags = keys.password_tags().clone();
+    let databases = databases(&config, keys, &board)?;
+    let addresses = sockets.addresses(advertise);
+    let gossip = gossip(&config, &name, advertise, sockets.gossip, ring, databases.store());
+    let handshaker = handshaker(&config, &gossip);
+    let (membership, events) = membership::start(gossip);
     let members = own_generation(&handshaker, membership.members(), &name);
     let links = Links::new(trust.clone(), handshaker.clone(), members.clone());
     let control = open_control(&config, &name, &links, &membership).await?;
-    let password_tags = keys.password_tags().clone();
     let (engine, inputs) = engine::channel(engine_shards(&config));
     let (streams, stream_inputs) = streams::channel(links.clone(), &config.limits);
     let runtime = Arc::new(Runtime::from(Handles {
-        addresses: Addresses {
-            client: sockets.client,
-            admin: sockets.admin,
-            peer: advertise,
-        },
+        addresses,
         ids: id_scheme(&config),
         session_cursors: cursor_sets(&config.sessions),
         metrics: Arc::default(),
@@ -94,8 +103,8 @@ pub(super) async fn build(
         sessions: Arc::new(SessionTable::default()),
         view: ArcSwap::from_pointee(View::new(Vec::new())),
         takes_logins: AtomicBool::new(false),
-        peers: Arc::new(Peers::new(links, engine.clone(), &config.limits)),
-        databases: databases(&config, keys, &board)?,
+        peers: Arc::new(Peers::new(links.clone(), engine.clone(), &config.limits)),
+        databases,
         name,
         config,
         board,
@@ -133,6 +142,7 @@ pub(super) async fn build(
         drain_inputs,
         map: node.databases.map(),
         handshaker,
+        links,
         events,
         peer: sockets.peer,
     };
@@ -165,12 +175,18 @@ fn store(config: &NodeConfig, keys: StorageKeys) -> Store {
     )
 }
 
+fn handshaker(config: &NodeConfig, gossip: &Gossip) -> Handshaker {
+    Handshaker::new(&gossip.cluster_id, gossip.name.clone(), Arc::clone(&gossip.keys))
+        .with_features(gossip.features.clone(), config.upgrade.hold_feature_level)
+}
+
 fn gossip(
     config: &NodeConfig,
     name: &NodeName,
     advertise: SocketAddr,
     socket: UdpSocket,
     keys: Arc<ArcSwap<KeyRing>>,
+    store: &Store,
 ) -> Gossip {
     Gossip {
         cluster_id: config.node.cluster_id.clone(),
@@ -182,6 +198,7 @@ fn gossip(
         seeds: config.membership.seeds.clone(),
         resolver: Arc::new(SystemResolver),
         settings: membership::Settings::from_config(&config.membership),
+        features: store.features().clone(),
     }
 }
 

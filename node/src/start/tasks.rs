@@ -1,6 +1,7 @@
 //! The tasks of a node, under its supervisor.
 
 use crate::drain;
+use crate::feature_level::{self, LevelCoordinator};
 use crate::node::Node;
 use crate::peer_services::{self, Services};
 use crate::repartition::{self, Driver};
@@ -8,7 +9,7 @@ use crate::{gauges, node_control, watchers};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::command_line::UNEXPECTED;
-use tim_cluster::links::{Handshaker, PeerServer};
+use tim_cluster::links::{Handshaker, Links, PeerServer};
 use tim_cluster::membership;
 use tim_core::map::PartitionMap;
 use tim_node_runtime::supervisor::Supervisor;
@@ -28,6 +29,7 @@ pub(super) struct Running {
     pub(super) drain_inputs: drain::DrainInputs,
     pub(super) map: Arc<PartitionMap>,
     pub(super) handshaker: Handshaker,
+    pub(super) links: Links,
     pub(super) events: tokio::sync::mpsc::Receiver<membership::MembershipEvent>,
     pub(super) peer: TcpListener,
 }
@@ -74,12 +76,7 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
     supervisor.run("environment", watchers::environment(Arc::clone(node)));
     supervisor.run("tokens", watchers::sweep(Arc::clone(node)));
     run_service_tasks(node, running.coming_inputs, supervisor);
-    let driver = Driver {
-        control: node.control.clone(),
-        databases: Arc::clone(&node.databases),
-        figures: node.repartition.clone(),
-    };
-    supervisor.run("repartition", repartition::drive(driver));
+    run_leader_tasks(node, running.links, supervisor);
     let events = watchers::membership_events(Arc::clone(node), running.handshaker.clone(), running.events);
     supervisor.run("membership", events);
     let server = PeerServer {
@@ -104,6 +101,25 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
         }
     });
     gauges::register(node);
+}
+
+/// Starts the tasks that act only while this node leads the control group.
+fn run_leader_tasks(node: &Node, links: Links, supervisor: &mut Supervisor) {
+    let driver = Driver {
+        control: node.control.clone(),
+        databases: Arc::clone(&node.databases),
+        figures: node.repartition.clone(),
+    };
+    supervisor.run("repartition", repartition::drive(driver));
+    let coordinator = LevelCoordinator {
+        name: node.name.clone(),
+        support: feature_level::support(&node.config),
+        databases: Arc::clone(&node.databases),
+        links,
+        members: node.members.clone(),
+        control: node.control.status(),
+    };
+    supervisor.run("feature level", coordinator.run());
 }
 
 fn run_service_tasks(node: &Arc<Node>, inputs: comings::Inputs, supervisor: &mut Supervisor) {

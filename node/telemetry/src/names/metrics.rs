@@ -443,6 +443,36 @@ pub static DATABASE_REACHABLE: Metric = Metric {
     stability: Stability::Development,
 };
 
+/// `tim.feature.level`
+pub static FEATURE_LEVEL: Metric = Metric {
+    name: "tim.feature.level",
+    unit: "{level}",
+    kind: MetricKind::Gauge,
+    description: "the cluster's active feature level, as known to this node",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
+/// `tim.feature.level.supported`
+pub static FEATURE_LEVEL_SUPPORTED: Metric = Metric {
+    name: "tim.feature.level.supported",
+    unit: "{level}",
+    kind: MetricKind::Gauge,
+    description: "highest feature level that this node can read",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
+/// `tim.storage.entry.skipped`
+pub static STORAGE_ENTRY_SKIPPED: Metric = Metric {
+    name: "tim.storage.entry.skipped",
+    unit: "{entry}",
+    kind: MetricKind::Counter,
+    description: "reads that skipped a stored entry because a newer version wrote it",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
 /// `tim.drain.session.remaining`
 pub static DRAIN_SESSION_REMAINING: Metric = Metric {
     name: "tim.drain.session.remaining",
@@ -619,6 +649,9 @@ pub static METRICS: &[&Metric] = &[
     &STORAGE_COMMIT_DURATION,
     &STORAGE_COMMIT_BATCH_SIZE,
     &DATABASE_REACHABLE,
+    &FEATURE_LEVEL,
+    &FEATURE_LEVEL_SUPPORTED,
+    &STORAGE_ENTRY_SKIPPED,
     &DRAIN_SESSION_REMAINING,
     &REPARTITION_ROWS_COPIED,
     &REPARTITION_LAG,

@@ -1,0 +1,134 @@
+//! Raises the cluster's feature level while this node leads the control group. [`Upgrade`] makes the decisions.
+
+use futures::future::join_all;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_cluster::control::ControlStatus;
+use tim_cluster::links::{CALL_TIMEOUT, Links};
+use tim_cluster::membership::Members;
+use tim_config::NodeConfig;
+use tim_core::feature::FeatureLevel;
+use tim_core::feature::upgrade::{Support, Upgrade};
+use tim_core::id::NodeName;
+use tim_node_runtime::clock;
+use tim_node_runtime::databases::Databases;
+use tim_store::StoreError;
+use tokio::sync::watch;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Returns the levels that this node agrees to.
+pub(crate) fn support(config: &NodeConfig) -> Support {
+    Support::reported(FeatureLevel::SUPPORTED, config.upgrade.hold_feature_level)
+}
+
+/// The handles that the task uses.
+pub(crate) struct LevelCoordinator {
+    pub(crate) name: NodeName,
+    pub(crate) support: Support,
+    pub(crate) databases: Arc<Databases>,
+    pub(crate) links: Links,
+    pub(crate) members: watch::Receiver<Arc<Members>>,
+    pub(crate) control: watch::Receiver<Arc<ControlStatus>>,
+}
+
+impl LevelCoordinator {
+    /// Runs until the process ends.
+    pub(crate) async fn run(self) {
+        let mut upgrade = Upgrade::default();
+        let mut logged = String::new();
+        let mut hold = self.support.hold;
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let active = self.databases.store().features().level();
+            if hold.take_if(|hold| *hold < active).is_some() {
+                tracing::warn!(
+                    "upgrade.hold_feature_level is below the active level {active}, which cannot be lowered"
+                );
+            }
+            if !self.control.borrow().is_leader {
+                upgrade = Upgrade::default();
+                continue;
+            }
+            let nodes = self.poll(active).await;
+            let obstacles = obstacles(&nodes, active);
+            if active < FeatureLevel::SUPPORTED && !obstacles.is_empty() && obstacles != logged {
+                tracing::info!("feature level stays at {active}: {obstacles}");
+            }
+            logged = obstacles;
+            let nodes: Vec<_> = nodes.into_iter().map(|(_, support)| support).collect();
+            if let Err(error) = Box::pin(self.apply(&mut upgrade, active, &nodes)).await {
+                // The database's own probe reports an outage.
+                tracing::debug!(%error, "cannot record the feature level yet");
+            }
+        }
+    }
+
+    /// Queries every gossip member and every member of the control group, unless this node alone rules out a raise.
+    async fn poll(&self, active: FeatureLevel) -> Vec<(NodeName, Option<Support>)> {
+        if self.support.limit() <= active {
+            return vec![(self.name.clone(), Some(self.support))];
+        }
+        let (members, control) = (self.members.borrow().clone(), self.control.borrow().clone());
+        let names = members
+            .nodes()
+            .keys()
+            .chain(&control.voters)
+            .chain(&control.learners);
+        let queries = names.collect::<BTreeSet<_>>().into_iter().map(|name| async {
+            let support = if *name == self.name {
+                // A node that has dropped out of gossip would miss a starting one.
+                members.get(name).map(|_| self.support)
+            } else {
+                let query = async { self.links.link(name).await.ok()?.feature_support().await };
+                tokio::time::timeout(CALL_TIMEOUT, query).await.ok().flatten()
+            };
+            (name.clone(), support)
+        });
+        join_all(queries).await
+    }
+
+    async fn apply(
+        &self,
+        upgrade: &mut Upgrade,
+        active: FeatureLevel,
+        nodes: &[Option<Support>],
+    ) -> Result<(), StoreError> {
+        let store = self.databases.store();
+        let databases: Vec<_> = self
+            .databases
+            .declared()
+            .iter()
+            .map(|name| store.database(name).ok())
+            .collect();
+        let stored: Vec<_> = databases
+            .iter()
+            .map(|database| database.as_ref()?.stored_level())
+            .collect();
+        let wanted = upgrade.decide(clock::now(), active, nodes, &stored);
+        for (database, stored) in databases.iter().zip(stored) {
+            let (Some(database), Some(stored)) = (database, stored.filter(|stored| *stored != wanted)) else {
+                continue;
+            };
+            if !database.replace_level(stored, wanted).await? {
+                // Another leader has written since, so the decision is outdated.
+                break;
+            }
+            let (active, required) = (wanted.active.0, wanted.required.0);
+            tracing::info!(database = %database.name(), active, required, "feature level recorded");
+        }
+        Ok(())
+    }
+}
+
+/// Describes the nodes that keep the level at `active`.
+fn obstacles(nodes: &[(NodeName, Option<Support>)], active: FeatureLevel) -> String {
+    let reasons = nodes.iter().filter_map(|(name, support)| match support {
+        None => Some(format!("{name} is unreachable")),
+        Some(support) if support.supported <= active => Some(format!("{name} runs an older version")),
+        Some(support) if support.limit() <= active => Some(format!("{name} holds it")),
+        Some(_) => None,
+    });
+    reasons.collect::<Vec<_>>().join(", ")
+}
