@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Sets up and runs the tests, then prints step times and one line of counts.
 #   e2e/test-all.sh              lints and tests, with real databases, a real browser and a real Kubernetes
-#   e2e/test-all.sh --full       also the whole matrix, MySQL, API docs, long simulations, fuzzing and release builds
-#   e2e/test-all.sh TIER...      only these: install style tests kubernetes mysql docs simulation fuzz release
+#   e2e/test-all.sh --full       also the whole matrix, MySQL, a rolling upgrade, API docs, long simulations, fuzzing and release builds
+#   e2e/test-all.sh TIER...      only these: install style tests kubernetes mysql upgrade docs simulation fuzz release
 #
 # A tier that cannot run fails. Outside CI, TIM_TEST_SKIP="kubernetes" skips one.
 # Builds are kept in $CARGO_TARGET_DIR (default ~/.cache/timcluster/target).
@@ -92,7 +92,7 @@ install_tier() {
 }
 
 tests_tier() {
-    local filter='not (binary(=conformance) | binary(=suite) | binary(=kubernetes) | test(=write_files))'
+    local filter='not (binary(=conformance) | binary(=suite) | binary(=kubernetes) | test(=write_files) | test(full_rolling_upgrade))'
     local full_only=(
         'test(/(^|::)full_/)'
         # Variants of scenarios that also run on three nodes or on PostgreSQL.
@@ -122,7 +122,7 @@ kubernetes_tier() {
 readonly CLIPPY=(cargo clippy --quiet "${WORKSPACE[@]}" --all-targets -- -D warnings)
 style_tier() {
     step "format" cargo fmt --all --check
-    step "shellcheck" shellcheck e2e/{test-all.sh,build-programs,failures,install-*,release/*,kubernetes/run} e2e/cluster/provisioner node/fuzz/run
+    step "shellcheck" shellcheck e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run} e2e/cluster/provisioner node/fuzz/run
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
     step "TypeScript types" e2e/browser/node_modules/.bin/tsc --project e2e/browser
     step "ruff" ruff check --no-cache e2e/benchmark.py
@@ -133,6 +133,13 @@ style_tier() {
 mysql_tier() {
     step "install MySQL" e2e/install-tools mysqld-8.4 mysql-8.4 &&
         TIM_TEST_MYSQL=1 step "store on MySQL 8.4" shared_servers node/store suite --test-threads=4 mariadb
+}
+
+# TIM_TEST_RELEASED_NODE may name a prebuilt binary of the last release.
+upgrade_tier() {
+    [ -n "${TIM_TEST_RELEASED_NODE:-}" ] || step "build the released node" e2e/build-released-node || return
+    TIM_TEST_RELEASED_NODE=${TIM_TEST_RELEASED_NODE:-$(e2e/build-released-node)} \
+        step "rolling upgrade" nextest --run-ignored all --filterset 'test(full_rolling_upgrade)'
 }
 
 docs_tier() {
@@ -150,7 +157,7 @@ release_tier() {
 }
 
 readonly DEFAULT_TIERS=(install tests kubernetes style)
-readonly ALL_TIERS=("${DEFAULT_TIERS[@]}" mysql docs simulation fuzz release)
+readonly ALL_TIERS=("${DEFAULT_TIERS[@]}" mysql upgrade docs simulation fuzz release)
 tiers=() implied=("${DEFAULT_TIERS[@]}")
 for argument; do
     case $argument in
@@ -170,7 +177,7 @@ for tier in "${tiers[@]}"; do runs "$tier" || skipped+=("$tier"); done
 run_tiers() {
     local tier
     if runs install; then install_tier || return; fi
-    if runs tests || runs kubernetes || runs mysql; then
+    if runs tests || runs kubernetes || runs mysql || runs upgrade; then
         step "build" build || return
         # Tests mostly wait, so these two use the idle CPU time. Their own steps wait for them and report the result.
         if runs kubernetes; then nice -n 19 e2e/cluster/cluster build >/dev/null 2>&1 & fi

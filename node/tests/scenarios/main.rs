@@ -89,6 +89,7 @@ mod operation {
     mod shards;
     mod telemetry;
     mod three_nodes;
+    mod upgrades;
 }
 
 mod browser;

@@ -219,7 +219,8 @@ impl Cluster {
         self.spawn_as(index, command);
     }
 
-    fn spawn_as(&mut self, index: usize, mut command: Command) {
+    /// Starts one node with a command of the caller's.
+    pub fn spawn_as(&mut self, index: usize, mut command: Command) {
         self.write_config(index);
         let node = &mut self.nodes[index];
         let log = std::fs::File::create(node.directory.join("log")).unwrap();

@@ -1,0 +1,252 @@
+//! Feature levels, entries from newer versions, and rolling upgrades from the last release.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
+
+use crate::support::database::{Kind, Server};
+use crate::support::load::Pair;
+use crate::support::{Cluster, PATIENCE, http, replace_file};
+use serde_json::Value;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use tim_core::feature::FeatureLevel;
+use tim_wire::{TimMessage, TimReq};
+
+const NEWEST: u8 = FeatureLevel::SUPPORTED.0;
+
+/// How a node is started.
+#[derive(Clone, Copy)]
+enum Build {
+    Released,
+    Current,
+    /// The current build, holding level 1.
+    Holding,
+}
+
+fn spawn(cluster: &mut Cluster, index: usize, build: Build) {
+    let mut command = Command::new(match build {
+        Build::Released => std::env::var("TIM_TEST_RELEASED_NODE").expect("run `e2e/test-all.sh upgrade`"),
+        Build::Current | Build::Holding => env!("CARGO_BIN_EXE_tim-node").to_owned(),
+    });
+    if matches!(build, Build::Holding) {
+        command.env("TIM_UPGRADE__HOLD_FEATURE_LEVEL", "1");
+    }
+    command
+        .args(["run", "--config"])
+        .arg(cluster.nodes[index].directory.join("node.toml"));
+    cluster.spawn_as(index, command);
+}
+
+async fn start(cluster: &mut Cluster, builds: &[Build]) {
+    for (index, build) in builds.iter().enumerate() {
+        spawn(cluster, index, *build);
+    }
+    for index in 0..builds.len() {
+        cluster.ready(index).await;
+    }
+    cluster.see_each_other(builds.len()).await;
+}
+
+async fn replace(cluster: &mut Cluster, index: usize, build: Build) {
+    cluster.terminate(index).await;
+    spawn(cluster, index, build);
+    cluster.ready(index).await;
+    cluster.see_each_other(cluster.nodes.len()).await;
+}
+
+async fn until_status(cluster: &Cluster, index: usize, what: &str, fits: impl Fn(&Value) -> bool) {
+    let fits = |_, body: &str| fits(&serde_json::from_str(body).unwrap_or_default());
+    cluster.until(index, "/status", what, fits).await;
+}
+
+async fn until_level(cluster: &Cluster, index: usize, level: u8) {
+    until_status(cluster, index, "at the feature level", |status| {
+        status["featureLevel"]["active"] == level
+    })
+    .await;
+}
+
+async fn until_logged(cluster: &Cluster, text: &str) {
+    let deadline = Instant::now() + PATIENCE;
+    while !(0..cluster.nodes.len()).any(|index| cluster.log(index).contains(text)) {
+        assert!(Instant::now() < deadline, "no node logged: {text}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+async fn until_metric(cluster: &Cluster, line: &str) {
+    cluster
+        .until(0, "/metrics", line, |_, body| body.contains(line))
+        .await;
+}
+
+fn texts(messages: Vec<TimMessage>) -> Vec<String> {
+    messages
+        .into_iter()
+        .filter_map(|message| message.data_string)
+        .collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn level_rises_once_no_node_holds_it_and_outlives_the_raft_state() {
+    let mut cluster = Cluster::prepare(2, &["d0", "d1"]);
+    // The first node founds the control group, so the hold has to reach it from its peer.
+    start(&mut cluster, &[Build::Holding]).await;
+    until_status(&cluster, 0, "leader", |status| {
+        status["control"]["isLeader"] == true
+    })
+    .await;
+    spawn(&mut cluster, 1, Build::Holding);
+    until_status(&cluster, 0, "followed", |status| {
+        status["control"]["learners"][0] == "chat-1"
+    })
+    .await;
+    cluster.kill(0);
+    spawn(&mut cluster, 0, Build::Current);
+    until_logged(&cluster, "feature level stays at 1: chat-1 holds it").await;
+    until_metric(&cluster, "tim_feature_level 1\n").await;
+    assert_eq!(cluster.status(1).await["featureLevel"]["hold"], 1);
+
+    replace(&mut cluster, 1, Build::Current).await;
+    until_level(&cluster, 1, NEWEST).await;
+    until_metric(&cluster, &format!("tim_feature_level {NEWEST}\n")).await;
+
+    for index in 0..2 {
+        cluster.kill(index);
+        std::fs::remove_dir_all(cluster.nodes[index].directory.join("state")).unwrap();
+    }
+    start(&mut cluster, &[Build::Holding]).await;
+    assert_eq!(cluster.status(0).await["featureLevel"]["active"], NEWEST);
+    until_logged(&cluster, "cannot be lowered").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn entries_from_a_newer_version_do_not_stall_a_conversation() {
+    let server = Server::start(Kind::Postgres).unwrap();
+    let database = server.create_database().unwrap();
+    let mut cluster = Cluster::prepare(1, &["d0"]).steady();
+    replace_file(&cluster.directory.path().join("dsn/d0"), &server.dsn(&database));
+    cluster.run_all().await;
+    let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
+    let mut alice = cluster.login(0, "alice").await;
+    let mut places = Vec::new();
+    for text in ["before", "unknown kind", "between", "unknown version"] {
+        alice.say(&bob_id, text).await;
+        places.push(alice.message().await.mid.unwrap());
+    }
+    alice.close().await;
+    for (change, seq) in [
+        ("kind = 999", places[1]),
+        ("sealed = set_byte(sealed, 0, 200)", places[3]),
+    ] {
+        let update = format!("UPDATE tim_message SET {change} WHERE seq = {seq}");
+        server.sql_in(&database, &update).unwrap();
+    }
+
+    let mut bob = cluster.login(0, "bob").await;
+    assert_eq!(texts(bob.offline().await), ["before", "between"]);
+    // The cursor passes the last entry although Bob has nothing to confirm for it.
+    let deadline = Instant::now() + PATIENCE;
+    let passed = format!("SELECT COUNT(*) FROM tim_member WHERE position < {}", places[3]);
+    while server.sql_in(&database, &passed).unwrap() != "0" {
+        assert!(Instant::now() < deadline, "a cursor is stuck");
+        bob.ping().await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    let mut alice = cluster.login(0, "alice").await;
+    alice.say(&bob_id, "live").await;
+    assert_eq!(bob.message().await.data_string.as_deref(), Some("live"));
+    let request = TimReq {
+        rtype: Some(1),
+        node: Some(alice_id),
+        req_int: Some(0),
+        req_int2: Some(3),
+        ..TimReq::default()
+    };
+    assert_eq!(texts(bob.pull(&request).await), ["live", "between", "before"]);
+    assert!(cluster.log(0).contains("TIM-S120"));
+    let (_, metrics) = http::get(cluster.nodes[0].admin_port, "/metrics").await.unwrap();
+    let skipped = metrics
+        .lines()
+        .find_map(|line| line.strip_prefix("tim_storage_entry_skipped_total "));
+    assert!(skipped.unwrap().parse::<u64>().unwrap() >= 3);
+}
+
+async fn chat_goes_on(pairs: &[Pair]) {
+    for pair in pairs {
+        pair.more(30).await;
+    }
+}
+
+async fn roll(cluster: &mut Cluster, pairs: &[Pair], nodes: &[usize], build: Build) {
+    for index in nodes {
+        replace(cluster, *index, build).await;
+        chat_goes_on(pairs).await;
+    }
+}
+
+/// Chats for longer than a raise takes, and checks that the given nodes are still at level 1.
+async fn level_stays(cluster: &Cluster, pairs: &[Pair], nodes: &[usize]) {
+    let end = Instant::now() + 2 * Duration::from_millis(tim_core::feature::upgrade::SETTLE_MS);
+    while Instant::now() < end {
+        chat_goes_on(pairs).await;
+    }
+    for index in nodes {
+        assert_eq!(cluster.status(*index).await["featureLevel"]["active"], 1);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_rolling_upgrade_from_the_release_under_load() {
+    let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
+    start(&mut cluster, &[Build::Released; 3]).await;
+    until_status(&cluster, 0, "three voters", |status| {
+        status["control"]["voters"][2].is_string()
+    })
+    .await;
+    let mut pairs = Vec::new();
+    for number in 0..6 {
+        pairs.push(Pair::begin(&cluster, number, Duration::from_millis(50)).await);
+    }
+    chat_goes_on(&pairs).await;
+
+    // A held upgrade can be rolled back.
+    roll(&mut cluster, &pairs, &[0, 1, 2], Build::Holding).await;
+    level_stays(&cluster, &pairs, &[0, 1, 2]).await;
+    roll(&mut cluster, &pairs, &[0, 1, 2], Build::Released).await;
+
+    // One released node keeps the level down, whether it runs or not.
+    roll(&mut cluster, &pairs, &[0, 1], Build::Current).await;
+    if cluster.status(2).await["control"]["isLeader"] == true {
+        // A node hands its leadership over when it stops, and only a current leader could raise the level.
+        roll(&mut cluster, &pairs, &[2], Build::Released).await;
+    }
+    until_logged(&cluster, "chat-2 runs an older version").await;
+    level_stays(&cluster, &pairs, &[0, 1]).await;
+    cluster.kill(2);
+    level_stays(&cluster, &pairs, &[0, 1]).await;
+
+    spawn(&mut cluster, 2, Build::Current);
+    for index in 0..3 {
+        until_level(&cluster, index, NEWEST).await;
+    }
+    chat_goes_on(&pairs).await;
+
+    // The released node knows the partition map from its Raft state, so only its peers keep it out of the view.
+    cluster.terminate(2).await;
+    cluster.see_each_other(2).await;
+    spawn(&mut cluster, 2, Build::Released);
+    let refused = |code, body: &str| code == 503 && body.contains("TIM-S106");
+    cluster.until(2, "/readyz", "refused", refused).await;
+    until_logged(&cluster, "TIM-N105: ignoring a node").await;
+    chat_goes_on(&pairs).await;
+    for index in 0..2 {
+        let status = cluster.status(index).await;
+        assert_eq!(status["view"]["members"].as_array().unwrap().len(), 2, "{status}");
+    }
+
+    roll(&mut cluster, &pairs, &[2], Build::Current).await;
+    for pair in pairs {
+        pair.check().await;
+    }
+}
