@@ -10,6 +10,7 @@ mod progress;
 
 use std::time::{Duration, Instant};
 
+use tim_core::feature::FeatureLevel;
 use tracing::Instrument as _;
 
 use crate::error::StoreError;
@@ -30,6 +31,8 @@ pub struct Step {
     pub name: &'static str,
     /// The table to change. A backfill needs one that is described in `schema.rs`.
     pub table: &'static str,
+    /// The step waits until this level is active. For a backfill, it is the level from which all nodes write the value themselves.
+    pub level: FeatureLevel,
     /// The change.
     pub change: Change,
 }
@@ -149,7 +152,10 @@ impl Database {
 impl Runner<'_> {
     async fn run(&self) -> Result<(), StoreError> {
         let (database, migration) = (self.database.name(), self.step.name);
-        tracing::info!(%database, migration, "online migration pending");
+        tracing::info!(%database, migration, level = self.step.level.0, "online migration pending");
+        while self.database.features().level() < self.step.level {
+            tokio::time::sleep(self.pace.poll()).await;
+        }
         let (started, mut logged) = (Instant::now(), Instant::now());
         let mut batches = backfill::Batches::new(self.pace);
         self.register().await?;

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use tim_core::feature::FeatureLevel;
 use tim_store::migration::online::{Change, Event, Pace, Step};
 use tim_store::{Database, Limits};
 use tokio::sync::Notify;
@@ -41,6 +42,7 @@ const ADD_COLUMN: &str = "ALTER TABLE tim_message ADD COLUMN visits BIGINT NOT N
 const BACKFILL: Step = Step {
     name: "count_visits",
     table: "tim_message",
+    level: FeatureLevel::BASE,
     change: Change::Backfill {
         set: "visits = visits + 1",
         condition: "timestamp_ns >= 0",
@@ -50,6 +52,7 @@ const BACKFILL: Step = Step {
 const INDEX: Step = Step {
     name: "index_times",
     table: "tim_message",
+    level: FeatureLevel::BASE,
     change: Change::Index {
         name: "tim_message_time",
         columns: "timestamp_ns, kind",
@@ -305,6 +308,23 @@ async fn index_build_outlasts_the_pools_statement_and_lock_timeouts() {
         Box::pin(unblock)
     );
     result.unwrap();
+    assert!(fresh.has_valid_index().await);
+}
+
+#[tokio::test]
+async fn step_waits_for_its_feature_level() {
+    let fresh = Fresh::new(Engine::Sqlite).await;
+    let (store, database) = fresh.raw_node();
+    database.prepare().await.unwrap();
+    let steps = [Step {
+        level: FeatureLevel(2),
+        ..INDEX
+    }];
+    let mut migration = Box::pin(database.migrate_online(&steps, PACE, &|_| ()));
+    assert!(tokio::time::timeout(PACE.lease, &mut migration).await.is_err());
+    assert!(!fresh.has_table("tim_online_migration").await);
+    store.features().raise(FeatureLevel(2));
+    migration.await.unwrap();
     assert!(fresh.has_valid_index().await);
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Mutex;
 
+use tim_core::feature::FeatureLevel;
 use tim_core::id::Term;
 use tim_core::repartition::{Done, Step, StepError};
 use tim_store::migration::online::{self, Change, Event};
@@ -113,6 +114,7 @@ async fn unknown_schema_is_refused_at_every_stage_and_unrelated_tables_are_not(e
 const BACKFILL: [online::Step; 1] = [online::Step {
     name: "clear_timestamps",
     table: "tim_message",
+    level: FeatureLevel::BASE,
     change: Change::Backfill {
         set: "timestamp_ns = 0",
         condition: "timestamp_ns > 0",
