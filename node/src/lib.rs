@@ -11,6 +11,7 @@ mod drain_request;
 mod feature_level;
 mod founder;
 mod gauges;
+mod migrations;
 mod node;
 mod node_control;
 mod peer_services;

@@ -80,7 +80,12 @@ fn why_not_further(progress: &Progress, limits: &Config, told: Option<String>) -
         (Phase::Undoing(_) | Phase::Ended(_), Some(reason)) if differs => {
             Some(Report::new(&causes::VERIFY_MISMATCH, reason))
         }
-        (_, Some(reason)) => Some(Report::new(&causes::STEP_REFUSED, reason)),
+        (_, Some(reason)) => {
+            // A failure that has its own remedy starts with its code.
+            let coded = reason.split_once(' ');
+            let coded = coded.and_then(|(code, rest)| Some(Report::new(tim_catalogue::find(code)?, rest)));
+            Some(coded.unwrap_or_else(|| Report::new(&causes::STEP_REFUSED, reason)))
+        }
         (Phase::CatchingUp, None) if progress.cutovers > 0 => {
             let limit = limits.max_pause_ms;
             let observed = format!("the last cutover would have paused writes for more than {limit} ms");

@@ -10,7 +10,7 @@ use tim_core::repartition::{Coordinator, Done, Effect, Event, OperationId, Plan,
 use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
 use tim_store::StoreError;
-use tim_store::repartition::step_result;
+use tim_store::repartition::{failure_reason, step_result};
 use tokio::sync::{mpsc, watch};
 
 /// Longest sleep of a coordinator; everything that happens wakes it.
@@ -207,7 +207,7 @@ impl Driver {
             );
         }
         self.figures.update(&plan.operation, |running| {
-            running.waits_for = result.as_ref().err().map(ToString::to_string);
+            running.waits_for = result.as_ref().err().map(failure_reason);
             match (step, &result) {
                 (Step::DrainChanges, Ok(Done::Drained { left })) => running.changes_pending = *left,
                 (Step::Close { .. }, _) => running.closed = Some(begun),

@@ -4,6 +4,7 @@
 //! (`Store::run_step`); progress is kept by the control group, so that whoever leads next goes on.
 
 mod driver;
+mod preflight;
 mod requests;
 
 pub(crate) use driver::{Driver, drive};

@@ -1,5 +1,6 @@
 //! What an operator may ask: begin a repartition, cancel it. Any node takes the request and passes it to the leader.
 
+use super::preflight;
 use crate::node::Node;
 use std::time::Duration;
 use tim_catalogue::{Report, node as node_causes, repartition as causes};
@@ -57,6 +58,9 @@ pub(crate) async fn start(node: &Node, request: Request) -> Result<(), Report> {
             Err(Refusal::NotYet(_)) => tokio::time::sleep(START_LOOK).await,
         }
     };
+    let mut peers: Vec<_> = node.members.borrow().nodes().keys().cloned().collect();
+    peers.retain(|peer| *peer != node.name);
+    preflight::check(node.databases.store(), node.peers.links(), &peers, &plan).await?;
     let options = StartOptions {
         max_pause_ms: request.max_pause_ms,
         started_ms: clock::wall_ms(),

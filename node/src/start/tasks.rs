@@ -5,7 +5,7 @@ use crate::feature_level::{self, LevelCoordinator};
 use crate::node::Node;
 use crate::peer_services::{self, Services};
 use crate::repartition::{self, Driver};
-use crate::{gauges, node_control, watchers};
+use crate::{gauges, migrations, node_control, watchers};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::command_line::UNEXPECTED;
@@ -76,6 +76,7 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
     supervisor.run("environment", watchers::environment(Arc::clone(node)));
     supervisor.run("tokens", watchers::sweep(Arc::clone(node)));
     run_service_tasks(node, running.coming_inputs, supervisor);
+    supervisor.run("migrations", migrations::run(Arc::clone(&node.runtime)));
     run_leader_tasks(node, running.links, supervisor);
     let events = watchers::membership_events(Arc::clone(node), running.handshaker.clone(), running.events);
     supervisor.run("membership", events);

@@ -93,6 +93,11 @@ impl Peers {
         }
     }
 
+    /// The connections to the other nodes.
+    pub fn links(&self) -> &Links {
+        &self.links
+    }
+
     /// Sends without waiting. What cannot be sent is reported to the machine it came from, or dropped where the
     /// machines repeat by themselves.
     pub fn send(&self, to: &NodeName, message: ToPeer) {

@@ -413,6 +413,26 @@ pub static RETENTION_ENDED: Metric = Metric {
     stability: Stability::Development,
 };
 
+/// `tim.migration.pending`
+pub static MIGRATION_PENDING: Metric = Metric {
+    name: "tim.migration.pending",
+    unit: "{step}",
+    kind: MetricKind::Gauge,
+    description: "online schema migrations (index builds and backfills) that are not complete",
+    attributes: &[&DATABASE_NAME],
+    stability: Stability::Development,
+};
+
+/// `tim.migration.rows`
+pub static MIGRATION_ROWS: Metric = Metric {
+    name: "tim.migration.rows",
+    unit: "{row}",
+    kind: MetricKind::Counter,
+    description: "rows updated by the backfills that this node ran",
+    attributes: &[&DATABASE_NAME],
+    stability: Stability::Development,
+};
+
 /// `tim.storage.commit.duration`
 pub static STORAGE_COMMIT_DURATION: Metric = Metric {
     name: "tim.storage.commit.duration",
@@ -646,6 +666,8 @@ pub static METRICS: &[&Metric] = &[
     &PARTITION_FENCE_REFUSED,
     &RETENTION_REMOVED,
     &RETENTION_ENDED,
+    &MIGRATION_PENDING,
+    &MIGRATION_ROWS,
     &STORAGE_COMMIT_DURATION,
     &STORAGE_COMMIT_BATCH_SIZE,
     &DATABASE_REACHABLE,

@@ -2,8 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
+use crate::support::database::{Kind, Server};
 use crate::support::load::Pair;
-use crate::support::{Cluster, PATIENCE, operator};
+use crate::support::{Cluster, PATIENCE, operator, replace_file};
 use std::time::Duration;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
 use tim_proto::control::v1::{
@@ -16,7 +17,11 @@ type Control = NodeControlClient<Channel>;
 
 /// A cluster with all slots in d0, an empty d1, and a control group that has a leader.
 async fn cluster(n_nodes: usize) -> Cluster {
-    let mut cluster = Cluster::prepare(n_nodes, &["d0", "d1"]);
+    run(Cluster::prepare(n_nodes, &["d0", "d1"])).await
+}
+
+async fn run(mut cluster: Cluster) -> Cluster {
+    let n_nodes = cluster.nodes.len();
     cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
     cluster.run_all().await;
     for index in 0..n_nodes {
@@ -182,4 +187,46 @@ async fn full_running_split_survives_recovery_of_the_quorum() {
     replace_endless_split(&mut control).await;
     pair.more(20).await;
     pair.check().await;
+}
+
+#[tokio::test]
+async fn unknown_table_refuses_a_new_split_and_rolls_back_a_running_one() {
+    const CREATE: &str = "CREATE TABLE tim_reaction (slot INT)";
+    let server = Server::start(Kind::Postgres).unwrap();
+    let source = server.create_database().unwrap();
+    let cluster = Cluster::prepare(1, &["d0", "d1"]);
+    replace_file(&cluster.directory.path().join("dsn/d0"), &server.dsn(&source));
+    let cluster = run(cluster).await;
+    let mut control = operator::connect(&cluster, 0).await;
+    let is_migrated = |_, body: &str| {
+        let gauges = body
+            .lines()
+            .filter(|line| line.starts_with("tim_migration_pending"));
+        gauges.filter(|line| line.ends_with(" 0")).count() == 2
+    };
+    cluster
+        .until(0, "/metrics", "no pending migration", is_migrated)
+        .await;
+
+    server.sql_in(&source, CREATE).unwrap();
+    assert_eq!(
+        start(&mut control, split("refused", 0)).await.as_deref(),
+        Some("TIM-R111")
+    );
+    server.sql_in(&source, "DROP TABLE tim_reaction").unwrap();
+
+    start_endless_split(&mut control).await;
+    server.sql_in(&source, CREATE).unwrap();
+    let failed = until(&mut control, "endless", |found| {
+        found.phase() == RepartitionPhase::Failed
+    })
+    .await;
+    let cause = failed.cause.unwrap();
+    assert_eq!(cause.code, "TIM-R111");
+    assert!(
+        cause.detail.starts_with("database d0 has table tim_reaction"),
+        "{}",
+        cause.detail
+    );
+    cluster.friends("alice", "bob").await;
 }

@@ -4,11 +4,12 @@
 
 use crate::support::database::{Kind, Server};
 use crate::support::load::Pair;
-use crate::support::{Cluster, PATIENCE, http, replace_file};
+use crate::support::{Cluster, PATIENCE, http, operator, replace_file};
 use serde_json::Value;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use tim_core::feature::FeatureLevel;
+use tim_proto::control::v1::StartRepartitionRequest;
 use tim_wire::{TimMessage, TimReq};
 
 const NEWEST: u8 = FeatureLevel::SUPPORTED.0;
@@ -222,6 +223,17 @@ async fn full_rolling_upgrade_from_the_release_under_load() {
         roll(&mut cluster, &pairs, &[2], Build::Released).await;
     }
     until_logged(&cluster, "chat-2 runs an older version").await;
+    let split = StartRepartitionRequest {
+        operation_id: "while-mixed".to_owned(),
+        at: 1,
+        target_database: "d1".to_owned(),
+        ..Default::default()
+    };
+    let reply = operator::connect(&cluster, 0)
+        .await
+        .start_repartition(split)
+        .await;
+    assert_eq!(reply.unwrap().into_inner().cause.unwrap().code, "TIM-R112");
     level_stays(&cluster, &pairs, &[0, 1]).await;
     cluster.kill(2);
     level_stays(&cluster, &pairs, &[0, 1]).await;

@@ -1,0 +1,59 @@
+//! Runs the online migrations of every database in the background, once the node serves.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::id::DatabaseName;
+use tim_node_runtime::Runtime;
+use tim_store::Store;
+use tim_store::migration::online::{Event, Pace, STEPS};
+use tim_telemetry::{attribute, counter, gauge, names};
+use tokio::task::JoinSet;
+
+/// Wait after a failure other than a timeout, such as an outage, a full disk or a missing privilege.
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Runs until the process ends.
+pub(crate) async fn run(runtime: Arc<Runtime>) {
+    let mut members = runtime.members.clone();
+    let _ = members
+        .wait_for(|members| members.view().contains(&runtime.name))
+        .await;
+    let mut opened = runtime.databases.opened();
+    let (mut begun, mut tasks) = (BTreeSet::new(), JoinSet::new());
+    loop {
+        for name in opened.borrow_and_update().iter() {
+            if begun.insert(name.clone()) {
+                tasks.spawn(migrate(runtime.databases.store().clone(), name.clone()));
+            }
+        }
+        if opened.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn migrate(store: Store, name: DatabaseName) {
+    let (pending, rows) = (gauge(&names::MIGRATION_PENDING), counter(&names::MIGRATION_ROWS));
+    let labels = [attribute(&names::DATABASE_NAME, name.as_str().to_owned())];
+    let observe = |event| match event {
+        Event::Pending(steps) => pending.record(steps as f64, &labels),
+        Event::Updated(updated) => rows.add(updated, &labels),
+        Event::Retrying => {}
+    };
+    observe(Event::Pending(STEPS.len()));
+    loop {
+        // The handle is fetched for each attempt, because the DSN can change.
+        let attempt = async {
+            store
+                .database(&name)?
+                .migrate_online(STEPS, Pace::default(), &observe)
+                .await
+        };
+        let Err(error) = Box::pin(attempt).await else {
+            return;
+        };
+        tracing::warn!(code = error.cause().code, database = %name, "online migration failed and will be retried: {error}");
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
