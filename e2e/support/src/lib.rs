@@ -1,6 +1,7 @@
 //! Fixtures shared by the tests of several crates.
 
 pub mod database;
+pub mod fixture;
 mod port;
 mod proxy;
 

@@ -48,6 +48,8 @@ mod outbox;
 mod poolers;
 #[path = "suite/read.rs"]
 mod read;
+#[path = "suite/released.rs"]
+mod released;
 #[path = "suite/repartition.rs"]
 mod repartition;
 #[path = "suite/retention.rs"]

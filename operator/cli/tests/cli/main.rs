@@ -5,4 +5,5 @@ mod another_server;
 mod cluster;
 mod common;
 mod frame;
+mod released;
 mod states;

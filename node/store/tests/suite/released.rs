@@ -1,0 +1,432 @@
+//! Every row that a released node has written is read back. `e2e/fixtures/generate.py` has the scenario.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::path::Path;
+
+use tim_core::conversation::Entry;
+use tim_core::id::{AccountId, ConversationId, Epoch, RoomId, Seq, Slot};
+use tim_core::placement;
+use tim_store::{
+    BlockQuery, Database, EntriesAfter, FenceState, Happened, PositionQuery, Recipient, StandingQuery,
+};
+use tim_test_support::fixture;
+
+use crate::repartition::HALF;
+use crate::support::{
+    Engine, Fresh, NOW_NS, Pair, Raw, account, database_name, node_with, on_every_engine, stored,
+};
+
+on_every_engine!(released_data_is_read_whole);
+
+const NAMES: [&str; 6] = ["alice", "bob", "carol", "dave", "erin", "mallory"];
+
+/// The entries of each conversation, oldest first, as kind and sender. Repetitions are listed once.
+const CONVERSATIONS: [(&str, &str); 7] = [
+    (
+        "alice bob",
+        "FriendRequest/alice FriendAccepted/bob FriendRepeated/alice Message/alice Message/bob \
+         Tombstone/alice Revoke/alice Tombstone/alice Burn/bob Application/alice Message/alice",
+    ),
+    (
+        "alice carol",
+        "FriendRequest/alice FriendAccepted/carol FriendRemoved/alice",
+    ),
+    ("alice mallory", "AccountBlocked/alice"),
+    ("carol dave", "Message/carol"),
+    (
+        "carol erin",
+        "FriendRequest/carol FriendAccepted/erin Message/carol",
+    ),
+    ("bob", "System/system"),
+    (
+        "room",
+        "Unannounced/alice RoomApplied/carol RoomApplied/dave RoomPassed/alice RoomRefused/alice RoomPulled/alice \
+         RoomKicked/alice Unannounced/alice RoomMessage/alice Tombstone/alice RoomRevoke/alice",
+    ),
+];
+
+/// Conversation, entry number and text.
+const TEXTS: [(&str, u64, &str); 7] = [
+    ("alice bob", 4, "hello bob"),
+    ("alice bob", 5, "hello alice"),
+    ("alice bob", 10, "application data"),
+    ("alice bob", 11, "undelivered"),
+    ("carol dave", 18, "line 15"),
+    ("bob", 1, "maintenance tonight"),
+    ("room", 9, "hello room"),
+];
+
+/// Tables without user data. `prepare`, `check_cluster` and the node test in `tim-cli` cover those that a cluster still reads.
+const CONTROL_TABLES: &str = "'tim_migration', 'tim_binding', 'tim_bootstrap', 'tim_account_rule', 'tim_fence', 'tim_copy', 'tim_change'";
+
+/// The two databases of a fixture, and a count of the rows that have been read from them.
+struct Released {
+    sides: [Fresh; 2],
+    databases: Vec<Database>,
+    facts: HashMap<String, String>,
+    read: BTreeMap<&'static str, usize>,
+    /// The tables of the release, before any migration.
+    tables: String,
+}
+
+async fn released_data_is_read_whole(engine: Engine) {
+    for release in fixture::releases().unwrap() {
+        let mut released = Released::open(&release, engine).await;
+        released.check_cluster().await;
+        released.read_accounts().await;
+        released.read_tokens().await;
+        released.read_conversations().await;
+        released.read_room().await;
+        released.read_queues().await;
+        released.check_nothing_is_unread().await;
+        released.check_writes_continue().await;
+    }
+}
+
+fn contains(bytes: &[u8], text: &str) -> bool {
+    String::from_utf8_lossy(bytes).contains(text)
+}
+
+impl Released {
+    async fn open(release: &Path, engine: Engine) -> Self {
+        let sides = [Fresh::new(engine).await, Fresh::new(engine).await];
+        let directory = tempfile::tempdir().unwrap();
+        let name = match engine {
+            Engine::Sqlite => "sqlite",
+            Engine::Postgres => "postgresql",
+            Engine::MariaDb => "mariadb",
+        };
+        let facts = fixture::extract(release, name, directory.path()).unwrap();
+        let byte = |index: usize| u8::from_str_radix(&facts["storage_key"][2 * index..][..2], 16).unwrap();
+        let key = std::array::from_fn(byte);
+        let (mut databases, mut tables) = (Vec::new(), String::new());
+        for (side, name) in sides.iter().zip(["d0", "d1"]) {
+            if engine == Engine::Sqlite {
+                for suffix in ["", "-wal"] {
+                    let file = directory.path().join(format!(".tim/chat/data/{name}.db{suffix}"));
+                    if file.exists() {
+                        std::fs::copy(file, side.directory.path().join(format!("d0.db{suffix}"))).unwrap();
+                    }
+                }
+                let text = format!(
+                    "SELECT group_concat(name, ' ') FROM (SELECT name FROM sqlite_master \
+                     WHERE type = 'table' AND name NOT IN ({CONTROL_TABLES}) ORDER BY name)"
+                );
+                tables = side.sql(&text).await;
+            } else {
+                let dump = std::fs::read_to_string(directory.path().join(format!("{name}.sql"))).unwrap();
+                Raw::open(side).await.run(&dump).await;
+            }
+            let (_, database) = node_with("default.chat", key, name, &side.dsn);
+            database.prepare().await.unwrap();
+            databases.push(database);
+        }
+        Self {
+            sides,
+            databases,
+            facts,
+            read: BTreeMap::new(),
+            tables,
+        }
+    }
+
+    fn count(&mut self, table: &'static str, rows: usize) {
+        *self.read.entry(table).or_default() += rows;
+    }
+
+    fn id(&self, name: &str) -> AccountId {
+        account(&self.facts[name])
+    }
+
+    fn place(&self, id: &[u8]) -> (Database, Epoch) {
+        match placement::slot(id) < HALF {
+            true => (self.databases[0].clone(), Epoch(1)),
+            false => (self.databases[1].clone(), Epoch(2)),
+        }
+    }
+
+    fn conversation(&self, name: &str) -> ConversationId {
+        match name.split_once(' ') {
+            Some((one, other)) => placement::direct_conversation(&self.id(one), &self.id(other)),
+            None if name == "room" => {
+                placement::room_conversation(&RoomId::new(&self.facts["room"]).unwrap())
+            }
+            None => placement::system_conversation(&self.id(name)),
+        }
+    }
+
+    fn name_of(&self, id: &AccountId) -> &'static str {
+        NAMES
+            .into_iter()
+            .find(|name| self.id(name) == *id)
+            .unwrap_or("system")
+    }
+
+    /// The completed split and the founder of the control group.
+    async fn check_cluster(&self) {
+        let mut fences = Vec::new();
+        for database in &self.databases {
+            let found = database.fences().await.unwrap();
+            fences.extend(
+                found
+                    .into_iter()
+                    .map(|fence| (fence.from, fence.epoch.0, fence.state)),
+            );
+        }
+        let moved = FenceState::Moved(database_name("d1"));
+        assert_eq!(
+            fences,
+            [
+                (Slot(0), 1, FenceState::Open),
+                (HALF, 2, moved),
+                (HALF, 2, FenceState::Open)
+            ]
+        );
+        let founder = self.databases[0].bootstrap().await.unwrap().unwrap();
+        assert_eq!(founder.node.as_str(), "chat-0");
+    }
+
+    async fn read_accounts(&mut self) {
+        // A system conversation is in no list.
+        let mut listed = BTreeSet::from([self.conversation("bob")]);
+        for name in NAMES {
+            let id = self.id(name);
+            let (database, epoch) = self.place(id.as_bytes());
+            match database.find_account(epoch, &id).await.unwrap() {
+                Some(found) => {
+                    assert!(
+                        found.id == id && found.password_hash.contains("argon2id"),
+                        "{name}"
+                    );
+                    assert_eq!(contains(&found.profile, "Alice in Wonderland"), name == "alice");
+                }
+                None => assert!(
+                    name == "erin" && database.is_deleted(epoch, &id).await.unwrap(),
+                    "{name}"
+                ),
+            }
+            let list = database
+                .lists_of(&[(id, epoch)])
+                .await
+                .unwrap()
+                .remove(0)
+                .unwrap();
+            self.count("tim_account", 1);
+            self.count(
+                "tim_account_conversation",
+                list.conversations.len() + list.classes.len(),
+            );
+            listed.extend(list.conversations.iter().map(|entry| entry.conversation));
+        }
+        assert_eq!(
+            listed,
+            CONVERSATIONS
+                .iter()
+                .map(|(name, _)| self.conversation(name))
+                .collect()
+        );
+    }
+
+    async fn read_tokens(&mut self) {
+        for name in ["unused_token", "used_token"] {
+            let token = self.facts[name].parse::<i64>().unwrap().to_be_bytes();
+            let (database, epoch) = self.place(&token);
+            let owner = match name {
+                "used_token" => database.find_used_token(epoch, &token, 0).await,
+                _ => database.find_token(epoch, &token, 0).await,
+            };
+            assert!(contains(&owner.unwrap().unwrap(), &self.facts["alice"]), "{name}");
+            self.count("tim_token", 1);
+        }
+    }
+
+    async fn entries(&self, name: &str) -> Vec<Entry> {
+        let conversation = self.conversation(name);
+        let (database, epoch) = self.place(&conversation.0);
+        let query = EntriesAfter {
+            conversation,
+            epoch,
+            after: Seq(0),
+            limit: 500,
+            max_bytes: usize::MAX,
+        };
+        database.entries_after(query).await.unwrap()
+    }
+
+    async fn read_conversations(&mut self) {
+        let mut cursors = HashMap::new();
+        for (name, expected) in CONVERSATIONS {
+            let entries = self.entries(name).await;
+            let show = |entry: &Entry| format!("{:?}/{}", entry.kind, self.name_of(&entry.sender));
+            let mut shown: Vec<String> = entries.iter().map(show).collect();
+            shown.dedup();
+            assert_eq!(shown.join(" "), expected, "{name}");
+            assert!(
+                !entries.iter().any(|entry| contains(&entry.body, "erased")),
+                "{name}"
+            );
+            let conversation = self.conversation(name);
+            let (database, epoch) = self.place(&conversation.0);
+            let state = database
+                .open_conversations(&[(conversation, epoch)])
+                .await
+                .unwrap();
+            let trimmed = database.trimmed_up_to(epoch, &conversation).await.unwrap().0;
+            assert_eq!(
+                state[0].as_ref().unwrap().head.0,
+                trimmed + entries.len() as u64,
+                "{name}"
+            );
+            self.count("tim_conversation", 1);
+            self.count("tim_message", entries.len());
+            self.count("tim_trimmed", usize::from(trimmed > 0));
+            for member in NAMES {
+                let account = self.id(member);
+                let query = PositionQuery {
+                    conversation,
+                    epoch,
+                    account,
+                };
+                let position = database.positions(&[query]).await.unwrap().remove(0).unwrap();
+                self.count("tim_member", position.cursors.len());
+                cursors.insert(
+                    (name, member),
+                    position.cursors.iter().map(|cursor| cursor.cursor.0).max(),
+                );
+            }
+        }
+        assert_eq!(
+            cursors[&("alice bob", "bob")],
+            Some(10),
+            "one message is undelivered"
+        );
+        for (name, seq, text) in TEXTS {
+            let entries = self.entries(name).await;
+            let entry = entries.iter().find(|entry| entry.seq == Seq(seq));
+            assert!(contains(&entry.unwrap().body, text), "{text}");
+        }
+    }
+
+    async fn read_room(&mut self) {
+        let conversation = self.conversation("room");
+        let (database, epoch) = self.place(&conversation.0);
+        let mut states = database
+            .open_conversations(&[(conversation, epoch)])
+            .await
+            .unwrap();
+        let room = states.remove(0).unwrap().room.unwrap();
+        assert_eq!(room.profile.topic.as_deref(), Some("Tea party"));
+        assert_eq!(
+            (&room.founder, room.private, room.members),
+            (&self.id("alice"), true, 2)
+        );
+        self.count("tim_room", 1);
+        for name in NAMES {
+            let account = self.id(name);
+            let query = StandingQuery {
+                conversation,
+                epoch,
+                account,
+            };
+            let member = database.standings(&[query]).await.unwrap().remove(0).unwrap();
+            let standing = member.map(|member| member.standing);
+            assert_eq!(
+                standing.is_some_and(|it| it.is_member()),
+                ["alice", "bob"].contains(&name),
+                "{name}"
+            );
+            assert_eq!(
+                standing.is_some_and(|it| it.is_banned()),
+                name == "mallory",
+                "{name}"
+            );
+            self.count("tim_room_member", usize::from(standing.is_some()));
+        }
+    }
+
+    /// Blocks, deletions and the outbox.
+    async fn read_queues(&mut self) {
+        let (mut blocks, mut deletions, mut events) = (Vec::new(), Vec::new(), Vec::new());
+        for database in &self.databases {
+            let query = BlockQuery {
+                now_ms: 0,
+                said_after_ms: 0,
+                after: None,
+            };
+            blocks.extend(database.list_blocks(query).await.unwrap().0);
+            deletions.extend(database.deletions().await.unwrap());
+            events.extend(database.waiting_events(Recipient::Webhook, 500).await.unwrap());
+            events.extend(database.held_for_online(None, 500).await.unwrap());
+        }
+        let blocked: Vec<_> = blocks
+            .iter()
+            .map(|block| (self.name_of(&block.account), block.until_ms))
+            .collect();
+        assert_eq!(blocked, [("mallory", 7_258_118_400_000)]);
+        let deleted: Vec<_> = deletions
+            .iter()
+            .map(|deletion| self.name_of(&deletion.account))
+            .collect();
+        assert_eq!(deleted, ["erin"]);
+        let happened: Vec<&Happened> = events
+            .iter()
+            .map(|event| event.happened.as_ref().unwrap())
+            .collect();
+        let kinds: std::collections::HashSet<_> =
+            happened.iter().map(|it| std::mem::discriminant(*it)).collect();
+        assert_eq!(
+            kinds.len(),
+            4,
+            "messages, room messages, room changes and presence"
+        );
+        let is_last = |it: &&Happened| matches!(it, Happened::Message { entry, .. } if contains(&entry.body, "undelivered"));
+        assert!(happened.iter().any(is_last));
+        self.count("tim_account_block", blocks.len());
+        self.count("tim_account_deletion", deletions.len());
+        self.count("tim_outbox", events.len());
+    }
+
+    async fn check_nothing_is_unread(&self) {
+        for (table, read) in &self.read {
+            // An account that is offline again leaves a spent marker in the outbox, which no version reads.
+            let filter = if *table == "tim_outbox" {
+                "WHERE sent = 0"
+            } else {
+                ""
+            };
+            let mut rows = 0;
+            for side in &self.sides {
+                rows += side
+                    .sql(&format!("SELECT COUNT(*) FROM {table} {filter}"))
+                    .await
+                    .parse::<usize>()
+                    .unwrap();
+            }
+            assert!(
+                rows > 0 && rows == *read,
+                "{table}: {read} of {rows} rows were read"
+            );
+        }
+        if self.sides[0].engine == Engine::Sqlite {
+            assert_eq!(
+                self.read.keys().copied().collect::<Vec<_>>().join(" "),
+                self.tables
+            );
+        }
+    }
+
+    async fn check_writes_continue(&self) {
+        let pair = Pair::new(&self.facts["alice"], &self.facts["bob"]);
+        let (database, epoch) = self.place(&pair.id.0);
+        let mut states = database.open_conversations(&[(pair.id, epoch)]).await.unwrap();
+        let mut batch = pair.batch(
+            states.remove(0).unwrap().version.0,
+            vec![pair.message(b"upgraded")],
+        );
+        batch.epoch = epoch;
+        assert_eq!(
+            stored(&database.append(&[batch], NOW_NS).await.unwrap()[0]),
+            [Seq(12)]
+        );
+    }
+}

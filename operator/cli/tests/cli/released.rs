@@ -1,0 +1,103 @@
+//! `tim up` on a data directory that a released version has written. `e2e/fixtures/generate.py` has the scenario.
+
+#![allow(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
+
+use crate::common::{PATIENCE, Place, await_that, ensure_node_program};
+use serde_json::json;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Arc, Mutex};
+use tim_client::wire::TimMessage;
+use tim_client::{Client, ConnectError, Credentials, Event, Events, Options};
+use tim_test_support::fixture;
+
+/// Serves a webhook endpoint that appends the requests to `received`, and returns its URL.
+async fn serve_webhook(received: Arc<Mutex<String>>) -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/", listener.local_addr().unwrap());
+    let record = move |body: String| async move { received.lock().unwrap().push_str(&body) };
+    tokio::spawn(async move { axum::serve(listener, axum::Router::new().fallback(record)).await });
+    url
+}
+
+/// The fixture's manifest, with a webhook endpoint that accepts events.
+fn write_manifest(place: &Place, webhook: &str) {
+    let secret = place.folder.path().join("webhook.secret");
+    std::fs::write(&secret, "a secret for this test only").unwrap();
+    let database = |name: &str| json!({"name": name, "dsnSecretRef": {"name": name, "key": "dsn"}});
+    let manifest = json!({
+        "apiVersion": "timcluster.io/v1alpha1", "kind": "TimCluster", "metadata": {"name": "chat"},
+        "spec": {
+            "replicas": 1,
+            "databases": [database("d0"), database("d1")],
+            "partitioning": {"layout": [{"from": 0, "database": "d0"}]},
+            "drain": {"timeoutSeconds": 10},
+            "config": {"inline": {
+                "webhooks": {"url": webhook, "secret_file": secret, "include_content": true},
+            }},
+        },
+    });
+    std::fs::write(place.file(), manifest.to_string()).unwrap();
+}
+
+async fn log_in(url: &str, name: &str) -> Result<(Client, Events), ConnectError> {
+    let credentials = Credentials::password(name, "fixture-password", "example.org");
+    Client::connect(Options::new(url.parse().unwrap(), credentials)).await
+}
+
+fn texts(messages: &[TimMessage]) -> Vec<String> {
+    messages
+        .iter()
+        .filter_map(|message| message.data_string.clone())
+        .collect()
+}
+
+async fn check_chat(url: &str, facts: &HashMap<String, String>) {
+    let (bob, mut events) = log_in(url, "bob").await.unwrap();
+    bob.request_offline().await.unwrap();
+    let mut backlog = BTreeSet::new();
+    loop {
+        match events.next().await.unwrap() {
+            Event::OfflineEnd => break,
+            event => backlog.extend(texts(event.messages())),
+        }
+    }
+    assert_eq!(Vec::from_iter(backlog), ["maintenance tonight", "undelivered"]);
+    let history = bob.history(&facts["alice"], None, 50).await.unwrap();
+    assert_eq!(texts(&history), ["undelivered", "hello alice", "hello bob"]);
+    let history = bob.room_history(&facts["room"], None, 50).await.unwrap();
+    assert_eq!(texts(&history), ["hello room"]);
+    bob.request_profiles(&[&facts["alice"]]).await.unwrap();
+    while !format!("{:?}", events.next().await.unwrap()).contains("Alice in Wonderland") {}
+    assert_eq!(
+        bob.send_text(&facts["alice"], "upgraded").await.unwrap().mid,
+        Some(12)
+    );
+    bob.close().await;
+    for refused in ["mallory", "erin"] {
+        let login = log_in(url, refused).await;
+        assert!(matches!(login, Err(ConnectError::LoginRefused(_))), "{refused}");
+    }
+}
+
+#[test]
+fn released_data_directory_starts_and_serves_its_content() {
+    ensure_node_program();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    for release in fixture::releases().unwrap() {
+        let place = Place::empty();
+        let facts = fixture::extract(&release, "sqlite", place.folder.path()).unwrap();
+        let received = Arc::<Mutex<String>>::default();
+        write_manifest(&place, &runtime.block_on(serve_webhook(Arc::clone(&received))));
+        let _up = place.start(&["up", "chat.yaml"]);
+        let status = place.await_healthy(1);
+        let url = status["nodes"][0]["clientUrl"].as_str().unwrap();
+        let chat = async { tokio::time::timeout(PATIENCE, check_chat(url, &facts)).await };
+        runtime.block_on(Box::pin(chat)).unwrap();
+        await_that("the outbox is delivered", || {
+            let received = received.lock().unwrap();
+            ["hello bob", "hello room", "room.changed", "undelivered"]
+                .iter()
+                .all(|text| received.contains(text))
+        });
+    }
+}
