@@ -125,7 +125,7 @@ style_tier() {
     step "shellcheck" shellcheck e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run} e2e/cluster/provisioner node/fuzz/run
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
     step "TypeScript types" e2e/browser/node_modules/.bin/tsc --project e2e/browser
-    step "ruff" ruff check --no-cache e2e/benchmark.py e2e/fixtures
+    step "ruff" ruff check --no-cache --target-version py310 e2e/benchmark.py e2e/fixtures
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources
     step "clippy" "${CLIPPY[@]}"
 }

@@ -9,9 +9,9 @@ use futures::stream::{self, StreamExt};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tim_catalogue::command_line;
-use tim_client::{Client, SendError};
 use tim_client::wire::TimMessage;
 use tim_client::wire::structs::operation;
+use tim_client::{Client, SendError};
 
 /// How long two accounts may take to become friends.
 const FRIENDS_MAX: Duration = Duration::from_secs(30);
