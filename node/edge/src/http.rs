@@ -116,7 +116,8 @@ fn websocket(edge: Arc<Edge>, arrival: &Arrival, upgrade: Upgrade) -> Response {
     tokio::spawn(async move {
         if let Some(socket) = socket.await {
             // A task of its own: this one is several times as large, and ends here.
-            tokio::spawn(connection.run(Box::new(socket)));
+            // Tasks grow in steps of 128 bytes, and only a boxed future fits the smallest.
+            tokio::spawn(Box::pin(connection.run(Box::new(socket))));
         }
     });
     granted
