@@ -13,7 +13,6 @@ use crate::transaction::{Transaction, summary};
 impl Move<'_> {
     /// `open` → `closing(attempt)`.
     pub(super) async fn close(&self, attempt: u64) -> Result<Done, StoreError> {
-        self.check_compatible().await?;
         self.source
             .transact(Access::Write, &move |mut transaction| {
                 Box::pin(async move {

@@ -65,7 +65,6 @@ impl Move<'_> {
             return Err(self.refuse(&self.source, "the source is not marked for this move"));
         }
         self.announce_term(&self.target).await?;
-        self.check_compatible().await?;
         let mut rows = 0;
         for sub_range in sub_ranges(self.range()) {
             let Some(compared) = self.verify_sub_range(sub_range).await? else {
@@ -77,6 +76,8 @@ impl Move<'_> {
             };
             rows += compared;
         }
+        // The last check of both sides comes here, because the cut-over that follows has a time limit.
+        self.check_compatible().await?;
         Ok(Verification { equal: true, rows })
     }
 
