@@ -202,6 +202,8 @@ export class Chat extends EventTarget {
 
   #ack(ack) {
     if (ack.timType === Command.MESSAGE) return this.#messageRefused(ack);
+    // The poll for members may have crossed the request to leave or end the room.
+    if (ack.timType === Command.BUSINESS && ack.t === Business.MEMBERS && !this.rooms.isLooking) return;
     const answers = new Map([
       [Command.HISTORY, () => this.#historyAsked.shift()],
       [Command.BUSINESS, () => this.#businessAnswered(ack)],

@@ -89,6 +89,11 @@ export class Rooms {
     this.#chat.ask(Command.BUSINESS, { rtype: Business.MEMBERS, node: room });
   }
 
+  /** False once the user has left the room whose members were last requested. */
+  get isLooking() {
+    return this.#lookedAt !== null;
+  }
+
   list() {
     this.#chat.ask(Command.BUSINESS, { rtype: Business.ROOMS });
   }
@@ -177,6 +182,7 @@ export class Rooms {
 
   /** `text` is for what nothing else tells. */
   #isOut(room, text) {
+    if (room === this.#lookedAt) this.#lookedAt = null;
     this.#contacts.read(room);
     this.#contacts.relate(room, "none");
     this.#members.delete(room);

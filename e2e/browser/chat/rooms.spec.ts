@@ -1,6 +1,6 @@
 import { expect, type Open, test } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
-import { choose, openStream, push, receives, revisit, say, users, watch } from "./steps.ts";
+import { choose, LOGIN, openStream, push, receives, revisit, say, users, watch } from "./steps.ts";
 
 /** Returns two users. The first has a private room open, and the second has entered its ID. */
 async function usersAndRoom(open: Open): Promise<Tab[]> {
@@ -70,6 +70,29 @@ test("a join request survives a reload, and a founder hands over or ends the roo
   await bob.click("dialog button", "End it");
   await bob.shows("#announcements", "The room has ended.");
   await bob.hides("#conversation");
+});
+
+test("a poll for members that crosses the end of the room shows no error", async ({ open }) => {
+  const tab = await open(LOGIN);
+  tab.expectsWebSocket = false;
+  // The page's model runs on a fake session, which fixes the order of events.
+  const notices = await tab.page.evaluate(async (directory) => {
+    const { Chat } = await import(`${directory}/chat.js`);
+    const { Command, Business } = await import(`${directory}/wire.js`);
+    const session = Object.assign(new EventTarget(), { me: "alice", send: () => true });
+    const emit = (type: string, detail: object) => session.dispatchEvent(new CustomEvent(type, { detail }));
+    const ack = (value: object) =>
+      emit("frame", { command: Command.ACK, value: { timType: Command.BUSINESS, ...value } });
+    const chat = new Chat(session);
+    const texts: string[] = [];
+    chat.addEventListener("notice", ({ detail }: CustomEvent) => texts.push(detail.text));
+    emit("state", { state: "online" });
+    chat.rooms.look("room");
+    ack({ ok: true, t: Business.END_ROOM, n: "room" });
+    ack({ ok: false, t: Business.MEMBERS, error: { code: 4106 } });
+    return texts;
+  }, "./chat");
+  expect(notices).toEqual(["The room has ended."]);
 });
 
 test("a stream carries text, and strokes drawn by mouse and by keyboard", async ({ open }) => {
