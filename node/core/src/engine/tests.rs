@@ -145,6 +145,8 @@ fn every_shard_stores_and_delivers_between_nodes_with_different_shard_counts() {
 fn giving_up_and_view_changes_reach_every_shard() {
     let mut rig = Rig::new(Config::default());
     rig.chat();
+    // A snapshot from the other owner would refill the registry at once.
+    rig.fails = |message| matches!(message, PeerMessage::AskSnapshot(_));
     rig.post(0, Input::GiveUp);
     assert!(rig.nodes[0][2].owner().is_empty());
     rig.post(1, Input::View(view(&["n0"])));
