@@ -239,16 +239,28 @@ def spread(values: list[float]) -> str:
     return f"{statistics.median(values):,.{digits}f} ({min(values):,.{digits}f}–{max(values):,.{digits}f})"
 
 
+def measure(options: argparse.Namespace, root: Path, node: Path, name: str) -> Iterator[Figures]:
+    arguments = WORKLOADS[name].arguments
+    if name == "idle":
+        with fresh_site(options, root, options.database) as site:
+            # Registers the accounts first. Otherwise sessions would reuse memory that registration has freed.
+            site.bench(node, arguments)
+            yield from (site.bench(node, arguments) for _ in range(options.runs))
+        return
+    for _ in range(options.runs):
+        with fresh_site(options, root, options.database) as site:
+            figures = site.bench(node, arguments)
+        yield figures
+
+
 def ratio(options: argparse.Namespace, root: Path) -> None:
     print("| Workload | Baseline | Current | Improvement | Target | Node CPU per message, µs |")
     print("|---|---|---|---|---|---|")
     for name in options.workloads:
         workload = WORKLOADS[name]
-        runs: tuple[list[Figures], list[Figures]] = ([], [])
-        for _ in range(options.runs):
-            for program, results in zip((options.baseline, options.node), runs, strict=True):
-                with fresh_site(options, root, options.database) as site:
-                    results.append(site.bench(program, workload.arguments))
+        baseline, current = (measure(options, root, node, name) for node in (options.baseline, options.node))
+        # The inner zip alternates between the two builds.
+        runs = list(zip(*zip(baseline, current, strict=True), strict=True))
         before, after = ([workload.result(figures) for figures in results] for results in runs)
         gain = (statistics.median(after) / statistics.median(before)) ** (-1 if workload.lower_is_better else 1)
         target = f"{workload.target}×" + ("" if gain >= workload.target else ", **missed**")
