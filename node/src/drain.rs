@@ -3,18 +3,18 @@
 //! A drain is asked for by the operator, by `tim-node drain` before a container stops, or by the signal that ends the
 //! process; it lives as long as somebody asks again.
 
-use crate::node::Node;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
-use tim_cluster::membership::MemberState;
+use tim_cluster::control::ControlGroup;
+use tim_cluster::membership::{MemberState, Membership};
 use tim_core::drain::{Config, Drain, Effect, Event, Phase};
 use tim_core::id::SessionId;
 use tim_node_runtime::board::{Effect as BoardEffect, Place};
-use tim_node_runtime::clock;
 use tim_node_runtime::engine::Input;
 use tim_node_runtime::session::{CloseReason, Input as SessionInput};
+use tim_node_runtime::{Runtime, clock};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
@@ -139,8 +139,15 @@ impl DrainControl {
     }
 }
 
+/// What a drain acts on.
+pub(crate) struct Parts {
+    pub(crate) runtime: Arc<Runtime>,
+    pub(crate) membership: Membership,
+    pub(crate) control: ControlGroup,
+}
+
 struct Shell {
-    node: Arc<Node>,
+    parts: Arc<Parts>,
     machine: Drain,
     sender: mpsc::Sender<DrainInput>,
     /// What is being told to the others about this node; the next word waits for it.
@@ -150,7 +157,7 @@ struct Shell {
 }
 
 /// Runs until the process ends.
-pub(crate) async fn run(node: Arc<Node>, mut inputs: DrainInputs) {
+pub(crate) async fn run(parts: Arc<Parts>, mut inputs: DrainInputs) {
     let asked = Asked {
         drain_id: String::new(),
         limit: None,
@@ -159,8 +166,8 @@ pub(crate) async fn run(node: Arc<Node>, mut inputs: DrainInputs) {
         of_this_machine: false,
     };
     let mut shell = Shell {
-        machine: Drain::new(config(&node, &asked)),
-        node,
+        machine: Drain::new(config(&parts, &asked)),
+        parts,
         sender: inputs.sender.clone(),
         telling: None,
         asked,
@@ -185,8 +192,8 @@ pub(crate) async fn run(node: Arc<Node>, mut inputs: DrainInputs) {
     }
 }
 
-fn config(node: &Node, asked: &Asked) -> Config {
-    let settings = &node.config.drain;
+fn config(parts: &Parts, asked: &Asked) -> Config {
+    let settings = &parts.runtime.config.drain;
     let limit = asked
         .limit
         .unwrap_or(Duration::from_secs(settings.timeout_seconds));
@@ -226,7 +233,7 @@ impl Shell {
     }
 
     fn begin(&mut self, asked: &Asked) {
-        let config = config(&self.node, asked);
+        let config = config(&self.parts, asked);
         if self.machine.phase() == Phase::Serving {
             self.machine = Drain::new(config);
         }
@@ -243,9 +250,9 @@ impl Shell {
         self.progress.sessions_remaining = if self.machine.phase() == Phase::ClosingSessions {
             self.machine.sessions_left()
         } else {
-            self.node.sessions.count()
+            self.parts.runtime.sessions.count()
         };
-        self.progress.homes_remaining = self.node.engine.figures.homes.load(Ordering::Relaxed);
+        self.progress.homes_remaining = self.parts.runtime.engine.figures.homes.load(Ordering::Relaxed);
         shown.send_if_modified(|present| {
             let changed = *present != self.progress;
             if changed {
@@ -275,50 +282,56 @@ impl Shell {
     }
 
     fn leave_view(&mut self) {
-        let (node, sender) = (Arc::clone(&self.node), self.sender.clone());
+        let (parts, sender) = (Arc::clone(&self.parts), self.sender.clone());
         let settle = if self.asked.at_once {
             Duration::ZERO
         } else {
-            Duration::from_secs(node.config.drain.settle_seconds)
+            Duration::from_secs(parts.runtime.config.drain.settle_seconds)
         };
-        node.takes_logins.store(false, Ordering::Relaxed);
+        parts.runtime.takes_logins.store(false, Ordering::Relaxed);
         self.tell(async move {
-            node.takes_logins.store(false, Ordering::Relaxed);
+            parts.runtime.takes_logins.store(false, Ordering::Relaxed);
             let report = Report::new(&causes::DRAINING, "drain requested");
-            node.board.raise(Place::Drain, BoardEffect::NotReady, report);
-            let _ = node.membership.set_state(MemberState::Draining).await;
+            parts
+                .runtime
+                .board
+                .raise(Place::Drain, BoardEffect::NotReady, report);
+            let _ = parts.membership.set_state(MemberState::Draining).await;
             tokio::spawn(async move {
-                left_view(&node, settle).await;
+                left_view(&parts, settle).await;
                 let _ = sender.send(DrainInput::Event(Event::LeftView)).await;
             });
         });
     }
 
     fn effect(&mut self, effect: Effect) {
-        let (node, sender) = (Arc::clone(&self.node), self.sender.clone());
+        let (parts, sender) = (Arc::clone(&self.parts), self.sender.clone());
         match effect {
             Effect::LeaveView => self.leave_view(),
             Effect::JoinView => self.tell(async move {
-                node.control.stay();
-                let _ = node.membership.set_state(MemberState::Serving).await;
-                node.takes_logins.store(true, Ordering::Relaxed);
-                node.board.clear(&Place::Drain);
+                parts.control.stay();
+                let _ = parts.membership.set_state(MemberState::Serving).await;
+                parts.runtime.takes_logins.store(true, Ordering::Relaxed);
+                parts.runtime.board.clear(&Place::Drain);
             }),
             Effect::HandOver => {
                 let leave = self.asked.leave_control_group;
                 tokio::spawn(async move {
-                    hand_over(&node, leave, &sender).await;
+                    hand_over(&parts, leave, &sender).await;
                     let _ = sender.send(DrainInput::Event(Event::HandedOver)).await;
                 });
             }
             Effect::ListSessions => {
-                let sessions = Event::Sessions(node.sessions.ids());
+                let sessions = Event::Sessions(parts.runtime.sessions.ids());
                 tokio::spawn(async move { sender.send(DrainInput::Event(sessions)).await });
             }
             Effect::SettleSession(session) => {
                 // Posted here and now: whatever is posted later comes later.
                 let (settled, done) = oneshot::channel();
-                let posted = node.sessions.post(session, SessionInput::Settle(settled));
+                let posted = parts
+                    .runtime
+                    .sessions
+                    .post(session, SessionInput::Settle(settled));
                 tokio::spawn(async move {
                     if posted.is_ok() {
                         // Dropped when the session ends: that is settled, too.
@@ -329,11 +342,11 @@ impl Shell {
             }
             Effect::ResumeSession(session) => {
                 // One that has ended needs nothing.
-                let _ = node.sessions.post(session, SessionInput::Resume);
+                let _ = parts.runtime.sessions.post(session, SessionInput::Resume);
             }
             Effect::CloseSession(session) => {
                 tokio::spawn(async move {
-                    close(&node, session).await;
+                    close(&parts, session).await;
                     let _ = sender.send(DrainInput::Event(Event::Closed(session))).await;
                 });
             }
@@ -343,27 +356,27 @@ impl Shell {
 }
 
 /// Until this node's own view no longer has it; gossip carries the news meanwhile.
-async fn left_view(node: &Node, settle: Duration) {
-    let mut members = node.members.clone();
+async fn left_view(parts: &Parts, settle: Duration) {
+    let mut members = parts.runtime.members.clone();
     let _ = members
-        .wait_for(|members| !members.view().contains(&node.name))
+        .wait_for(|members| !members.view().contains(&parts.runtime.name))
         .await;
     // One round of gossip at least.
     tokio::time::sleep(settle.max(Duration::from_millis(200))).await;
 }
 
 /// Nothing in flight at the homes, leadership elsewhere, and, if the node goes for good, no place in the control group.
-async fn hand_over(node: &Node, leave: bool, sender: &mpsc::Sender<DrainInput>) {
-    node.engine.post(Input::GiveUp);
-    node.engine.quiet().await;
-    node.control.hand_over().await;
+async fn hand_over(parts: &Parts, leave: bool, sender: &mpsc::Sender<DrainInput>) {
+    parts.runtime.engine.post(Input::GiveUp);
+    parts.runtime.engine.quiet().await;
+    parts.control.hand_over().await;
     let _ = sender.send(DrainInput::LeadershipHandedOver).await;
     if !leave {
         return;
     }
     let deadline = tokio::time::Instant::now() + LEAVE_LIMIT;
     while tokio::time::Instant::now() < deadline {
-        match node.control.leave().await {
+        match parts.control.leave().await {
             Ok(()) => {
                 let _ = sender.send(DrainInput::MembershipLeft).await;
                 return;
@@ -374,8 +387,9 @@ async fn hand_over(node: &Node, leave: bool, sender: &mpsc::Sender<DrainInput>) 
     }
 }
 
-async fn close(node: &Node, session: SessionId) {
-    if node
+async fn close(parts: &Parts, session: SessionId) {
+    if parts
+        .runtime
         .sessions
         .post(session, SessionInput::Close(CloseReason::Restart))
         .is_err()
@@ -383,7 +397,7 @@ async fn close(node: &Node, session: SessionId) {
         return;
     }
     let gone = async {
-        while node.sessions.contains(session) {
+        while parts.runtime.sessions.contains(session) {
             tokio::time::sleep(CLOSED_INTERVAL).await;
         }
     };

@@ -319,7 +319,7 @@ impl NodeControl for Control {
                     max_pause_ms: (request.write_pause_max_ms > 0)
                         .then_some(u64::from(request.write_pause_max_ms)),
                 };
-                Box::pin(repartition::start(&self.0, split)).await
+                Box::pin(repartition::start(&self.0, &self.0.control, split)).await
             }
             Err(_) => Err(Report::new(
                 &causes::OPERATION_UNSUPPORTED,
@@ -350,7 +350,11 @@ impl NodeControl for Control {
         request: Request<api::CancelRepartitionRequest>,
     ) -> Result<Response<api::RepartitionReply>, Status> {
         let operation = request.into_inner().operation_id;
-        let cancelled = Box::pin(repartition::cancel(&self.0, OperationId(operation.clone()))).await;
+        let cancelled = Box::pin(repartition::cancel(
+            &self.0.control,
+            OperationId(operation.clone()),
+        ))
+        .await;
         Ok(Response::new(api::RepartitionReply {
             repartition: self.find(&operation),
             cause: cancelled.err().as_ref().map(cause),

@@ -10,12 +10,10 @@ mod operations;
 mod problem;
 pub mod server_api;
 mod socket;
-mod state;
 mod tim_2_0;
 
-pub use access::{Access, NewToken, new_token};
+pub use access::{Access, AdminState, NewToken, new_token};
 pub use api::document as api_document;
-pub use state::AdminState;
 
 use axum::Router;
 use axum::routing::get;

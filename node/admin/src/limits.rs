@@ -1,7 +1,7 @@
 //! What bounds every call of administrators: how many at once, how long, how large.
 
+use crate::access::AdminState;
 use crate::problem::Problem;
-use crate::state::AdminState;
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;

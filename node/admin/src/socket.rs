@@ -4,9 +4,8 @@
 //! One frame after the other, in the task of the connection. What is to be told waits in a bounded queue of its own; who
 //! is further behind is closed, and nobody else waits for it.
 
-use crate::access::{Concerned, Credential, Interface, Observed, address};
+use crate::access::{AdminState, Concerned, Credential, Interface, Observed, address};
 use crate::problem::Problem;
-use crate::state::AdminState;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
 use axum::extract::{FromRequestParts as _, Request, State};
 use axum::http::StatusCode;

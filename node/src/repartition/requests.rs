@@ -1,14 +1,13 @@
 //! What an operator may ask: begin a repartition, cancel it. Any node takes the request and passes it to the leader.
 
 use super::preflight;
-use crate::node::Node;
 use std::time::Duration;
 use tim_catalogue::{Report, node as node_causes, repartition as causes};
-use tim_cluster::control::ProposeError;
+use tim_cluster::control::{ControlGroup, ProposeError};
 use tim_core::control::{Command, ControlState, Refused, Start, StartOptions};
 use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::repartition::{OperationId, Plan};
-use tim_node_runtime::clock;
+use tim_node_runtime::{Runtime, clock};
 use tim_store::Database;
 use tokio::time::Instant;
 
@@ -40,16 +39,16 @@ enum Refusal {
 }
 
 /// Begins a repartition; asking again for the same one is fine.
-pub(crate) async fn start(node: &Node, request: Request) -> Result<(), Report> {
+pub(crate) async fn start(runtime: &Runtime, control: &ControlGroup, request: Request) -> Result<(), Report> {
     let deadline = Instant::now() + START_WAIT;
     let plan = loop {
         let planned = {
-            let view = node.control.view();
+            let view = control.view();
             let view = view.borrow();
             if let Some(held) = view.state.repartitions.get(&request.operation) {
                 return check_repeated(&held.progress.plan, &request);
             }
-            plan(node, &view.state, &request)
+            plan(runtime, &view.state, &request)
         };
         match planned {
             Ok(plan) => break plan,
@@ -58,14 +57,14 @@ pub(crate) async fn start(node: &Node, request: Request) -> Result<(), Report> {
             Err(Refusal::NotYet(_)) => tokio::time::sleep(START_LOOK).await,
         }
     };
-    let mut peers: Vec<_> = node.members.borrow().nodes().keys().cloned().collect();
-    peers.retain(|peer| *peer != node.name);
-    preflight::check(node.databases.store(), node.peers.links(), &peers, &plan).await?;
+    let mut peers: Vec<_> = runtime.members.borrow().nodes().keys().cloned().collect();
+    peers.retain(|peer| *peer != runtime.name);
+    preflight::check(runtime.databases.store(), runtime.peers.links(), &peers, &plan).await?;
     let options = StartOptions {
         max_pause_ms: request.max_pause_ms,
         started_ms: clock::wall_ms(),
     };
-    propose(node, Command::Start(Start { plan, options })).await
+    propose(control, Command::Start(Start { plan, options })).await
 }
 
 /// Refuses an operation id that is reused for a different split.
@@ -82,29 +81,29 @@ fn check_repeated(plan: &Plan, request: &Request) -> Result<(), Report> {
 
 /// The target, open at this node. One that is not named at all shall not be waited for without end: its name may be
 /// misspelt, or its configuration on the way.
-fn target(node: &Node, name: &str) -> Result<Database, Refusal> {
+fn target(runtime: &Runtime, name: &str) -> Result<Database, Refusal> {
     let invalid = |detail: String| Report::new(&causes::TARGET_INVALID, detail);
     let target = DatabaseName::new(name)
         .map_err(|error| Refusal::Final(invalid(format!("target database: {error}"))))?;
-    let declared = node.databases.declared();
+    let declared = runtime.databases.declared();
     if !declared.contains(&target) {
         let names: Vec<String> = declared.iter().map(ToString::to_string).collect();
         let detail = format!("target database \"{target}\" is not one of {}", names.join(", "));
         return Err(Refusal::NotYet(invalid(detail)));
     }
     let closed = |detail: &str| {
-        let trouble = node.databases.trouble_at(&target);
+        let trouble = runtime.databases.trouble_at(&target);
         let observed = trouble.map_or_else(|| detail.to_owned(), |trouble| trouble.observed().to_owned());
         Refusal::NotYet(Report::new(&causes::TARGET_UNREACHABLE, observed))
     };
-    if !node.databases.opened().borrow().contains(&target) {
+    if !runtime.databases.opened().borrow().contains(&target) {
         return Err(closed("it is being opened"));
     }
-    let database = node.databases.store().database(&target);
+    let database = runtime.databases.store().database(&target);
     database.map_err(|_| closed("it is being opened"))
 }
 
-fn plan(node: &Node, state: &ControlState, request: &Request) -> Result<Plan, Refusal> {
+fn plan(runtime: &Runtime, state: &ControlState, request: &Request) -> Result<Plan, Refusal> {
     let map = state.map.as_ref().ok_or_else(|| {
         Refusal::NotYet(Report::new(
             &node_causes::NO_LEADER,
@@ -139,7 +138,7 @@ fn plan(node: &Node, state: &ControlState, request: &Request) -> Result<Plan, Re
         );
         return Err(Refusal::Final(Report::new(&causes::TARGET_INVALID, detail)));
     }
-    let database = target(node, &request.target)?;
+    let database = target(runtime, &request.target)?;
     let newest = map.ranges().iter().map(|range| range.epoch.0).max().unwrap_or(0);
     Ok(Plan {
         operation: request.operation.clone(),
@@ -154,12 +153,12 @@ fn plan(node: &Node, state: &ControlState, request: &Request) -> Result<Plan, Re
 }
 
 /// Cancels a repartition that has not begun its cut-over.
-pub(crate) async fn cancel(node: &Node, operation: OperationId) -> Result<(), Report> {
-    propose(node, Command::Cancel(operation)).await
+pub(crate) async fn cancel(control: &ControlGroup, operation: OperationId) -> Result<(), Report> {
+    propose(control, Command::Cancel(operation)).await
 }
 
-async fn propose(node: &Node, command: Command) -> Result<(), Report> {
-    match node.control.propose(command).await {
+async fn propose(control: &ControlGroup, command: Command) -> Result<(), Report> {
+    match control.propose(command).await {
         Ok(()) => Ok(()),
         Err(error @ ProposeError::NoLeader { .. }) => {
             Err(Report::new(&node_causes::NO_LEADER, error.to_string()))

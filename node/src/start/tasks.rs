@@ -66,7 +66,7 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
         streams::run(node.streams.clone(), stream_parts, running.stream_inputs),
     );
     supervisor.run("timers", Arc::clone(&node.edge).run_timers());
-    supervisor.run("drain", drain::run(Arc::clone(node), running.drain_inputs));
+    supervisor.run("drain", drain::run(drain_parts(node), running.drain_inputs));
     supervisor.run("members", watchers::members(Arc::clone(node)));
     supervisor.run(
         "map",
@@ -121,6 +121,14 @@ fn run_leader_tasks(node: &Node, links: Links, supervisor: &mut Supervisor) {
         control: node.control.status(),
     };
     supervisor.run("feature level", coordinator.run());
+}
+
+fn drain_parts(node: &Node) -> Arc<drain::Parts> {
+    Arc::new(drain::Parts {
+        runtime: Arc::clone(&node.runtime),
+        membership: node.membership.clone(),
+        control: node.control.clone(),
+    })
 }
 
 fn run_service_tasks(node: &Arc<Node>, inputs: comings::Inputs, supervisor: &mut Supervisor) {

@@ -1,8 +1,8 @@
 //! Who calls: an extractor that refuses before anything else of the request is read, and the audit of what it does.
 
 use super::{Concerned, Interface, Observed};
+use crate::access::AdminState;
 use crate::problem::Problem;
-use crate::state::AdminState;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{StatusCode, header};

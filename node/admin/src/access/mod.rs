@@ -6,10 +6,12 @@ mod concerned;
 mod console;
 mod file;
 mod observed;
+mod state;
 
 pub(super) use caller::{Admin, Caller, Operate, Read, address, started};
 pub(super) use concerned::Concerned;
 pub(super) use observed::{Interface, Observed};
+pub use state::AdminState;
 
 use crate::problem::Problem;
 use arc_swap::ArcSwap;

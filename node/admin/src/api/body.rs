@@ -1,8 +1,8 @@
 //! Paths, parameters and bodies of requests. A parameter or field that is not known is refused with the nearest name.
 
+use crate::access::AdminState;
 use crate::limits;
 use crate::problem::{self, Problem};
-use crate::state::AdminState;
 use axum::extract::path::ErrorKind;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{self, FromRequest, FromRequestParts, Request};

@@ -2,11 +2,10 @@
 
 use super::OrProblem;
 use super::accounts::Profile;
-use crate::access::{Admin, Caller, Concerned};
+use crate::access::{Admin, AdminState, Caller, Concerned};
 use crate::limits;
 use crate::operations;
 use crate::problem::Problem;
-use crate::state::AdminState;
 use axum::Json;
 use axum::extract::{Request, State};
 use serde::{Deserialize, Serialize};

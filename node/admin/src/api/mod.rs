@@ -24,9 +24,9 @@ mod sessions;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod virtual_rooms;
 
+use crate::access::AdminState;
 use crate::limits;
 use crate::problem::{self, Problem};
-use crate::state::AdminState;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post, put};

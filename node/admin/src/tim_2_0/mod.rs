@@ -5,12 +5,11 @@
 
 mod people;
 
-use crate::access::{Admin, Caller, Concerned, Interface, Observed, address, started};
+use crate::access::{Admin, AdminState, Caller, Concerned, Interface, Observed, address, started};
 use crate::ack::Ack;
 use crate::limits;
 use crate::operations;
 use crate::problem::Problem;
-use crate::state::AdminState;
 use axum::body::Body;
 use axum::extract::{FromRequest, Request, State};
 use axum::http::request::Parts;

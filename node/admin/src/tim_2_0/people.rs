@@ -2,12 +2,11 @@
 //! Those have the names of the server API's arguments as fields: `fromnode` in whose name, `tonode`, `room`, `msg`.
 
 use super::{Call, call, json, refused, told};
-use crate::access::Concerned;
+use crate::access::{AdminState, Concerned};
 use crate::ack::Ack;
 use crate::operations;
 use crate::operations::rooms::{self, About, List};
 use crate::problem::Problem;
-use crate::state::AdminState;
 use axum::Router;
 use axum::response::Response;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! The state that the routes share.
 
-use crate::access::Access;
+use super::Access;
 use std::sync::{Arc, OnceLock};
 use tim_node_service::Service;
 
