@@ -26,7 +26,8 @@ async fn chat_through(fresh: &Fresh, dsn: &str) {
     let (first, _) = with_friends(dsn, PATIENT).await;
     // Fails every message whose transaction lacks the settings.
     let settings = "ALTER TABLE tim_message ADD CHECK (current_setting('synchronous_commit') = 'on' \
-        AND current_setting('statement_timeout') = '47s' AND current_setting('enable_seqscan') = 'off') NOT VALID";
+        AND current_setting('statement_timeout') = '47s' AND current_setting('enable_seqscan') = 'off' \
+        AND current_setting('jit') = 'off') NOT VALID";
     fresh.sql(settings).await;
     let nodes = [first, limited(dsn, PATIENT)];
     let users = Foreign::open(dsn, 4, PATIENT.connect, 1).unwrap();
