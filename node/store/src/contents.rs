@@ -11,6 +11,9 @@ use crate::schema::Table;
 use crate::seal::Place;
 use crate::store::Database;
 
+/// Enough for a short message, so that encoding one does not reallocate.
+const TYPICAL_BYTES: usize = 384;
+
 /// The fields of a row that have not been read yet.
 pub(crate) struct Fields<'a>(pub(crate) &'a [u8]);
 
@@ -34,7 +37,8 @@ impl<'a> Fields<'a> {
 impl Database {
     /// Encodes and encrypts a row's contents. Pass several fields as a tuple.
     pub(crate) fn encrypt(&self, place: Place<'_>, fields: &impl Serialize) -> Result<Vec<u8>, StoreError> {
-        let plain = postcard::to_stdvec(fields).map_err(|_| self.corrupt(place.table, "encoding failed"))?;
+        let plain = postcard::to_extend(fields, Vec::with_capacity(TYPICAL_BYTES));
+        let plain = plain.map_err(|_| self.corrupt(place.table, "encoding failed"))?;
         self.seal(place, &plain)
     }
 

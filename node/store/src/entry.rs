@@ -31,7 +31,13 @@ struct Secret<'a> {
     content_hash: [u8; 16],
     #[serde(borrow)]
     audience: Vec<&'a str>,
+    #[serde(serialize_with = "as_bytes")]
     body: &'a [u8],
+}
+
+/// Produces the same encoding as the default, with one copy instead of a call per byte.
+fn as_bytes<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bytes(bytes)
 }
 
 /// An entry and what a retry is recognised by.
