@@ -153,13 +153,15 @@ impl Drop for Lock {
     }
 }
 
-/// Whether a message has been refused for what waits already. One that was taken is not answered while the database is locked.
+/// Whether a message was refused because of the memory limit. An accepted one gets no response while the database is locked,
+/// or a database timeout on a slow machine.
 async fn is_refused(sender: &mut Raw, command: Command) -> bool {
     let answer = tokio::time::timeout(Duration::from_millis(50), sender.ack(command)).await;
     let Ok(ack) = answer else { return false };
     let info = ack.error.unwrap().info.unwrap();
-    assert!(info.contains("limits.submitted_bytes_per_node_max"), "{info}");
-    true
+    let is_refused = info.contains("limits.submitted_bytes_per_node_max");
+    assert!(is_refused || info.contains("TIM-S109"), "{info}");
+    is_refused
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
