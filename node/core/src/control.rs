@@ -4,6 +4,8 @@
 //! map here is an ordered directory of the fences; the truth about a range is its fence row, and the map can be
 //! read back from the fences when the group has lost everything.
 
+mod layout;
+mod settings;
 #[cfg(test)]
 mod tests;
 
@@ -11,9 +13,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::feature::Feature;
 use crate::id::Term;
 use crate::map::PartitionMap;
-use crate::repartition::{OperationId, Phase, Plan, Progress};
+use crate::repartition::{
+    MAX_ROLLBACK_WINDOW_SECONDS, MapChange, OperationId, Phase, Plan, Progress, Settings, is_default,
+};
 
 /// Most finished repartitions that are remembered.
 pub const MAX_FINISHED: usize = 64;
@@ -48,6 +53,18 @@ pub struct Repartition {
     /// Parameters of the request that started it.
     #[serde(default)]
     pub options: StartOptions,
+    /// The administrator's desired state.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub settings: Settings,
+}
+
+impl Repartition {
+    /// Returns whether the coordinator is suspended by [`Settings::paused`].
+    #[must_use]
+    pub fn is_paused(&self) -> bool {
+        let phase = &self.progress.phase;
+        self.settings.paused && phase.can_pause() && !(self.cancel && phase.can_cancel())
+    }
 }
 
 /// Parameters of a repartition that older nodes ignore. They are not part of the [`Plan`], which every node must store
@@ -70,6 +87,9 @@ pub struct Start {
     /// Further parameters.
     #[serde(default)]
     pub options: StartOptions,
+    /// The initial settings. The plan must be reversible exactly if they have a rollback window.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub settings: Settings,
 }
 
 impl From<Plan> for Start {
@@ -77,6 +97,7 @@ impl From<Plan> for Start {
         Self {
             plan,
             options: StartOptions::default(),
+            settings: Settings::default(),
         }
     }
 }
@@ -108,6 +129,43 @@ pub enum Command {
         /// Its value.
         value: String,
     },
+    /// Replace the settings of a repartition; repeating the current ones always succeeds.
+    Update {
+        /// The repartition.
+        operation: OperationId,
+        /// The whole desired state.
+        settings: Settings,
+    },
+    /// Put a rollback or a join into the map; repeating it has no effect. Built by [`Command::publish`].
+    PublishChange {
+        /// The repartition.
+        operation: OperationId,
+        /// The change.
+        change: MapChange,
+    },
+}
+
+impl Command {
+    /// Returns the command that publishes `change`, in the oldest form that can express it.
+    #[must_use]
+    pub fn publish(operation: OperationId, change: MapChange) -> Self {
+        match change {
+            MapChange::Move => Self::Publish(operation),
+            MapChange::MoveBack | MapChange::Join => Self::PublishChange { operation, change },
+        }
+    }
+
+    /// Returns the feature that must be enabled before an administrator's request is proposed. A coordinator's commands
+    /// need no check: they use new forms only for a repartition that has passed it.
+    #[must_use]
+    pub fn required_feature(&self) -> Option<Feature> {
+        let is_new = match self {
+            Self::Start(start) => !start.plan.is_plain_split() || !is_default(&start.settings),
+            Self::Update { .. } => true,
+            _ => false,
+        };
+        is_new.then_some(Feature::RepartitionControl)
+    }
 }
 
 /// What a change did. A refused one changed nothing, and the same one will be refused again.
@@ -155,6 +213,24 @@ pub enum Refused {
     /// A setting's name is empty, or name or value are too long.
     #[error("a setting name must be 1 to {MAX_SETTING_BYTES} bytes; the same maximum applies to its value")]
     BadSetting,
+    /// The coordinator's progress is outdated. It must stop and start again from the group's state.
+    #[error("the coordinator's progress is outdated")]
+    Outdated,
+    /// The repartition has no rollback window.
+    #[error("the repartition has no rollback window, and one can only be set at the start")]
+    NotReversible,
+    /// A rollback was requested before the cutover.
+    #[error("there is no cutover to roll back; cancel the repartition instead")]
+    NotSwitched,
+    /// The rollback window is closed.
+    #[error("the rollback window is closed; start a new repartition to move the range back")]
+    WindowClosed,
+    /// The rollback window exceeds [`MAX_ROLLBACK_WINDOW_SECONDS`].
+    #[error("the rollback window must be at most {MAX_ROLLBACK_WINDOW_SECONDS} seconds")]
+    WindowTooLong,
+    /// An update tried to unset [`Settings::rollback`].
+    #[error("a rollback request cannot be withdrawn")]
+    RollbackRequested,
 }
 
 impl ControlState {
@@ -169,7 +245,9 @@ impl ControlState {
             Command::Start(start) => respond(self.start(start)),
             Command::Report { term, progress } => respond(self.report(term, progress)),
             Command::Cancel(operation) => respond(self.cancel(&operation)),
-            Command::Publish(operation) => respond(self.publish(&operation)),
+            Command::Publish(operation) => respond(self.publish(&operation, MapChange::Move)),
+            Command::PublishChange { operation, change } => respond(self.publish(&operation, change)),
+            Command::Update { operation, settings } => respond(self.update(&operation, settings)),
             Command::Set { name, value } => self.set(name, value),
         }
     }
@@ -194,9 +272,13 @@ impl ControlState {
         }
     }
 
-    fn start(&mut self, Start { plan, options }: Start) -> Result<(), Refused> {
+    /// Checks whether [`Command::Start`] would succeed, without changing anything.
+    ///
+    /// # Errors
+    /// The refusal that the command would get.
+    pub fn check_start(&self, Start { plan, settings, .. }: &Start) -> Result<(), Refused> {
         if let Some(known) = self.repartitions.get(&plan.operation) {
-            return if known.progress.plan == plan {
+            return if known.progress.plan == *plan {
                 Ok(())
             } else {
                 Err(Refused::OtherPlan)
@@ -205,13 +287,25 @@ impl ControlState {
         if let Some(running) = self.running() {
             return Err(Refused::Running(running.progress.plan.operation.clone()));
         }
-        check_plan(self.map.as_ref().ok_or(Refused::NoMap)?, &plan)?;
-        self.insert(Progress::new(plan), options);
+        layout::check_plan(self.map.as_ref().ok_or(Refused::NoMap)?, plan)?;
+        settings::check_initial(plan, settings)
+    }
+
+    fn start(&mut self, start: Start) -> Result<(), Refused> {
+        self.check_start(&start)?;
+        if !self.repartitions.contains_key(&start.plan.operation) {
+            self.insert_with(Progress::new(start.plan), start.options, start.settings);
+        }
         Ok(())
     }
 
     /// Records a repartition without validating it. Recovery uses this for one that only the fences know of.
     pub fn insert(&mut self, progress: Progress, options: StartOptions) {
+        self.insert_with(progress, options, Settings::default());
+    }
+
+    /// Like [`Self::insert`], with settings.
+    pub fn insert_with(&mut self, progress: Progress, options: StartOptions, settings: Settings) {
         self.starts = self.starts.saturating_add(1);
         let operation = progress.plan.operation.clone();
         let repartition = Repartition {
@@ -220,6 +314,7 @@ impl ControlState {
             cancel: false,
             started: self.starts,
             options,
+            settings,
         };
         self.repartitions.insert(operation, repartition);
         self.forget_old();
@@ -245,6 +340,11 @@ impl ControlState {
                 Err(Refused::Over(operation.clone()))
             };
         }
+        // The log orders a rollback request and the end of the window, so an accepted request is never lost.
+        let ignores_rollback = progress.phase == Phase::ClosingWindow && held.settings.wants_rollback();
+        if progress.revision < held.progress.revision || ignores_rollback {
+            return Err(Refused::Outdated);
+        }
         held.term = term;
         held.progress = progress;
         Ok(())
@@ -265,22 +365,25 @@ impl ControlState {
         }
     }
 
-    fn publish(&mut self, operation: &OperationId) -> Result<(), Refused> {
+    fn update(&mut self, operation: &OperationId, settings: Settings) -> Result<(), Refused> {
+        let held = self
+            .repartitions
+            .get_mut(operation)
+            .ok_or_else(|| Refused::Unknown(operation.clone()))?;
+        settings::check_update(&held.progress, &held.settings, &settings)?;
+        held.settings = settings;
+        Ok(())
+    }
+
+    fn publish(&mut self, operation: &OperationId, change: MapChange) -> Result<(), Refused> {
         let held = self
             .repartitions
             .get(operation)
             .ok_or_else(|| Refused::Unknown(operation.clone()))?;
-        let plan = &held.progress.plan;
         let map = self.map.as_ref().ok_or(Refused::NoMap)?;
-        let present = map.range_of(plan.from);
-        if present.from == plan.from && present.epoch >= plan.target_epoch {
-            return Ok(());
+        if let Some(next) = layout::changed(map, &held.progress.plan, change)? {
+            self.map = Some(next);
         }
-        check_plan(map, plan)?;
-        let next = map
-            .split(plan.from, plan.target.clone(), plan.homes, plan.target_epoch)
-            .map_err(|bad| Refused::BadPlan(bad.to_string()))?;
-        self.map = Some(next);
         Ok(())
     }
 
@@ -314,36 +417,4 @@ impl ControlState {
 
 fn respond(result: Result<(), Refused>) -> Response {
     result.map_or_else(Response::Refused, |()| Response::Done)
-}
-
-/// A split moves the upper part of one range to another database.
-fn check_plan(map: &PartitionMap, plan: &Plan) -> Result<(), Refused> {
-    let bad = |reason: String| Err(Refused::BadPlan(reason));
-    if plan.from >= plan.until {
-        return bad(format!("no slots from {} to {}", plan.from, plan.until));
-    }
-    let range = map.range_of(plan.from);
-    if range.from == plan.from {
-        return bad(format!("a range already starts at slot {}", plan.from));
-    }
-    if map.end_of(plan.from) != plan.until {
-        return bad(format!(
-            "the range of slot {} ends at {}",
-            plan.from,
-            map.end_of(plan.from)
-        ));
-    }
-    if range.database != plan.source || range.epoch != plan.source_epoch {
-        return bad(format!(
-            "slot {} is in {} at epoch {}",
-            plan.from, range.database, range.epoch
-        ));
-    }
-    if plan.target == plan.source {
-        return bad("source and target are the same database".to_owned());
-    }
-    if plan.target_epoch <= plan.source_epoch {
-        return bad("the target's epoch must be higher than the source's".to_owned());
-    }
-    Ok(())
 }

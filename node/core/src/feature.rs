@@ -14,6 +14,8 @@ use std::sync::atomic::{AtomicU8, Ordering};
 pub enum Feature {
     /// Encrypted rows record the level at which they were written.
     VersionedRows,
+    /// Moves, merges, rollback windows and the settings of a repartition. A plain split needs no feature.
+    RepartitionControl,
 }
 
 impl Feature {
@@ -21,7 +23,7 @@ impl Feature {
     #[must_use]
     pub const fn level(self) -> FeatureLevel {
         match self {
-            Self::VersionedRows => FeatureLevel(2),
+            Self::VersionedRows | Self::RepartitionControl => FeatureLevel(2),
         }
     }
 }

@@ -196,6 +196,32 @@ impl PartitionMap {
         Self::new(ranges, self.version.saturating_add(1))
     }
 
+    /// Returns the map in which `range` replaces whatever held the slots from its start to `until`. This describes a move,
+    /// a rollback and a join.
+    ///
+    /// # Errors
+    /// [`BadMap::Beyond`] if the range starts after the last slot.
+    pub fn assign(&self, range: Range, until: Slot) -> Result<Self, BadMap> {
+        // A map read from the fences has the highest epoch as its version, and must not look newer than this one.
+        let version = self.version.saturating_add(1).max(range.epoch.0);
+        let mut ranges = self.ranges.clone();
+        ranges.retain(|other| other.from < range.from || other.from > until);
+        if until.0 < SLOT_COUNT {
+            ranges.push(Range {
+                from: until,
+                ..self.range_of(until).clone()
+            });
+        }
+        ranges.push(range);
+        Self::new(ranges, version)
+    }
+
+    /// Returns the range that ends where the range of `slot` starts; `None` for the first range.
+    #[must_use]
+    pub fn range_below(&self, slot: Slot) -> Option<&Range> {
+        self.ranges.get(self.place_of(slot).checked_sub(1)?)
+    }
+
     fn place_of(&self, slot: Slot) -> usize {
         self.ranges
             .partition_point(|range| range.from <= slot)

@@ -8,223 +8,29 @@
 //! change table → verify → cut over (`closing(n)` → drained → `moved`) → publish the map → clean the source.
 //! The cut-over is decided in one place, the source's fence row. When its write pause would exceed the limit the
 //! source goes back to `open`, and it is tried again later.
+//!
+//! A reversible plan keeps the source up to date after the cutover, and a rollback is a second cutover on
+//! [`Plan::reversed`]. A merge ends by joining two fences. [`Step`] specifies what each does to the fences.
 
+mod cutover;
 mod machine;
+mod pacing;
+mod plan;
+mod progress;
+mod step;
 #[cfg(test)]
 mod tests;
+mod transitions;
 
 use serde::{Deserialize, Serialize};
 
-use crate::id::{DatabaseName, Epoch, Slot, Term};
-use crate::map::HomePlacement;
+use crate::id::Term;
 
 pub use machine::Coordinator;
-
-/// Names a repartition; made by whoever asks for it, so that asking twice is asking once.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct OperationId(pub String);
-
-/// What is to be moved.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Plan {
-    /// Its name.
-    pub operation: OperationId,
-    /// First slot that moves.
-    pub from: Slot,
-    /// First slot behind those that move.
-    pub until: Slot,
-    /// Where they are.
-    pub source: DatabaseName,
-    /// The epoch of their range there.
-    pub source_epoch: Epoch,
-    /// Where they go.
-    pub target: DatabaseName,
-    /// The epoch the moved range will have.
-    pub target_epoch: Epoch,
-    /// How homes are chosen in the moved range.
-    pub homes: HomePlacement,
-}
-
-/// How far a repartition is.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Phase {
-    /// The target is made ready: schema, fence row `incoming`, no rows of the range.
-    Preparing,
-    /// The source's fence row says "being copied", so that every writer keeps the change table.
-    Marking,
-    /// Rows are copied in key order.
-    Copying,
-    /// What changed meanwhile is copied, until little is left.
-    CatchingUp,
-    /// Counts and checksums are compared.
-    Verifying,
-    /// Writes pause: closing, draining the change table, moving.
-    CuttingOver,
-    /// The source says `moved`; the target is opened and the map published.
-    Publishing,
-    /// The source's rows of the range are deleted.
-    Cleaning,
-    /// Done.
-    Completed,
-    /// Cancelled or failed: the source's mark and the target's rows are taken away.
-    Undoing(Ending),
-    /// Given up; the source has everything.
-    Ended(Ending),
-}
-
-/// Why a repartition did not complete.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ending {
-    /// Somebody cancelled it.
-    Canceled,
-    /// It cannot succeed.
-    Failed(String),
-}
-
-impl Phase {
-    /// Whether nothing more will happen.
-    #[must_use]
-    pub fn is_final(&self) -> bool {
-        matches!(self, Self::Completed | Self::Ended(_))
-    }
-
-    /// Whether it can still be cancelled: not once the source may say `moved`.
-    #[must_use]
-    pub fn can_cancel(&self) -> bool {
-        matches!(
-            self,
-            Self::Preparing | Self::Marking | Self::Copying | Self::CatchingUp | Self::Verifying
-        )
-    }
-}
-
-/// All there is to know to go on after a crash.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Progress {
-    /// What is moved.
-    pub plan: Plan,
-    /// How far.
-    pub phase: Phase,
-    /// Rows copied so far; the place in the key order is kept by the target database itself.
-    pub rows_copied: u64,
-    /// Cut-overs begun; each has its own `closing(n)`.
-    pub cutovers: u32,
-    /// Verifications that found a difference.
-    pub mismatches: u32,
-    /// Measurements for the status. No decision depends on them.
-    #[serde(default)]
-    pub statistics: Statistics,
-}
-
-/// Measurements of a repartition; 0 means not measured yet.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Statistics {
-    /// Estimated rows in the range when the copy began.
-    pub rows_estimated: u64,
-    /// Rows compared by the last verification.
-    pub rows_verified: u64,
-    /// Write pause of the last cut-over, in milliseconds.
-    pub write_pause_ms: u64,
-    /// Unix time at which it finished, in milliseconds.
-    pub finished_ms: i64,
-}
-
-impl Progress {
-    /// A repartition that has not begun.
-    #[must_use]
-    pub fn new(plan: Plan) -> Self {
-        Self {
-            plan,
-            phase: Phase::Preparing,
-            rows_copied: 0,
-            cutovers: 0,
-            mismatches: 0,
-            statistics: Statistics::default(),
-        }
-    }
-}
-
-/// One idempotent step at the databases.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Step {
-    /// Target: schema, binding to the cluster, fence row `incoming` for this operation and term.
-    PrepareTarget,
-    /// Source: set "being copied" in the fence row, exclusively.
-    MarkSource,
-    /// Copy the next chunk after the target's checkpoint. Answered with [`Done::Copied`].
-    CopyChunk,
-    /// Copy the present state of rows in the change table. Answered with [`Done::Drained`].
-    DrainChanges,
-    /// Compare counts and checksums. Answered with [`Done::Verified`].
-    Verify,
-    /// Source: `open` → `closing(n)`.
-    Close {
-        /// Which cut-over.
-        attempt: u32,
-    },
-    /// Source, one transaction: still `closing(n)`, change table empty, then `moved`. Answered with [`Done::Moved`].
-    Move {
-        /// Which cut-over.
-        attempt: u32,
-    },
-    /// Source: `closing(n)` → `open`. Answered with [`Done::Moved`] when the source says `moved` already.
-    Reopen {
-        /// Which cut-over.
-        attempt: u32,
-    },
-    /// Target: `incoming` → `open`.
-    OpenTarget,
-    /// Source: delete a chunk of the moved rows. Answered with [`Done::Cleaned`].
-    CleanSource,
-    /// Source: take away the mark and the change table's rows. Answered with [`Done::Moved`] when the source says
-    /// `moved` already: a coordinator that takes over may begin with an old progress.
-    UnmarkSource,
-    /// Target: delete a chunk of copied rows and, with the last, the fence row. Answered with [`Done::Cleaned`].
-    CleanTarget,
-}
-
-/// How a step ended well.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Done {
-    /// Nothing to add.
-    Ok,
-    /// A chunk was copied.
-    Copied {
-        /// So many rows.
-        rows: u64,
-        /// There is no more.
-        finished: bool,
-    },
-    /// Changed rows were copied; so many are left in the change table.
-    Drained {
-        /// Left.
-        left: u64,
-    },
-    /// Source and target were compared.
-    Verified {
-        /// They are equal.
-        equal: bool,
-    },
-    /// The source says `moved` (`true`), or it was not `closing(n)` any more or the change table was not empty.
-    Moved(bool),
-    /// A chunk was deleted.
-    Cleaned {
-        /// There is no more.
-        finished: bool,
-    },
-}
-
-/// How a step ended badly.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum StepError {
-    /// It may work the next time, and may or may not have happened now.
-    Retry(String),
-    /// The database has seen a higher term: another coordinator is at work.
-    OldTerm,
-    /// It will never work.
-    Never(String),
-}
+pub(crate) use plan::is_default;
+pub use plan::{Direction, Kind, MAX_ROLLBACK_WINDOW_SECONDS, OperationId, Plan, Settings};
+pub use progress::{Ending, Phase, Progress, Rollback, Statistics};
+pub use step::{Done, Step, StepError};
 
 /// What happens to a coordinator.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -235,12 +41,18 @@ pub enum Event {
         term: Term,
         /// What the control group has.
         progress: Progress,
+        /// The current settings.
+        settings: Settings,
+        /// The current Unix time in milliseconds. The rollback window is measured in it, so that it outlasts a leader.
+        unix_ms: i64,
     },
+    /// The settings in the control group changed. Repeating the current ones has no effect.
+    Settings(Settings),
     /// This node does not lead any more.
     Deposed,
     /// The control group has [`Effect::Persist`]'s progress.
     Persisted,
-    /// The control group could not take it (no majority just now).
+    /// The control group did not confirm an [`Effect::Persist`] or [`Effect::Publish`]; it is repeated.
     PersistFailed,
     /// The published map is in the control group.
     Published,
@@ -262,17 +74,30 @@ pub enum Event {
 pub enum Effect {
     /// Write the progress to the control group, answer with [`Event::Persisted`].
     Persist(Progress),
-    /// Run a step, answer with [`Event::StepDone`].
+    /// Run a step, answer with [`Event::StepDone`]. After a cancellation the previous step may still be running.
     Run {
         /// The term it carries.
         term: Term,
+        /// The plan to run it on: the repartition's own, or its reverse.
+        plan: Plan,
         /// The step.
         step: Step,
     },
-    /// Publish the map with the moved range in the control group, answer with [`Event::Published`].
-    Publish(Plan),
+    /// Propose `Command::publish` for this change, answer with [`Event::Published`].
+    Publish(MapChange),
     /// Stop: another coordinator is at work, or it is over.
     Stop,
+}
+
+/// A change that the fences have made and the partition map must follow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MapChange {
+    /// The range is in the target.
+    Move,
+    /// The range is back in the source.
+    MoveBack,
+    /// The range is part of the one below it.
+    Join,
 }
 
 /// Limits and waits of a repartition.
@@ -290,6 +115,13 @@ pub struct Config {
     pub cutover_backlog: u64,
     /// Verifications that may find a difference before it fails.
     pub max_mismatches: u32,
+    /// Share of the time that copy, verification and cleanup may spend in steps, from 1 to 100.
+    pub duty_percent: u64,
+    /// Wait between catch-up steps before approval and during the rollback window, in milliseconds.
+    pub follow_interval_ms: u64,
+    /// How long the target may keep failing before a cancelled or failed repartition ends without cleaning it, in
+    /// milliseconds.
+    pub abandon_target_ms: u64,
 }
 
 impl Default for Config {
@@ -301,6 +133,9 @@ impl Default for Config {
             retry_max_ms: 5_000,
             cutover_backlog: 200,
             max_mismatches: 3,
+            duty_percent: 33,
+            follow_interval_ms: 200,
+            abandon_target_ms: 15_000,
         }
     }
 }

@@ -18,7 +18,8 @@ impl fmt::Display for Proposal {
             Command::Start(_) => "start repartition",
             Command::Report { .. } => "report progress",
             Command::Cancel(_) => "cancel repartition",
-            Command::Publish(_) => "publish map",
+            Command::Update { .. } => "update repartition",
+            Command::Publish(_) | Command::PublishChange { .. } => "publish map",
             Command::Set { .. } => "set",
         })
     }

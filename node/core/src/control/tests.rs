@@ -1,7 +1,10 @@
+mod operations;
+
 use super::*;
 use crate::id::{DatabaseName, Epoch, Slot};
 use crate::map::HomePlacement;
 use crate::placement::SLOT_COUNT;
+use crate::repartition::{Direction, Kind, Rollback};
 
 fn name(name: &str) -> DatabaseName {
     DatabaseName::new(name).unwrap()
@@ -25,6 +28,8 @@ fn plan(operation: &str) -> Plan {
         target: name("d2"),
         target_epoch: Epoch(2),
         homes: HomePlacement::PerDatabase,
+        kind: Kind::Split,
+        direction: Direction::OneWay,
     }
 }
 
@@ -220,8 +225,8 @@ fn start_options_are_compatible_with_nodes_that_lack_them() {
         started_ms: 7,
     };
     let start = Start {
-        plan: plan("a"),
         options,
+        ..plan("a").into()
     };
     let new = serde_json::to_string(&start).unwrap();
     assert_eq!(serde_json::from_str::<Plan>(&new).unwrap(), plan("a"));

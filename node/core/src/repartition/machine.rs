@@ -1,51 +1,62 @@
-//! The coordinator's next step, from the progress and from what the last step said.
+//! The coordinator's event loop: what it waits for, and when it may act. [`super::transitions`] decides the action.
 
+use super::cutover::Cutover;
+use super::pacing::Chunk;
+use super::{Config, Effect, Event, Phase, Progress, Settings, Step, StepError};
 use crate::backoff::Backoff;
 use crate::id::Term;
-use crate::repartition::{Config, Done, Effect, Ending, Event, Phase, Progress, Step, StepError};
-use crate::time::{Moment, earliest};
+use crate::time::Moment;
 
-/// Where the coordinator is within the cut-over; begun anew after a crash, every step being idempotent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Cutover {
-    /// `closing(n)` is being set.
-    Close,
-    /// The change table is being drained.
-    Drain,
-    /// `moved` is being set.
-    Move,
-    /// It took too long: `open` is being set.
-    Reopen,
-}
-
+/// What the coordinator waits for.
 #[derive(Debug)]
-enum Waiting {
-    /// For [`Event::Persisted`].
+pub(super) enum Waiting {
+    /// [`Event::Persisted`].
     Persist,
-    /// For [`Event::StepDone`].
-    Step(Step),
-    /// For [`Event::Published`].
+    /// [`Event::StepDone`] for the step that began at this moment.
+    Step(Step, Moment),
+    /// [`Event::Published`].
     Publish,
-    /// For a moment; then the present phase goes on.
+    /// A retry or the next catch-up step.
     Until(Moment),
+    /// The pacing after a chunk.
+    Pace(Chunk),
+    /// A resume or an approval.
+    Settings,
 }
 
+/// Position within the current phase. It is not persisted: a new coordinator repeats the phase from its start.
+#[derive(Debug, Default)]
+pub(super) struct Position {
+    /// The phase's first part is done: the verification, opening the target, the join, or unmarking the source.
+    pub(super) first_part_done: bool,
+    /// The verification's cursor.
+    pub(super) verified_to: Vec<u8>,
+    pub(super) cutover: Cutover,
+    /// When the phase's first [`Step::Close`] began.
+    pub(super) closed_at: Option<Moment>,
+    /// Nothing runs before this moment.
+    pub(super) not_before: Option<Moment>,
+    /// Consecutive failures.
+    pub(super) failures: u32,
+    /// When the first of them occurred.
+    pub(super) failing_since: Option<Moment>,
+}
+
+/// The state of a coordinator that leads.
 #[derive(Debug)]
-struct Running {
+pub(super) struct Running {
+    pub(super) config: Config,
     term: Term,
-    progress: Progress,
-    waiting: Waiting,
-    cutover: Cutover,
-    /// When the source was closed; the write pause counts from here.
-    closed_at: Moment,
-    /// When to continue after an aborted cut-over, once that has been persisted.
-    retry_at: Option<Moment>,
-    /// The target has been opened, in the publishing phase.
-    opened: bool,
-    /// Undoing: the source has been unmarked.
-    unmarked: bool,
-    failures: u32,
-    cancel: bool,
+    pub(super) progress: Progress,
+    pub(super) settings: Settings,
+    pub(super) cancel: bool,
+    pub(super) position: Position,
+    pub(super) waiting: Waiting,
+    /// The time of the event being handled.
+    pub(super) now: Moment,
+    /// One instant on both clocks.
+    origin: (Moment, i64),
+    pub(super) effects: Vec<Effect>,
 }
 
 /// Drives one repartition while this node leads.
@@ -73,271 +84,175 @@ impl Coordinator {
 
     /// Takes one event and appends what is to be done.
     pub fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
-        if let Event::Lead { term, progress } = event {
-            self.lead(now, term, progress, effects);
-            return;
-        }
-        let Some(mut running) = self.running.take() else {
-            return;
-        };
-        let goes_on = match event {
-            Event::Deposed => false,
-            Event::Cancel => {
-                running.cancel = true;
-                true
+        let continues = match (event, &mut self.running) {
+            (
+                Event::Lead {
+                    term,
+                    progress,
+                    settings,
+                    unix_ms,
+                },
+                running,
+            ) => {
+                let running = running.insert(Running {
+                    config: self.config,
+                    term,
+                    progress,
+                    settings,
+                    cancel: false,
+                    position: Position::default(),
+                    waiting: Waiting::Persist,
+                    now,
+                    origin: (now, unix_ms),
+                    effects: Vec::new(),
+                });
+                // The group must know this term before the first step. It then refuses earlier coordinators, and this
+                // one learns whether its progress is outdated before it touches a fence.
+                running.persist();
+                !running.progress.phase.is_final()
             }
-            event => running.handle(now, &self.config, event, effects),
+            (event, Some(running)) => {
+                running.now = now;
+                running.handle(event)
+            }
+            (_, None) => return,
         };
-        if goes_on {
-            self.running = Some(running);
-        } else {
-            effects.push(Effect::Stop);
+        match &mut self.running {
+            Some(running) if continues => effects.append(&mut running.effects),
+            _ => {
+                self.running = None;
+                effects.push(Effect::Stop);
+            }
         }
     }
 
     /// When [`Event::Timer`] is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Moment> {
-        let running = self.running.as_ref()?;
-        let wait = match running.waiting {
-            Waiting::Until(moment) => Some(moment),
-            _ => None,
-        };
-        earliest(wait, None)
-    }
-
-    fn lead(&mut self, now: Moment, term: Term, progress: Progress, effects: &mut Vec<Effect>) {
-        if progress.phase.is_final() {
-            effects.push(Effect::Stop);
-            return;
-        }
-        let mut running = Running {
-            term,
-            progress,
-            waiting: Waiting::Persist,
-            cutover: Cutover::Close,
-            closed_at: now,
-            retry_at: None,
-            opened: false,
-            unmarked: false,
-            failures: 0,
-            cancel: false,
-        };
-        // Before its first step the group has to know this term: a coordinator before it cannot report any more then,
-        // and if it has ended the move meanwhile, this one learns that before it touches a fence.
-        running.wait_to_persist(effects);
-        self.running = Some(running);
+        self.running.as_ref()?.deadline()
     }
 }
 
 impl Running {
-    /// Whether it goes on.
-    fn handle(&mut self, now: Moment, config: &Config, event: Event, effects: &mut Vec<Effect>) -> bool {
+    /// Returns whether the coordinator continues.
+    fn handle(&mut self, event: Event) -> bool {
         match (event, &self.waiting) {
-            (Event::Persisted, Waiting::Persist) => {
-                if self.progress.phase.is_final() {
-                    return false;
-                }
-                match self.retry_at.take() {
-                    Some(moment) => self.waiting = Waiting::Until(moment),
-                    None => self.go_on(now, effects),
+            (Event::Deposed, _) => return false,
+            (Event::Persisted, Waiting::Persist) if self.progress.phase.is_final() => return false,
+            (Event::Persisted, Waiting::Persist) => match self.position.not_before.take() {
+                Some(moment) => self.wait(Waiting::Until(moment)),
+                None => self.proceed(),
+            },
+            (Event::PersistFailed, Waiting::Persist) => self.persist(),
+            (Event::PersistFailed, Waiting::Publish) => self.back_off(),
+            (Event::Published, Waiting::Publish) => self.published(),
+            (Event::StepDone { step, result }, Waiting::Step(asked, started)) if step == *asked => {
+                let started = *started;
+                match result {
+                    Ok(done) => {
+                        (self.position.failures, self.position.failing_since) = (0, None);
+                        self.step_succeeded(done, started);
+                    }
+                    Err(StepError::OldTerm) => return false,
+                    Err(StepError::Retry(_)) => self.step_failed(None),
+                    Err(StepError::Never(reason)) => self.step_failed(Some(reason)),
                 }
             }
-            (Event::PersistFailed, Waiting::Persist) => self.wait_to_persist(effects),
-            (Event::Published, Waiting::Publish) => self.enter(Phase::Cleaning, effects),
-            (Event::StepDone { step, result }, Waiting::Step(asked)) if step == *asked => {
-                return self.step_done(now, config, result, effects);
+            (Event::Cancel, _) => {
+                self.cancel = true;
+                self.reconsider();
             }
-            (Event::Timer, Waiting::Until(moment)) if *moment <= now => self.go_on(now, effects),
+            (Event::Settings(settings), _) if settings != self.settings => {
+                self.settings = settings;
+                self.reconsider();
+            }
+            (Event::Timer, _) if self.deadline().is_some_and(|due| due <= self.now) => self.proceed(),
             _ => {}
         }
         true
     }
 
-    fn step_done(
-        &mut self,
-        now: Moment,
-        config: &Config,
-        result: Result<Done, StepError>,
-        effects: &mut Vec<Effect>,
-    ) -> bool {
-        match result {
-            Ok(done) => {
-                self.failures = 0;
-                if self.cancel && self.progress.phase.can_cancel() {
-                    self.enter(Phase::Undoing(Ending::Canceled), effects);
-                } else {
-                    self.advance(now, config, &done, effects);
-                }
-                true
-            }
-            Err(StepError::OldTerm) => false,
-            Err(StepError::Retry(_)) => {
-                let wait =
-                    Backoff::from_millis(config.retry_min_ms, config.retry_max_ms).delay_ms(self.failures);
-                self.failures = self.failures.saturating_add(1);
-                self.waiting = Waiting::Until(now.plus_ms(wait));
-                // While writes wait there is no time for long waits: open again first.
-                if self.progress.phase == Phase::CuttingOver && self.pause_is_over(now, config) {
-                    self.cutover = Cutover::Reopen;
-                    self.run(self.cutover_step(), effects);
-                }
-                true
-            }
-            Err(StepError::Never(reason)) => {
-                if self.progress.phase.can_cancel() {
-                    self.enter(Phase::Undoing(Ending::Failed(reason)), effects);
-                } else if self.progress.phase == Phase::CuttingOver && self.cutover != Cutover::Reopen {
-                    // Resume writes at once. The move is undone if the next catch-up or verification fails too.
-                    self.cutover = Cutover::Reopen;
-                    self.run(self.cutover_step(), effects);
-                } else {
-                    // Behind the point of no return only forward: slowly, until somebody repairs it.
-                    self.waiting = Waiting::Until(now.plus_ms(config.retry_max_ms));
-                }
-                true
-            }
+    fn deadline(&self) -> Option<Moment> {
+        match &self.waiting {
+            Waiting::Until(moment) => Some(*moment),
+            Waiting::Pace(chunk) => Some(chunk.next_start(&self.config, &self.settings)),
+            _ => None,
         }
     }
 
-    /// The present phase's step ended well.
-    fn advance(&mut self, now: Moment, config: &Config, done: &Done, effects: &mut Vec<Effect>) {
-        match (self.progress.phase.clone(), done) {
-            (Phase::Preparing, _) => self.enter(Phase::Marking, effects),
-            (Phase::Marking, _) => self.enter(Phase::Copying, effects),
-            (Phase::Copying, Done::Copied { rows, finished }) => {
-                self.progress.rows_copied += rows;
-                if *finished {
-                    self.enter(Phase::CatchingUp, effects);
-                } else {
-                    self.go_on(now, effects);
-                }
-            }
-            (Phase::CatchingUp, Done::Drained { left }) if *left <= config.cutover_backlog => {
-                self.enter(Phase::Verifying, effects);
-            }
-            (Phase::Verifying, Done::Verified { equal: true }) => self.begin_cutover(effects),
-            (Phase::Verifying, Done::Verified { equal: false }) => self.mismatch(config, effects),
-            (Phase::CuttingOver, done) => self.advance_cutover(now, config, done, effects),
-            (Phase::Publishing, _) => {
-                self.opened = true;
-                self.go_on(now, effects);
-            }
-            (Phase::Cleaning, Done::Cleaned { finished: true }) => self.enter(Phase::Completed, effects),
-            // The source decides: whoever wanted to undo did not know yet that the cut-over had happened.
-            (Phase::Undoing(_), Done::Moved(true)) => self.enter(Phase::Publishing, effects),
-            (Phase::Undoing(_), Done::Ok) => {
-                self.unmarked = true;
-                self.go_on(now, effects);
-            }
-            (Phase::Undoing(ending), Done::Cleaned { finished: true }) => {
-                self.enter(Phase::Ended(ending), effects);
-            }
-            _ => self.go_on(now, effects),
-        }
-    }
-
-    fn advance_cutover(&mut self, now: Moment, config: &Config, done: &Done, effects: &mut Vec<Effect>) {
-        let over = self.pause_is_over(now, config);
-        match (self.cutover, done) {
-            (Cutover::Close, _) => self.cutover = Cutover::Drain,
-            (Cutover::Drain, Done::Drained { left: 0 }) => self.cutover = Cutover::Move,
-            // A `moved` whose answer was lost is found by the attempt to open the source again.
-            (Cutover::Move | Cutover::Reopen, Done::Moved(true)) => {
-                self.enter(Phase::Publishing, effects);
-                return;
-            }
-            // Somebody opened it again, or wrote between draining and moving.
-            (Cutover::Move, Done::Moved(false)) => self.cutover = Cutover::Reopen,
-            (Cutover::Reopen, _) => {
-                self.cutover = Cutover::Close;
-                // Persisted, so that the repartition reports the delay and can be cancelled during it.
-                self.retry_at = Some(now.plus_ms(config.cutover_retry_ms));
-                self.enter(Phase::CatchingUp, effects);
-                return;
-            }
-            _ => {}
-        }
-        if over && self.cutover != Cutover::Reopen {
-            self.cutover = Cutover::Reopen;
-        }
-        self.run(self.cutover_step(), effects);
-    }
-
-    fn pause_is_over(&self, now: Moment, config: &Config) -> bool {
-        now.since_ms(self.closed_at) >= config.max_pause_ms
-    }
-
-    fn begin_cutover(&mut self, effects: &mut Vec<Effect>) {
-        self.progress.cutovers += 1;
-        self.cutover = Cutover::Close;
-        self.enter(Phase::CuttingOver, effects);
-    }
-
-    fn mismatch(&mut self, config: &Config, effects: &mut Vec<Effect>) {
-        self.progress.mismatches += 1;
-        if self.progress.mismatches >= config.max_mismatches {
-            let reason = "source and target differ after copying".to_owned();
-            self.enter(Phase::Undoing(Ending::Failed(reason)), effects);
-        } else {
-            self.enter(Phase::CatchingUp, effects);
-        }
-    }
-
-    /// The next phase begins once the control group knows of it.
-    fn enter(&mut self, phase: Phase, effects: &mut Vec<Effect>) {
-        self.progress.phase = phase;
-        self.wait_to_persist(effects);
-    }
-
-    fn wait_to_persist(&mut self, effects: &mut Vec<Effect>) {
-        self.waiting = Waiting::Persist;
-        effects.push(Effect::Persist(self.progress.clone()));
-    }
-
-    /// Runs the step that the present phase needs.
-    fn go_on(&mut self, now: Moment, effects: &mut Vec<Effect>) {
-        let step = match self.progress.phase {
-            Phase::Preparing => Step::PrepareTarget,
-            Phase::Marking => Step::MarkSource,
-            Phase::Copying => Step::CopyChunk,
-            Phase::CatchingUp => Step::DrainChanges,
-            Phase::Verifying => Step::Verify,
-            Phase::CuttingOver => {
-                if self.cutover == Cutover::Close {
-                    self.closed_at = now;
-                }
-                self.cutover_step()
-            }
-            Phase::Publishing if !self.opened => Step::OpenTarget,
-            Phase::Publishing => {
-                self.waiting = Waiting::Publish;
-                effects.push(Effect::Publish(self.progress.plan.clone()));
-                return;
-            }
-            Phase::Cleaning => Step::CleanSource,
-            Phase::Undoing(_) if !self.unmarked => Step::UnmarkSource,
-            Phase::Undoing(_) => Step::CleanTarget,
-            Phase::Completed | Phase::Ended(_) => return,
+    /// Applies a cancellation or new settings without waiting for a timer or, where that is safe, for a step.
+    fn reconsider(&mut self) {
+        let interruptible = match &self.waiting {
+            Waiting::Persist | Waiting::Publish => false,
+            // These two would leave a fence behind if they landed after the undo. Any other late step is refused.
+            Waiting::Step(Step::PrepareTarget | Step::MarkSource, _) => false,
+            Waiting::Step(..) => self.progress.phase.can_cancel(),
+            Waiting::Until(_) | Waiting::Pace(_) => true,
+            Waiting::Settings => return self.proceed(),
         };
-        self.run(step, effects);
-    }
-
-    fn cutover_step(&self) -> Step {
-        let attempt = self.progress.cutovers;
-        match self.cutover {
-            Cutover::Close => Step::Close { attempt },
-            Cutover::Drain => Step::DrainChanges,
-            Cutover::Move => Step::Move { attempt },
-            Cutover::Reopen => Step::Reopen { attempt },
+        if interruptible && let Some(phase) = self.requested_phase() {
+            self.enter(phase);
         }
     }
 
-    fn run(&mut self, step: Step, effects: &mut Vec<Effect>) {
-        self.waiting = Waiting::Step(step.clone());
-        effects.push(Effect::Run {
-            term: self.term,
-            step,
-        });
+    /// Takes the current phase's next action, unless the administrator requires otherwise.
+    pub(super) fn proceed(&mut self) {
+        if let Some(phase) = self.requested_phase() {
+            self.enter(phase);
+        } else if self.settings.paused && self.progress.phase.can_pause() {
+            self.waiting = Waiting::Settings;
+        } else {
+            self.act();
+        }
+    }
+
+    /// Proceeds once the wait is over.
+    pub(super) fn wait(&mut self, waiting: Waiting) {
+        self.waiting = waiting;
+        if self.requested_phase().is_some() || self.deadline().is_some_and(|due| due <= self.now) {
+            self.proceed();
+        }
+    }
+
+    pub(super) fn back_off(&mut self) {
+        let backoff = Backoff::from_millis(self.config.retry_min_ms, self.config.retry_max_ms);
+        let delay = backoff.delay_ms(self.position.failures);
+        self.position.failures = self.position.failures.saturating_add(1);
+        self.wait(Waiting::Until(self.now.plus_ms(delay)));
+    }
+
+    /// Shortens a wait so that it ends at `limit`.
+    pub(super) fn wake_by(&mut self, limit: Moment) {
+        if matches!(self.waiting, Waiting::Until(moment) if moment > limit) {
+            self.wait(Waiting::Until(limit));
+        }
+    }
+
+    /// Begins a phase once the control group has stored it.
+    pub(super) fn enter(&mut self, phase: Phase) {
+        self.progress.phase = phase;
+        self.progress.revision += u64::from(!self.progress.plan.is_plain_split());
+        self.position = Position::default();
+        self.persist();
+    }
+
+    fn persist(&mut self) {
+        self.waiting = Waiting::Persist;
+        self.effects.push(Effect::Persist(self.progress.clone()));
+    }
+
+    pub(super) fn run(&mut self, step: Step) {
+        self.waiting = Waiting::Step(step.clone(), self.now);
+        let plan = match self.progress.phase.is_reverse() {
+            true => self.progress.plan.reversed(),
+            false => self.progress.plan.clone(),
+        };
+        let term = self.term;
+        self.effects.push(Effect::Run { term, plan, step });
+    }
+
+    pub(super) fn unix_ms(&self) -> i64 {
+        let (moment, unix_ms) = self.origin;
+        unix_ms.saturating_add_unsigned(self.now.since_ms(moment))
     }
 }

@@ -1,4 +1,9 @@
+mod rollback;
+mod settings;
+
 use super::*;
+use crate::id::{DatabaseName, Epoch, Slot};
+use crate::map::HomePlacement;
 use crate::time::Moment;
 
 fn plan() -> Plan {
@@ -11,6 +16,8 @@ fn plan() -> Plan {
         target: DatabaseName::new("d1").unwrap(),
         target_epoch: Epoch(2),
         homes: HomePlacement::PerConversation,
+        kind: Kind::Split,
+        direction: Direction::OneWay,
     }
 }
 
@@ -18,7 +25,15 @@ fn plan() -> Plan {
 struct Drive {
     coordinator: Coordinator,
     persisted: Progress,
+    settings: Settings,
     steps: Vec<Step>,
+    /// The start time of each step.
+    times: Vec<u64>,
+    /// The steps that ran on the reverse plan.
+    reverse_steps: Vec<Step>,
+    published: Vec<MapChange>,
+    /// The duration of every step.
+    step_ms: u64,
     now: u64,
 }
 
@@ -27,9 +42,25 @@ impl Drive {
         Self {
             coordinator: Coordinator::new(Config::default()),
             persisted: Progress::new(plan()),
+            settings: Settings::default(),
             steps: Vec::new(),
+            times: Vec::new(),
+            reverse_steps: Vec::new(),
+            published: Vec::new(),
+            step_ms: 0,
             now: 0,
         }
+    }
+
+    fn update(&mut self, change: impl FnOnce(&mut Settings)) -> Vec<Effect> {
+        change(&mut self.settings);
+        self.event(Event::Settings(self.settings))
+    }
+
+    /// Completes the step at which [`Self::run`] stopped.
+    fn complete(&mut self, step: Step) -> Vec<Effect> {
+        let result = well(&step, self.steps.len());
+        self.event(Event::StepDone { step, result })
     }
 
     fn lead(&mut self, term: u64) -> Vec<Effect> {
@@ -37,6 +68,8 @@ impl Drive {
         self.event(Event::Lead {
             term: Term(term),
             progress,
+            settings: self.settings,
+            unix_ms: 1_000_000 + self.now as i64,
         })
     }
 
@@ -61,13 +94,19 @@ impl Drive {
                         self.persisted = progress;
                         next.extend(self.event(Event::Persisted));
                     }
-                    Effect::Publish(_) => next.extend(self.event(Event::Published)),
-                    Effect::Run { step, .. } => {
+                    Effect::Publish(change) => {
+                        self.published.push(change);
+                        next.extend(self.event(Event::Published));
+                    }
+                    Effect::Run { step, plan, .. } => {
                         if self.steps.len() >= most {
                             return false;
                         }
                         let result = answer(&step, self.steps.len());
                         self.steps.push(step.clone());
+                        self.reverse_steps.extend(plan.is_reverse().then(|| step.clone()));
+                        self.times.push(self.now);
+                        self.now += self.step_ms;
                         next.extend(self.event(Event::StepDone { step, result }));
                     }
                     Effect::Stop => return true,
@@ -85,6 +124,10 @@ impl Drive {
     }
 }
 
+fn verified(equal: bool, next: Option<Vec<u8>>) -> Done {
+    Done::Verified { equal, rows: 7, next }
+}
+
 /// Everything works; copying and cleaning take two chunks.
 fn well(step: &Step, number: usize) -> Result<Done, StepError> {
     Ok(match step {
@@ -93,10 +136,10 @@ fn well(step: &Step, number: usize) -> Result<Done, StepError> {
             finished: number > 2,
         },
         Step::DrainChanges => Done::Drained { left: 0 },
-        Step::Verify => Done::Verified { equal: true },
+        Step::Verify { .. } => verified(true, None),
         Step::Move { .. } => Done::Moved(true),
         Step::CleanSource | Step::CleanTarget => Done::Cleaned {
-            finished: number > 10,
+            finished: number > 11,
         },
         _ => Done::Ok,
     })
@@ -113,7 +156,8 @@ fn goes_through_all_phases() {
         Step::CopyChunk,
         Step::CopyChunk,
         Step::DrainChanges,
-        Step::Verify,
+        Step::Verify { after: Vec::new() },
+        Step::DrainChanges,
         Step::Close { attempt: 1 },
         Step::DrainChanges,
         Step::Move { attempt: 1 },
@@ -127,7 +171,7 @@ fn goes_through_all_phases() {
 
 #[test]
 fn resumes_from_every_point() {
-    for most in 0..14 {
+    for most in 0..15 {
         let mut drive = Drive::new();
         let effects = drive.lead(1);
         drive.run(effects, most, well);
@@ -191,7 +235,7 @@ fn permanent_refusal_during_the_cutover_reopens_the_source_and_undoes_the_move()
     let effects = drive.lead(1);
     let mut refused = false;
     let done = drive.run(effects, 100, |step, number| match step {
-        Step::Move { .. } | Step::Verify if refused || *step != Step::Verify => {
+        Step::Move { .. } | Step::Verify { .. } if refused || matches!(step, Step::Move { .. }) => {
             refused = true;
             Err(StepError::Never("unknown table".to_owned()))
         }
@@ -239,11 +283,8 @@ fn cancel_undoes_until_the_cut_over_begins() {
     let effects = drive.lead(1);
     assert!(!drive.run(effects, 3, well));
     let pending = Step::CopyChunk;
-    drive.event(Event::Cancel);
-    let effects = drive.event(Event::StepDone {
-        step: pending.clone(),
-        result: well(&pending, 3),
-    });
+    let effects = drive.event(Event::Cancel);
+    assert_eq!(drive.complete(pending), [], "the interrupted step is ignored");
     assert!(drive.run(effects, 100, |step, _| well(step, 99)));
     assert_eq!(drive.persisted.phase, Phase::Ended(Ending::Canceled));
     assert_eq!(drive.steps[3..], [Step::UnmarkSource, Step::CleanTarget]);
@@ -272,11 +313,83 @@ fn differences_fail_it_after_some_tries() {
     let mut drive = Drive::new();
     let effects = drive.lead(1);
     let done = drive.run(effects, 100, |step, number| match step {
-        Step::Verify => Ok(Done::Verified { equal: false }),
+        Step::Verify { .. } => Ok(verified(false, None)),
         Step::CleanTarget => Ok(Done::Cleaned { finished: true }),
         step => well(step, number),
     });
     assert!(done);
     assert!(matches!(drive.persisted.phase, Phase::Ended(Ending::Failed(_))));
     assert_eq!(drive.persisted.mismatches, 3);
+}
+
+#[test]
+fn verification_follows_its_cursor_and_repeats_a_repaired_chunk() {
+    let mut drive = Drive::new();
+    drive.persisted.phase = Phase::Verifying;
+    let effects = drive.lead(1);
+    assert!(drive.run(effects, 100, |step, number| match number {
+        0 => Ok(verified(true, Some(vec![1]))),
+        1 => Ok(verified(false, None)),
+        _ => well(step, 99),
+    }));
+    let cursors = [vec![], vec![1], vec![1]].map(|after| Step::Verify { after });
+    assert_eq!(drive.steps[..3], cursors);
+    assert_eq!(drive.persisted.statistics.rows_verified, 14);
+    assert_eq!(drive.persisted.phase, Phase::Completed);
+}
+
+#[test]
+fn failed_publication_is_retried() {
+    let mut drive = Drive::new();
+    drive.persisted.phase = Phase::Publishing;
+    drive.lead(1);
+    drive.event(Event::Persisted);
+    assert_eq!(
+        drive.complete(Step::OpenTarget),
+        [Effect::Publish(MapChange::Move)]
+    );
+    let effects = drive.event(Event::PersistFailed);
+    assert!(drive.run(effects, 100, well));
+    assert_eq!(drive.published, [MapChange::Move]);
+}
+
+#[test]
+fn cancel_unmarks_the_source_at_once_and_abandons_an_unreachable_target() {
+    let mut drive = Drive::new();
+    drive.persisted.phase = Phase::Copying;
+    let unreachable = || Err(StepError::Retry("unreachable".to_owned()));
+    drive.lead(1);
+    drive.event(Event::Persisted);
+    let (step, result) = (Step::CopyChunk, unreachable());
+    drive.event(Event::StepDone { step, result });
+    let effects = drive.event(Event::Cancel);
+    assert!(drive.run(effects, 100, |step, _| match step {
+        Step::UnmarkSource => Ok(Done::Ok),
+        _ => unreachable(),
+    }));
+    assert_eq!((&drive.steps[0], drive.times[0]), (&Step::UnmarkSource, 0));
+    assert_eq!(drive.persisted.phase, Phase::Ended(Ending::Canceled));
+    assert!(drive.persisted.target_abandoned && drive.now >= Config::default().abandon_target_ms);
+}
+
+#[test]
+fn cancel_never_abandons_a_marked_source() {
+    let mut drive = Drive::new();
+    drive.persisted.phase = Phase::Undoing(Ending::Canceled);
+    let effects = drive.lead(1);
+    assert!(!drive.run(effects, 100, |_, _| Err(StepError::Retry(
+        "unreachable".to_owned()
+    ))));
+    assert!(drive.steps.iter().all(|step| *step == Step::UnmarkSource));
+}
+
+#[test]
+fn cancel_waits_for_a_mark_in_flight() {
+    let mut drive = Drive::new();
+    let effects = drive.lead(1);
+    drive.run(effects, 1, well);
+    assert_eq!(drive.event(Event::Cancel), []);
+    let effects = drive.complete(Step::MarkSource);
+    assert!(drive.run(effects, 100, |step, _| well(step, 99)));
+    assert_eq!(drive.steps[1..], [Step::UnmarkSource, Step::CleanTarget]);
 }

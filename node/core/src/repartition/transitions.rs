@@ -1,0 +1,204 @@
+//! Each phase's next step, and the phase that follows its result.
+
+use super::machine::{Running, Waiting};
+use super::pacing::Chunk;
+use super::{Done, Effect, Ending, Kind, MapChange, Phase, Rollback, Step};
+use crate::time::Moment;
+
+/// The failure after too many mismatches. The status shows a leading error code with its remedy.
+const MISMATCH: &str = "TIM-R104 source and target differ after copying";
+
+impl Running {
+    /// Returns the phase that a cancellation, a rollback request or the end of the window leads to now.
+    pub(super) fn requested_phase(&self) -> Option<Phase> {
+        let phase = &self.progress.phase;
+        // The group may accept a cancellation just before it stores `CuttingOver`.
+        let before_close = *phase == Phase::CuttingOver && self.position.closed_at.is_none();
+        if self.cancel && (phase.can_cancel() || before_close) {
+            return Some(match self.progress.plan.moves_data() {
+                true => Phase::Undoing(Ending::Canceled),
+                false => Phase::Ended(Ending::Canceled),
+            });
+        }
+        let deadline = self.progress.rollback_deadline_ms(&self.settings);
+        // Comparing with 0 keeps an early close independent of the clock of the leader that opened the window.
+        let expired =
+            self.settings.rollback_window_seconds == 0 || deadline.is_some_and(|at| at <= self.unix_ms());
+        match (phase, self.settings.wants_rollback()) {
+            (Phase::Switched, true) => Some(Phase::RollingBack(Rollback::CatchingUp)),
+            (Phase::Switched | Phase::RollingBack(Rollback::CatchingUp), false) if expired => {
+                Some(Phase::ClosingWindow)
+            }
+            _ => None,
+        }
+    }
+
+    /// Runs the current phase's next step, or publishes its change.
+    pub(super) fn act(&mut self) {
+        let first_part = !self.position.first_part_done;
+        let step = match self.progress.phase {
+            Phase::Preparing | Phase::ReadyToCutOver if !self.progress.plan.moves_data() => {
+                return self.await_join();
+            }
+            Phase::Preparing => Step::PrepareTarget,
+            Phase::Marking => Step::MarkSource,
+            Phase::Copying => Step::CopyChunk,
+            Phase::Verifying if first_part => Step::Verify {
+                after: self.position.verified_to.clone(),
+            },
+            Phase::CatchingUp
+            | Phase::Verifying
+            | Phase::ReadyToCutOver
+            | Phase::Switched
+            | Phase::RollingBack(Rollback::CatchingUp) => Step::DrainChanges,
+            Phase::CuttingOver | Phase::RollingBack(Rollback::CuttingOver) => return self.run_cutover_step(),
+            Phase::Publishing | Phase::RollingBack(Rollback::Publishing) if first_part => Step::OpenTarget,
+            Phase::Publishing => return self.publish(MapChange::Move),
+            Phase::RollingBack(Rollback::Publishing) => return self.publish(MapChange::MoveBack),
+            Phase::Joining | Phase::RollingBack(Rollback::Joining) if first_part => Step::Join,
+            Phase::Joining | Phase::RollingBack(Rollback::Joining) => return self.publish(MapChange::Join),
+            Phase::Cleaning | Phase::RollingBack(Rollback::Cleaning) => Step::CleanSource,
+            Phase::ClosingWindow => Step::UnmarkSource,
+            Phase::Undoing(_) if first_part => Step::UnmarkSource,
+            Phase::Undoing(_) => Step::CleanTarget,
+            Phase::Completed | Phase::Ended(_) | Phase::RolledBack => return,
+        };
+        self.run(step);
+    }
+
+    /// A merge within one database has nothing to copy, and its join is its cutover.
+    fn await_join(&mut self) {
+        if self.settings.allows_cutover() {
+            self.enter(Phase::Joining);
+        } else if self.progress.phase == Phase::ReadyToCutOver {
+            self.waiting = Waiting::Settings;
+        } else {
+            self.enter(Phase::ReadyToCutOver);
+        }
+    }
+
+    fn publish(&mut self, change: MapChange) {
+        self.waiting = Waiting::Publish;
+        self.effects.push(Effect::Publish(change));
+    }
+
+    pub(super) fn published(&mut self) {
+        if self.progress.switched_ms == 0 {
+            self.progress.switched_ms = self.unix_ms();
+        }
+        let plan = &self.progress.plan;
+        self.enter(match self.progress.phase {
+            Phase::Publishing if plan.is_reversible() => Phase::Switched,
+            Phase::Publishing => self.after_window(),
+            Phase::Joining if plan.moves_data() => Phase::Cleaning,
+            Phase::Joining => Phase::Completed,
+            Phase::RollingBack(Rollback::Publishing) if plan.kind == Kind::Split => {
+                Phase::RollingBack(Rollback::Joining)
+            }
+            _ => Phase::RollingBack(Rollback::Cleaning),
+        });
+    }
+
+    fn after_window(&self) -> Phase {
+        match self.progress.plan.kind {
+            Kind::Merge => Phase::Joining,
+            Kind::Split | Kind::Move => Phase::Cleaning,
+        }
+    }
+
+    pub(super) fn step_succeeded(&mut self, done: Done, started: Moment) {
+        let finished = self.now;
+        let chunk = |copied| Chunk {
+            started,
+            finished,
+            copied,
+        };
+        match (self.progress.phase.clone(), done) {
+            // The fence decides between a rollback and the end of the window, and between a cutover and a cancellation.
+            (_, Done::WindowClosed) => self.enter(self.after_window()),
+            (Phase::ClosingWindow, Done::Moved(true)) => self.enter(Phase::RollingBack(Rollback::Publishing)),
+            (Phase::Undoing(_), Done::Moved(true)) => self.enter(Phase::Publishing),
+            (_, done) if self.is_cutting_over() => self.cutover_step_succeeded(&done),
+            (_, Done::Drained { left }) => self.drained(left),
+            (_, Done::Copied { rows, finished }) => {
+                self.progress.rows_copied += rows;
+                match finished {
+                    true => self.enter(Phase::CatchingUp),
+                    false => self.wait(Waiting::Pace(chunk(Some(rows)))),
+                }
+            }
+            (_, Done::Verified { equal: false, .. }) => self.mismatch(),
+            (_, Done::Verified { rows, next, .. }) => self.verified(rows, next, chunk(None)),
+            (_, Done::Cleaned { finished: false }) => self.wait(Waiting::Pace(chunk(None))),
+            (Phase::Preparing, Done::Ok) => self.enter(Phase::Marking),
+            (Phase::Marking, _) => self.enter(Phase::Copying),
+            (Phase::ClosingWindow, _) => self.enter(self.after_window()),
+            (Phase::Cleaning, _) => self.enter(Phase::Completed),
+            (Phase::RollingBack(Rollback::Cleaning), _) => self.enter(Phase::RolledBack),
+            (Phase::Undoing(ending), Done::Cleaned { .. }) => self.enter(Phase::Ended(ending)),
+            _ => {
+                self.position.first_part_done = true;
+                self.proceed();
+            }
+        }
+    }
+
+    /// Catching up is not paced, because it must outrun the writers.
+    fn drained(&mut self, left: u64) {
+        let interrupted =
+            self.requested_phase().is_some() || (self.settings.paused && self.progress.phase.can_pause());
+        if left > self.config.cutover_backlog || interrupted {
+            return self.proceed();
+        }
+        match self.progress.phase {
+            Phase::CatchingUp => self.enter(Phase::Verifying),
+            Phase::Verifying | Phase::ReadyToCutOver if self.settings.allows_cutover() => {
+                self.begin_cutover()
+            }
+            Phase::Verifying => self.enter(Phase::ReadyToCutOver),
+            Phase::RollingBack(_) => self.begin_cutover(),
+            _ => self.wait(Waiting::Until(self.now.plus_ms(self.config.follow_interval_ms))),
+        }
+    }
+
+    fn verified(&mut self, rows: u64, next: Option<Vec<u8>>, chunk: Chunk) {
+        let total = &mut self.progress.statistics.rows_verified;
+        *total = match self.position.verified_to.is_empty() {
+            true => rows,
+            false => total.saturating_add(rows),
+        };
+        self.position.first_part_done = next.is_none();
+        self.position.verified_to = next.unwrap_or_default();
+        self.wait(Waiting::Pace(chunk));
+    }
+
+    /// The step has repaired the chunk, so it is compared again.
+    fn mismatch(&mut self) {
+        self.progress.mismatches += 1;
+        if self.progress.mismatches >= self.config.max_mismatches {
+            self.enter(Phase::Undoing(Ending::Failed(MISMATCH.to_owned())));
+        } else {
+            self.proceed();
+        }
+    }
+
+    /// `permanent` is the reason of a failure that a retry cannot fix.
+    pub(super) fn step_failed(&mut self, permanent: Option<String>) {
+        let since = *self.position.failing_since.get_or_insert(self.now);
+        let gives_up = self.now.since_ms(since) >= self.config.abandon_target_ms;
+        match (self.progress.phase.clone(), permanent) {
+            (_, permanent) if self.is_cutting_over() => self.cutover_step_failed(permanent.is_some()),
+            (phase, Some(reason)) if phase.can_cancel() && !self.cancel => {
+                self.enter(Phase::Undoing(Ending::Failed(reason)));
+            }
+            // The source is unmarked and serves the range. A later repartition to this target deletes what is left.
+            (Phase::Undoing(ending), _) if self.position.first_part_done && gives_up => {
+                self.progress.target_abandoned = true;
+                self.enter(Phase::Ended(ending));
+            }
+            // After the cutover the only way is forward, so the step is retried until the cause is fixed.
+            (_, Some(_)) => self.wait(Waiting::Until(self.now.plus_ms(self.config.retry_max_ms))),
+            (_, None) => self.back_off(),
+        }
+    }
+}
