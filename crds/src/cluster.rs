@@ -3,17 +3,21 @@
 mod databases;
 mod network;
 mod pod;
+mod presence;
 mod status;
 mod storage;
 
-pub use databases::{Config, ConfigSecret, Database, Partitioning, Range, SecretKey};
+pub use databases::{
+    Config, ConfigSecret, Database, Partitioning, PartitioningMode, Range, RepartitionDefaults, SecretKey,
+};
 pub use network::{
     ADMIN_PORT, CLIENT_PORT, CertificateSecret, IpBlock, LabelMatch, Listener, ListenerName, NetworkPeer,
     NetworkPolicy, PEER_PORT, Service, ServiceType, Tls, TlsMode,
 };
 pub use pod::{Disruption, Drain, DrainTimeout, Pod, Resources, Telemetry};
+pub use presence::{Presence, Redis, UrlSecret};
 pub use status::{
-    Certificates, ClusterPhase, DrainStatus, NodeState, NodeStatus, PartitionRange, Partitions,
+    Certificates, ClusterPhase, DrainStatus, LayoutPlan, NodeState, NodeStatus, PartitionRange, Partitions,
     TimClusterStatus,
 };
 pub use storage::{Retain, RetainPolicy, Storage};
@@ -143,6 +147,10 @@ pub struct TimClusterSpec {
     /// Assignment of slots to databases.
     #[serde(default, skip_serializing_if = "Partitioning::is_empty")]
     pub partitioning: Partitioning,
+
+    /// The store for online sessions. By default, the nodes keep them in memory. A change triggers a rolling restart.
+    #[serde(default, skip_serializing_if = "Presence::is_empty")]
+    pub presence: Presence,
 
     /// A NetworkPolicy for the nodes.
     #[serde(default)]

@@ -18,6 +18,8 @@ pub const USER_MANAGER: &str = "tim";
 pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
 /// Label on pods that carries the revision (image and configuration) they were made for.
 pub const LABEL_REVISION: &str = "timcluster.io/revision";
+/// Label on the TimRepartitions that the operator creates in Declarative mode: the number of the step.
+pub const LABEL_LAYOUT_STEP: &str = "timcluster.io/layout-step";
 
 /// On owned objects: hash of the desired object, so that an unchanged one is not written again.
 pub const ANNOTATION_DESIRED: &str = "timcluster.io/desired-hash";

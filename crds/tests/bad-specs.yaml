@@ -110,7 +110,7 @@
   spec: {clusterId: Chat}
 - name: repartition without an operation
   kind: TimRepartition
-  message: "TIM-C105 operation: exactly one of [split] is required"
+  message: "TIM-C105 operation: exactly one of [split, move, merge] is required"
   spec: {clusterRef: {name: chat}, operation: {}}
 - name: split at its lower bound
   kind: TimRepartition
@@ -118,7 +118,7 @@
   spec: {clusterRef: {name: chat}, operation: {split: {from: 5, at: [5], targets: [{database: d2}]}}}
 - name: repartition changed
   kind: TimRepartition
-  message: "TIM-C104 a TimRepartition cannot be changed, only cancelled (spec.cancel: true). try: delete it and create another"
+  message: "TIM-C104 clusterRef, operation and cutover.policy cannot be changed. try: cancel this TimRepartition (spec.cancel: true) and create another"
   old: {clusterRef: {name: chat}, operation: {split: {from: 0, at: [5], targets: [{database: d2}]}}}
   spec: {clusterRef: {name: chat}, operation: {split: {from: 0, at: [6], targets: [{database: d2}]}}}
 - name: cancel taken back
@@ -126,13 +126,41 @@
   message: "TIM-C104 cancel cannot be undone. try: create another TimRepartition"
   old: {clusterRef: {name: chat}, cancel: true, operation: {split: {from: 0, at: [5], targets: [{database: d2}]}}}
   spec: {clusterRef: {name: chat}, operation: {split: {from: 0, at: [5], targets: [{database: d2}]}}}
-- name: a merge is not offered yet
+- name: two operations
   kind: TimRepartition
-  local: spec.operation.merge is not a field of TimRepartition
-  server: 'unknown field "spec.operation.merge"'
-  spec: {clusterRef: {name: chat}, operation: {merge: {from: 0, into: d0}, split: {from: 0, at: [5], targets: [{database: d2}]}}}
-- name: a cut-over by hand is not offered yet
+  message: "TIM-C105 operation: exactly one of [split, move, merge] is required"
+  spec: {clusterRef: {name: chat}, operation: {merge: {from: 5}, move: {from: 5, to: d2}}}
+- name: cutover policy changed
   kind: TimRepartition
-  local: 'spec.cutover.policy must be one of Automatic (is "Manual")'
-  server: 'spec.cutover.policy: Unsupported value: "Manual": supported values: "Automatic"'
-  spec: {clusterRef: {name: chat}, cutover: {policy: Manual}, operation: {split: {from: 0, at: [5], targets: [{database: d2}]}}}
+  message: "TIM-C104 clusterRef, operation and cutover.policy cannot be changed. try: cancel this TimRepartition (spec.cancel: true) and create another"
+  old: {clusterRef: {name: chat}, operation: {merge: {from: 5}}, cutover: {policy: Manual}}
+  spec: {clusterRef: {name: chat}, operation: {merge: {from: 5}}}
+- name: approval of an automatic cutover
+  kind: TimRepartition
+  message: "TIM-C102 cutover.approved has no effect without policy: Manual"
+  spec: {clusterRef: {name: chat}, operation: {merge: {from: 5}}, cutover: {approved: true}}
+- name: rollback without a window
+  kind: TimRepartition
+  message: "TIM-C102 rollback.requested requires windowSeconds above 0. try: cancel before the cutover, or move the range back after it"
+  spec: {clusterRef: {name: chat}, operation: {merge: {from: 5}}, rollback: {requested: true}}
+- name: rollback window added
+  kind: TimRepartition
+  message: "TIM-C104 rollback.windowSeconds cannot be raised from 0: a rollback window must be set at creation and cannot be reopened. try: create another TimRepartition"
+  old: {clusterRef: {name: chat}, operation: {merge: {from: 5}}}
+  spec: {clusterRef: {name: chat}, operation: {merge: {from: 5}}, rollback: {windowSeconds: 60}}
+- name: rollback window reopened
+  kind: TimRepartition
+  message: "TIM-C104 rollback.windowSeconds cannot be raised from 0: a rollback window must be set at creation and cannot be reopened. try: create another TimRepartition"
+  old: {clusterRef: {name: chat}, operation: {merge: {from: 5}}, rollback: {windowSeconds: 0}}
+  spec: {clusterRef: {name: chat}, operation: {merge: {from: 5}}, rollback: {windowSeconds: 60}}
+- name: rollback request removed
+  kind: TimRepartition
+  message: "TIM-C104 rollback.requested cannot be undone. try: create another TimRepartition"
+  old: {clusterRef: {name: chat}, operation: {merge: {from: 5}}, rollback: {windowSeconds: 60, requested: true}}
+  spec: {clusterRef: {name: chat}, operation: {merge: {from: 5}}}
+- name: Declarative mode without a layout
+  message: "TIM-C108 partitioning.mode: Declarative requires a layout. try: copy the ranges from status.partitions.map"
+  spec: {partitioning: {mode: Declarative}}
+- name: repartition defaults in Manual mode
+  message: "TIM-C102 partitioning.defaults has no effect without mode: Declarative"
+  spec: {partitioning: {defaults: {rowsPerSecond: 5}}}

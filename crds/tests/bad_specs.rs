@@ -62,6 +62,32 @@ fn every_bad_spec_is_refused_in_these_words() -> anyhow::Result<()> {
 }
 
 #[test]
+fn mutable_fields_of_a_repartition_can_change() -> anyhow::Result<()> {
+    let spec = |fields: &str| {
+        format!("{{clusterRef: {{name: chat}}, operation: {{move: {{from: 0, to: d1}}}}, {fields}}}")
+    };
+    let window = "rollback: {windowSeconds: 60}";
+    for (old, new) in [
+        ("cutover: {policy: Automatic}", "cancel: true"),
+        ("paused: true", "throttle: {rowsPerSecond: 5}"),
+        (
+            "cutover: {policy: Manual}",
+            "cutover: {policy: Manual, approved: true}",
+        ),
+        (window, "rollback: {windowSeconds: 90, requested: true}"),
+        (window, "rollback: {windowSeconds: 0}"),
+    ] {
+        let case = format!(
+            "{{name: valid, kind: TimRepartition, old: {}, spec: {}}}",
+            spec(old),
+            spec(new)
+        );
+        assert_eq!(judge(&serde_yaml::from_str(&case)?), Ok(()), "{new}");
+    }
+    Ok(())
+}
+
+#[test]
 fn every_code_is_in_the_catalogue() -> anyhow::Result<()> {
     for case in bad_specs()? {
         if let Some(message) = &case.message {

@@ -30,6 +30,11 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - description: Estimated seconds until the copy is complete.
+      jsonPath: .status.progress.etaSeconds
+      name: ETA
+      priority: 1
+      type: integer
     - description: Reason for the current phase.
       jsonPath: .status.phaseReason
       name: Reason
@@ -41,7 +46,7 @@ spec:
         description: An online data migration between the databases of a TimCluster.
         properties:
           spec:
-            description: An online data migration between databases. All fields except `cancel` are immutable.
+            description: An online data migration between databases. `clusterRef`, `operation` and `cutover.policy` are immutable.
             properties:
               cancel:
                 default: false
@@ -63,16 +68,51 @@ spec:
                   policy: Automatic
                 description: Policy for the cutover to the target database.
                 properties:
+                  approved:
+                    description: Allows a Manual cutover. Can be set before the copy is complete.
+                    type: boolean
                   policy:
                     default: Automatic
-                    description: With Automatic, the cutover starts as soon as the copy is verified, and source cleanup follows immediately.
+                    description: With Automatic, the cutover starts as soon as the copy is verified. With Manual, it also waits for `approved`.
                     enum:
                     - Automatic
+                    - Manual
                     type: string
                 type: object
+                x-kubernetes-validations:
+                - message: 'TIM-C102 cutover.approved has no effect without policy: Manual'
+                  rule: '!has(self.approved) || !self.approved || self.policy == ''Manual'''
               operation:
                 description: Operation to perform. Set exactly one.
                 properties:
+                  merge:
+                    description: Joins a range to the one below it, moving its data to that range's database if needed.
+                    properties:
+                      from:
+                        description: First slot of the upper range, as listed in the TimCluster's `status.partitions`.
+                        maximum: 1048575.0
+                        minimum: 1.0
+                        type: integer
+                    required:
+                    - from
+                    type: object
+                  move:
+                    description: Moves a whole range to another database.
+                    properties:
+                      from:
+                        description: First slot of the range, as listed in the TimCluster's `status.partitions`.
+                        maximum: 1048575.0
+                        minimum: 0.0
+                        type: integer
+                      to:
+                        description: Name of a database in `spec.databases` of the TimCluster.
+                        maxLength: 40
+                        minLength: 1
+                        type: string
+                    required:
+                    - from
+                    - to
+                    type: object
                   split:
                     description: Splits a range in two and moves the upper part to another database.
                     properties:
@@ -120,15 +160,51 @@ spec:
                       rule: size(self.at) == size(self.targets)
                 type: object
                 x-kubernetes-validations:
-                - message: 'TIM-C105 operation: exactly one of [split] is required'
-                  rule: has(self.split)
+                - message: 'TIM-C105 operation: exactly one of [split, move, merge] is required'
+                  rule: '(has(self.split) ? 1 : 0) + (has(self.move) ? 1 : 0) + (has(self.merge) ? 1 : 0) == 1'
+              paused:
+                description: Suspends the copy and the cleanup, and keeps their progress. A cutover, rollback window or rollback continues.
+                type: boolean
+              rollback:
+                description: Keeps the source up to date after the cutover, so that the repartition can be rolled back.
+                properties:
+                  requested:
+                    default: false
+                    description: |-
+                      Returns the range to the source, including writes made since the cutover. Before the cutover, it cancels the
+                      repartition. Cannot be undone.
+                    type: boolean
+                  windowSeconds:
+                    default: 0
+                    description: Seconds after the cutover during which a rollback is possible. Set it to 0 to close the window early.
+                    maximum: 604800.0
+                    minimum: 0.0
+                    type: integer
+                type: object
+                x-kubernetes-validations:
+                - message: 'TIM-C102 rollback.requested requires windowSeconds above 0. try: cancel before the cutover, or move the range back after it'
+                  rule: '!self.requested || self.windowSeconds > 0'
+              throttle:
+                description: Limits the copy rate. Unlimited by default.
+                properties:
+                  rowsPerSecond:
+                    default: 0
+                    description: Maximum rows copied per second; 0 is unlimited.
+                    maximum: 1000000000.0
+                    minimum: 0.0
+                    type: integer
+                type: object
             required:
             - clusterRef
             - operation
             type: object
             x-kubernetes-validations:
-            - message: 'TIM-C104 a TimRepartition cannot be changed, only cancelled (spec.cancel: true). try: delete it and create another'
-              rule: self.clusterRef == oldSelf.clusterRef && self.operation == oldSelf.operation && self.cutover == oldSelf.cutover
+            - message: 'TIM-C104 clusterRef, operation and cutover.policy cannot be changed. try: cancel this TimRepartition (spec.cancel: true) and create another'
+              rule: self.clusterRef == oldSelf.clusterRef && self.operation == oldSelf.operation && self.cutover.policy == oldSelf.cutover.policy
+            - message: 'TIM-C104 rollback.windowSeconds cannot be raised from 0: a rollback window must be set at creation and cannot be reopened. try: create another TimRepartition'
+              rule: '!has(self.rollback) || self.rollback.windowSeconds == 0 || has(oldSelf.rollback) && oldSelf.rollback.windowSeconds > 0'
+            - message: 'TIM-C104 rollback.requested cannot be undone. try: create another TimRepartition'
+              rule: '!has(oldSelf.rollback) || !oldSelf.rollback.requested || has(self.rollback) && self.rollback.requested'
             - message: 'TIM-C104 cancel cannot be undone. try: create another TimRepartition'
               rule: '!oldSelf.cancel || self.cancel'
           status:
@@ -188,6 +264,14 @@ spec:
                     description: Write pause during the last attempt, in milliseconds.
                     format: int64
                     type: integer
+                  reversible:
+                    default: false
+                    description: Whether a rollback is possible now.
+                    type: boolean
+                  rollbackDeadline:
+                    description: Time at which the rollback window closes. Set only while it is open.
+                    format: date-time
+                    type: string
                   switchedAt:
                     description: Time of the successful cutover.
                     format: date-time
@@ -214,12 +298,17 @@ spec:
                 - Copying
                 - CatchingUp
                 - Verifying
+                - ReadyToCutOver
                 - CuttingOver
+                - Switched
                 - Cleaning
                 - Completed
                 - Canceling
                 - Canceled
                 - Failed
+                - Paused
+                - RollingBack
+                - RolledBack
                 type: string
               phaseReason:
                 description: Reason for the current phase, such as the cause of a delay or failure.
@@ -227,15 +316,27 @@ spec:
                 type: string
               pointOfNoReturn:
                 default: false
-                description: True once the repartition can no longer be cancelled.
+                description: True once the repartition can no longer be cancelled. See `cutover.reversible` for rollback.
                 type: boolean
               progress:
                 description: Overall progress.
                 properties:
+                  etaSeconds:
+                    description: Estimated seconds until the copy is complete. Set only while copying.
+                    format: int64
+                    type: integer
                   percent:
                     description: Percentage copied; -1 if unknown. Reaches 100 only when the copy is complete.
                     format: int32
                     type: integer
+                  rowsPerSecond:
+                    description: Measured copy rate. Set only while copying.
+                    format: int64
+                    type: integer
+                  updatedAt:
+                    description: Time of the last change to the counters. Within a phase, they are refreshed every 1 to 10 seconds.
+                    format: date-time
+                    type: string
                 required:
                 - percent
                 type: object

@@ -4,6 +4,8 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::repartition::CutoverPolicy;
+
 /// One key of a Secret in the same namespace.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
@@ -36,10 +38,24 @@ pub struct Database {
 /// Assignment of slots to databases.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(
+    validation = Rule::new("!has(self.mode) || self.mode != 'Declarative' || has(self.layout) && size(self.layout) > 0").message(
+        "TIM-C108 partitioning.mode: Declarative requires a layout. try: copy the ranges from status.partitions.map"
+    ),
+    validation = Rule::new("!has(self.defaults) || has(self.mode) && self.mode == 'Declarative'").message(
+        "TIM-C102 partitioning.defaults has no effect without mode: Declarative"
+    )
+)]
 pub struct Partitioning {
-    /// Initial partition map. Each range ends where the next one starts. Applied only at cluster creation: later
-    /// edits move no data and set the LayoutDiffers condition. By default, slots are divided evenly among the
-    /// databases.
+    /// With Manual (the default), `layout` applies only at cluster creation, and later edits only set the
+    /// LayoutDiffers condition. With Declarative, the operator moves data until the partition map matches `layout`.
+    #[serde(default, skip_serializing_if = "PartitioningMode::is_manual")]
+    pub mode: PartitioningMode,
+    /// Settings of the TimRepartitions that the operator creates in Declarative mode.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub defaults: Option<RepartitionDefaults>,
+    /// Desired partition map. Each range ends where the next one starts. If omitted, slots are divided evenly among
+    /// the databases at cluster creation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(
@@ -52,8 +68,42 @@ pub struct Partitioning {
 impl Partitioning {
     /// Whether there is nothing to write.
     pub fn is_empty(&self) -> bool {
-        self.layout.is_empty()
+        *self == Self::default()
     }
+}
+
+/// How changes to `layout` are applied.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum PartitioningMode {
+    /// Data moves only through TimRepartitions that an administrator creates.
+    #[default]
+    Manual,
+    /// The operator creates TimRepartitions until the partition map matches the layout.
+    Declarative,
+}
+
+impl PartitioningMode {
+    /// Whether the layout applies only at cluster creation.
+    pub fn is_manual(&self) -> bool {
+        *self == Self::Manual
+    }
+}
+
+/// Settings of the TimRepartitions that the operator creates.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct RepartitionDefaults {
+    /// With Manual, each step that moves data waits for approval before its cutover.
+    #[serde(default)]
+    pub cutover: CutoverPolicy,
+    /// Seconds after each cutover during which the step can be rolled back. The next step waits for the window.
+    #[serde(default)]
+    #[schemars(range(min = 0, max = 604800))]
+    pub rollback_window_seconds: u32,
+    /// Maximum rows copied per second; 0 is unlimited.
+    #[serde(default)]
+    #[schemars(range(min = 0, max = 1000000000))]
+    pub rows_per_second: u32,
 }
 
 /// A range of slots, by its lower bound, and the database that holds it.

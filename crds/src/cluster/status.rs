@@ -73,6 +73,9 @@ pub struct TimClusterStatus {
     /// The partition map, as the nodes report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<Partitions>,
+    /// Remaining steps towards `spec.partitioning.layout`. Set only in Declarative mode.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub layout_plan: Option<LayoutPlan>,
     /// Expiry and renewal of node certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificates: Option<Certificates>,
@@ -225,6 +228,25 @@ pub struct Partitions {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100), inner(length(max = 63)))]
     pub queued_repartitions: Vec<String>,
+}
+
+/// Remaining steps towards the layout.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct LayoutPlan {
+    /// Hash of the layout that this plan is for.
+    #[schemars(length(max = 64))]
+    pub layout_hash: String,
+    /// Number of the first TimRepartition (CLUSTER-layout-NUMBER) that belongs to this plan.
+    #[serde(default)]
+    pub first_step: i64,
+    /// Number of operations that have not changed the partition map yet.
+    #[serde(default)]
+    pub remaining: i32,
+    /// The next 16 of those operations, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(max = 200)))]
+    pub steps: Vec<String>,
 }
 
 /// A range of the map.

@@ -339,11 +339,33 @@ spec:
               partitioning:
                 description: Assignment of slots to databases.
                 properties:
+                  defaults:
+                    description: Settings of the TimRepartitions that the operator creates in Declarative mode.
+                    properties:
+                      cutover:
+                        default: Automatic
+                        description: With Manual, each step that moves data waits for approval before its cutover.
+                        enum:
+                        - Automatic
+                        - Manual
+                        type: string
+                      rollbackWindowSeconds:
+                        default: 0
+                        description: Seconds after each cutover during which the step can be rolled back. The next step waits for the window.
+                        maximum: 604800.0
+                        minimum: 0.0
+                        type: integer
+                      rowsPerSecond:
+                        default: 0
+                        description: Maximum rows copied per second; 0 is unlimited.
+                        maximum: 1000000000.0
+                        minimum: 0.0
+                        type: integer
+                    type: object
                   layout:
                     description: |-
-                      Initial partition map. Each range ends where the next one starts. Applied only at cluster creation: later
-                      edits move no data and set the LayoutDiffers condition. By default, slots are divided evenly among the
-                      databases.
+                      Desired partition map. Each range ends where the next one starts. If omitted, slots are divided evenly among
+                      the databases at cluster creation.
                     items:
                       description: A range of slots, by its lower bound, and the database that holds it.
                       properties:
@@ -369,7 +391,20 @@ spec:
                     x-kubernetes-validations:
                     - message: 'TIM-C108 partitioning.layout: exactly one range must begin at slot 0, so that every slot has a database'
                       rule: size(self) == 0 || self.exists_one(r, r.from == 0)
+                  mode:
+                    description: |-
+                      With Manual (the default), `layout` applies only at cluster creation, and later edits only set the
+                      LayoutDiffers condition. With Declarative, the operator moves data until the partition map matches `layout`.
+                    enum:
+                    - Manual
+                    - Declarative
+                    type: string
                 type: object
+                x-kubernetes-validations:
+                - message: 'TIM-C108 partitioning.mode: Declarative requires a layout. try: copy the ranges from status.partitions.map'
+                  rule: '!has(self.mode) || self.mode != ''Declarative'' || has(self.layout) && size(self.layout) > 0'
+                - message: 'TIM-C102 partitioning.defaults has no effect without mode: Declarative'
+                  rule: '!has(self.defaults) || has(self.mode) && self.mode == ''Declarative'''
               pod:
                 default:
                   terminationGracePeriodSeconds: 360
@@ -412,6 +447,33 @@ spec:
                     maximum: 86400.0
                     minimum: 1.0
                     type: integer
+                type: object
+              presence:
+                description: The store for online sessions. By default, the nodes keep them in memory. A change triggers a rolling restart.
+                properties:
+                  redis:
+                    description: Keeps sessions in a standalone Redis or Valkey server. Redis Cluster and Sentinel are not supported.
+                    properties:
+                      urlSecretRef:
+                        description: Secret that contains the `redis://` or `rediss://` URL. Nodes reload its content without a restart.
+                        properties:
+                          key:
+                            default: url
+                            description: Key in the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                    required:
+                    - urlSecretRef
+                    type: object
                 type: object
               replicas:
                 default: 1
@@ -570,6 +632,33 @@ spec:
                 description: 'Image used while `spec.image` is unset: the operator''s default when the cluster was created.'
                 maxLength: 512
                 type: string
+              layoutPlan:
+                description: Remaining steps towards `spec.partitioning.layout`. Set only in Declarative mode.
+                properties:
+                  firstStep:
+                    default: 0
+                    description: Number of the first TimRepartition (CLUSTER-layout-NUMBER) that belongs to this plan.
+                    format: int64
+                    type: integer
+                  layoutHash:
+                    description: Hash of the layout that this plan is for.
+                    maxLength: 64
+                    type: string
+                  remaining:
+                    default: 0
+                    description: Number of operations that have not changed the partition map yet.
+                    format: int32
+                    type: integer
+                  steps:
+                    description: The next 16 of those operations, in order.
+                    items:
+                      maxLength: 200
+                      type: string
+                    maxItems: 16
+                    type: array
+                required:
+                - layoutHash
+                type: object
               nodes:
                 description: Status of each node.
                 items:
