@@ -4,11 +4,11 @@ use jiff::Timestamp;
 use tim_crds::repartition::RepartitionPhase as Phase;
 use tim_proto::control::v1::{
     Cause, NodeState, Repartition, RepartitionOperation, RepartitionPhase, StartRepartitionRequest,
-    StatusReply,
+    StatusReply, UpdateRepartitionRequest,
 };
 
 use crate::observed::{NodeReport, ReportedDrain, ReportedRange, ReportedState};
-use crate::repartition::{OperationReport, Start};
+use crate::repartition::{Kind, OperationReport, Settings, Start};
 
 /// Longest write pause at the cut-over, in milliseconds, until the field for it comes.
 const WRITE_PAUSE_MAX_MILLIS: u32 = 1_000;
@@ -26,6 +26,7 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
     NodeReport {
         state,
         version: reply.version,
+        feature_level_max: reply.protocol_version_max,
         sessions: reply.n_sessions,
         drain: reply.drain.map(|drain| ReportedDrain {
             id: drain.drain_id,
@@ -46,6 +47,17 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
         leader: group.leader,
         voters: group.voters,
         applied_index: group.applied_index,
+        open_databases: reply
+            .databases
+            .iter()
+            .filter(|database| database.reachable)
+            .map(|database| database.name.clone())
+            .collect(),
+        repartition_databases: reply
+            .repartition
+            .into_iter()
+            .flat_map(|running| [running.source_database, running.target_database])
+            .collect(),
         database_causes: reply
             .databases
             .into_iter()
@@ -68,6 +80,10 @@ pub fn operation_report(operation: Repartition) -> OperationReport {
         RepartitionPhase::Cancelling => Phase::Canceling,
         RepartitionPhase::Cancelled => Phase::Canceled,
         RepartitionPhase::Failed => Phase::Failed,
+        RepartitionPhase::ReadyToCutOver => Phase::ReadyToCutOver,
+        RepartitionPhase::Switched => Phase::Switched,
+        RepartitionPhase::RollingBack => Phase::RollingBack,
+        RepartitionPhase::RolledBack => Phase::RolledBack,
     };
     OperationReport {
         phase,
@@ -83,18 +99,50 @@ pub fn operation_report(operation: Repartition) -> OperationReport {
         cause: operation.cause.map(pair),
         started: time(operation.started_unix_ms),
         finished: time(operation.finished_unix_ms),
+        settings: Settings {
+            paused: operation.paused,
+            approved: operation.approved,
+            rows_per_second: operation.rows_per_second,
+            rollback_window_seconds: operation.rollback_window_seconds,
+            rollback: operation.rollback,
+        },
+        eta_seconds: operation.eta_seconds,
+        rows_per_second: operation.observed_rows_per_second,
+        switched: time(operation.switched_unix_ms),
+        rollback_deadline: time(operation.rollback_deadline_unix_ms),
     }
 }
 
-/// The request that starts a repartition.
+/// Returns the request that starts or estimates a repartition.
 pub fn start_request(start: &Start) -> StartRepartitionRequest {
+    let request = &start.request;
+    let (operation, at) = match request.kind {
+        Kind::Split => (RepartitionOperation::Split, request.from),
+        Kind::Move => (RepartitionOperation::Move, 0),
+        Kind::Merge => (RepartitionOperation::Merge, 0),
+    };
     StartRepartitionRequest {
         operation_id: start.operation_id.clone(),
-        operation: RepartitionOperation::Split.into(),
-        from: start.from,
-        at: start.at,
-        target_database: start.target.clone(),
+        operation: operation.into(),
+        from: request.range,
+        at,
+        target_database: request.target.clone().unwrap_or_default(),
         write_pause_max_ms: WRITE_PAUSE_MAX_MILLIS,
+        rows_per_second: start.rows_per_second,
+        manual_cutover: start.manual_cutover,
+        rollback_window_seconds: start.rollback_window_seconds,
+    }
+}
+
+/// Returns the request that replaces the settings of a running repartition.
+pub fn update_request(operation_id: &str, settings: &Settings) -> UpdateRepartitionRequest {
+    UpdateRepartitionRequest {
+        operation_id: operation_id.to_owned(),
+        paused: settings.paused,
+        approved: settings.approved,
+        rows_per_second: settings.rows_per_second,
+        rollback_window_seconds: settings.rollback_window_seconds,
+        rollback: settings.rollback,
     }
 }
 

@@ -7,7 +7,7 @@ use std::{
 
 use jiff::Timestamp;
 use tim_catalogue::Report;
-use tim_crds::{TimCluster, TimRepartition, cluster::ListenerName};
+use tim_crds::{TimCluster, TimRepartition, cluster::ListenerName, repartition::RepartitionPhase};
 
 use crate::action::{Action, ObjectId, SecretKind};
 
@@ -26,7 +26,7 @@ pub struct Observed {
     pub config_problem: Option<Report>,
     /// Secrets that the operator makes.
     pub secrets: Secrets,
-    /// What the `dsnSecretRef` of each database leads to, by the database's name.
+    /// The DSN of each database that the spec lists or that is [retained](crate::databases), by name.
     pub databases: BTreeMap<String, Dsn>,
     /// What the `certificateSecretRef` of each listener leads to.
     pub listener_certificates: BTreeMap<ListenerName, ListenerCertificate>,
@@ -46,6 +46,8 @@ pub struct Observed {
     pub nodes: Vec<Node>,
     /// The TimRepartitions of this cluster that have not ended.
     pub repartitions: Vec<RepartitionSummary>,
+    /// The TimRepartitions of this cluster that have a [`crate::layout::step_number`], including finished ones.
+    pub layout_steps: Vec<TimRepartition>,
     /// Observations that have no counterpart in a local cluster.
     pub kubernetes: Kubernetes,
 }
@@ -251,6 +253,8 @@ pub struct NodeReport {
     pub state: ReportedState,
     /// Version of the program.
     pub version: String,
+    /// Highest feature level that it supports.
+    pub feature_level_max: u32,
     /// Sessions it has.
     pub sessions: u64,
     /// Its drain, while there is one.
@@ -269,6 +273,10 @@ pub struct NodeReport {
     pub applied_index: u64,
     /// Of each database that does not answer it the code, and the details, which name the database.
     pub database_causes: Vec<(String, String)>,
+    /// The databases that it has opened and can reach.
+    pub open_databases: Vec<String>,
+    /// The source and target of the unfinished repartition that it knows of.
+    pub repartition_databases: Vec<String>,
 }
 
 /// The state a node reports.
@@ -320,8 +328,34 @@ pub struct RepartitionSummary {
     pub blocked: bool,
     /// Whether a rolling update must wait for it.
     pub defers_rollout: bool,
-    /// Databases it moves data to: they cannot leave the spec meanwhile.
+    /// Databases that it uses: the target and, once it runs, the source. They cannot leave the spec meanwhile.
     pub targets: Vec<String>,
+    /// What it is waiting for, if an administrator can end the wait.
+    pub awaits: Option<Awaits>,
+}
+
+/// A wait of a repartition that an administrator can end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Awaits {
+    /// It is paused.
+    Resume,
+    /// Its cutover needs approval.
+    Approval,
+    /// Its rollback window is open.
+    WindowEnd,
+}
+
+impl Awaits {
+    /// Returns a clause with the remedy, to follow the repartition's name.
+    pub fn explanation(self) -> &'static str {
+        match self {
+            Self::Resume => ", which is paused; set its spec.paused to false",
+            Self::Approval => ", which needs approval; set its spec.cutover.approved to true, or cancel it",
+            Self::WindowEnd => {
+                ", whose rollback window is open; to close it, set its spec.rollback.windowSeconds to 0"
+            }
+        }
+    }
 }
 
 impl RepartitionSummary {
@@ -331,8 +365,14 @@ impl RepartitionSummary {
         if status.is_some_and(|status| status.phase.is_final()) {
             return None;
         }
-        let split = repartition.spec.operation.split.iter();
-        let targets = split.flat_map(|split| &split.targets);
+        let request = crate::repartition::Request::of(&repartition.spec.operation);
+        let ranges = status.iter().flat_map(|status| &status.ranges);
+        let mut targets: Vec<String> = ranges
+            .flat_map(|range| [range.source.clone(), range.target.clone()])
+            .chain(request.and_then(|request| request.target))
+            .filter(|database| !database.is_empty())
+            .collect();
+        targets.dedup();
         Some(Self {
             name: repartition.metadata.name.clone().unwrap_or_default(),
             created: repartition
@@ -343,7 +383,13 @@ impl RepartitionSummary {
             started: status.is_some_and(|status| status.operation_id.is_some()),
             blocked: status.is_some_and(crate::repartition::is_blocked),
             defers_rollout: crate::repartition::defers_rollout(repartition),
-            targets: targets.map(|target| target.database.clone()).collect(),
+            targets,
+            awaits: status.and_then(|status| match status.phase {
+                RepartitionPhase::Paused => Some(Awaits::Resume),
+                RepartitionPhase::ReadyToCutOver => Some(Awaits::Approval),
+                RepartitionPhase::Switched => Some(Awaits::WindowEnd),
+                _ => None,
+            }),
         })
     }
 }

@@ -4,6 +4,7 @@
 //! operator that was killed between starting and noting it finds its operation again.
 
 mod checks;
+mod movement;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -14,13 +15,14 @@ use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::Report;
 use tim_catalogue::repartition::{ONE_AT_A_TIME, ROLLOUT_IN_PROGRESS};
 use tim_crds::{
-    TimCluster, TimRepartition, TimRepartitionStatus, labels,
-    repartition::{RepartitionPhase, Split},
+    TimCluster, TimRepartition, TimRepartitionSpec, TimRepartitionStatus, labels,
+    repartition::{CutoverPolicy, RepartitionPhase},
 };
 
-use crate::observed::{RepartitionSummary, ReportedRange};
+use crate::observed::{NodeReport, RepartitionSummary, ReportedRange};
 
 pub(crate) use checks::{defers_rollout, is_blocked};
+pub use movement::{Kind, Movement, Request, describe};
 
 /// When to look again while data moves or is about to.
 const REQUEUE_BUSY: Duration = Duration::from_secs(2);
@@ -28,6 +30,8 @@ const REQUEUE_BUSY: Duration = Duration::from_secs(2);
 const REQUEUE_IDLE: Duration = Duration::from_secs(600);
 /// How long a deletion waits for the nodes to clear away before the finalizer goes all the same.
 const CLEANUP: SignedDuration = SignedDuration::from_mins(10);
+/// Nodes that do not support this feature level ignore the settings of a request instead of refusing them.
+const SETTINGS_FEATURE_LEVEL: u32 = 2;
 
 /// Everything a plan is made from.
 #[derive(Debug, Clone)]
@@ -44,8 +48,18 @@ pub struct Observed {
     pub others: Vec<RepartitionSummary>,
     /// What the nodes know of the operation.
     pub known: Known,
-    /// Why the nodes refused the last attempt to start it: catalogue code and details.
+    /// Why the nodes refused the last attempt to start or update it: catalogue code and details.
     pub refusal: Option<(String, String)>,
+    /// Name and report of each node that responds.
+    pub nodes: Vec<(String, NodeReport)>,
+}
+
+impl Observed {
+    /// Returns whether any node can only run a split with default settings.
+    fn has_old_nodes(&self) -> bool {
+        let mut nodes = self.nodes.iter();
+        nodes.any(|(_, report)| report.feature_level_max < SETTINGS_FEATURE_LEVEL)
+    }
 }
 
 /// What the nodes know of an operation.
@@ -62,7 +76,7 @@ pub enum Known {
 /// What the nodes say of an operation.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct OperationReport {
-    /// How far it is.
+    /// How far it is. Never `Paused`; see `settings`.
     pub phase: RepartitionPhase,
     /// Database that has the range.
     pub source: String,
@@ -88,6 +102,44 @@ pub struct OperationReport {
     pub started: Option<Timestamp>,
     /// When it ended.
     pub finished: Option<Timestamp>,
+    /// The settings in effect.
+    pub settings: Settings,
+    /// Estimated seconds until the copy is complete.
+    pub eta_seconds: Option<u64>,
+    /// Measured copy rate; 0 unless rows are being copied.
+    pub rows_per_second: u64,
+    /// Time of the cutover.
+    pub switched: Option<Timestamp>,
+    /// End of the rollback window, while it is open.
+    pub rollback_deadline: Option<Timestamp>,
+}
+
+/// The settings that can change while an operation runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Settings {
+    /// Whether the copy and the cleanup are suspended.
+    pub paused: bool,
+    /// Whether a manual cutover is allowed.
+    pub approved: bool,
+    /// Copy rate limit; 0 is unlimited.
+    pub rows_per_second: u64,
+    /// Length of the rollback window; 0 closes it.
+    pub rollback_window_seconds: u32,
+    /// Whether a rollback is requested.
+    pub rollback: bool,
+}
+
+impl Settings {
+    fn of(spec: &TimRepartitionSpec) -> Self {
+        let rollback = spec.rollback.unwrap_or_default();
+        Self {
+            paused: spec.paused,
+            approved: spec.cutover.approved,
+            rows_per_second: spec.throttle.unwrap_or_default().rows_per_second.into(),
+            rollback_window_seconds: rollback.window_seconds,
+            rollback: rollback.requested,
+        }
+    }
 }
 
 /// An operation to be started.
@@ -95,12 +147,36 @@ pub struct OperationReport {
 pub struct Start {
     /// Its id.
     pub operation_id: String,
-    /// Lower bound of the range to cut.
-    pub from: u32,
-    /// First slot that moves.
-    pub at: u32,
-    /// Database that gets it.
-    pub target: String,
+    /// What it moves.
+    pub request: Request,
+    /// Copy rate limit; 0 is unlimited.
+    pub rows_per_second: u64,
+    /// Whether the cutover waits for approval.
+    pub manual_cutover: bool,
+    /// Length of the rollback window; 0 for none.
+    pub rollback_window_seconds: u32,
+}
+
+impl Start {
+    /// Returns `None` if `spec` has no operation that this version knows.
+    pub fn new(operation_id: String, spec: &TimRepartitionSpec) -> Option<Self> {
+        let settings = Settings::of(spec);
+        Some(Self {
+            operation_id,
+            request: Request::of(&spec.operation)?,
+            rows_per_second: settings.rows_per_second,
+            manual_cutover: spec.cutover.policy == CutoverPolicy::Manual,
+            rollback_window_seconds: settings.rollback_window_seconds,
+        })
+    }
+
+    /// Returns whether it is a split with default settings, which every node version can run.
+    pub fn is_plain_split(&self) -> bool {
+        self.request.kind == Kind::Split
+            && self.rows_per_second == 0
+            && !self.manual_cutover
+            && self.rollback_window_seconds == 0
+    }
 }
 
 /// One thing to do.
@@ -110,6 +186,13 @@ pub enum Action {
     AddFinalizer,
     /// Start the operation at the nodes; if it is there already, nothing happens.
     Start(Start),
+    /// Replace its settings at the nodes.
+    Update {
+        /// Its id.
+        operation_id: String,
+        /// The desired settings.
+        settings: Settings,
+    },
     /// Cancel it at the nodes; if it has ended, nothing happens.
     Cancel {
         /// Its id.
@@ -169,7 +252,7 @@ pub fn plan(observed: &Observed) -> Plan {
     let status = if ended {
         before
     } else {
-        status::build(observed, before, waiting.as_ref(), &actions)
+        status::build(observed, &before, waiting.as_ref(), &actions)
     };
     let queued = [ONE_AT_A_TIME.code, ROLLOUT_IN_PROGRESS.code];
     let problem = waiting.filter(|report| !queued.contains(&report.cause().code));
@@ -200,34 +283,69 @@ fn running(observed: &Observed) -> Option<&OperationReport> {
     }
 }
 
-fn next(observed: &Observed, waiting: bool) -> Option<Action> {
-    let operation_id = operation_id(&observed.repartition);
-    if observed.repartition.spec.cancel {
-        let cancellable = running(observed).filter(|report| !is_past_return(report.phase));
-        return cancellable.map(|_| Action::Cancel { operation_id });
-    }
-    // An operation that was started and is not known any more is started again: its steps are found done.
-    if waiting || observed.known != Known::Nothing {
-        return None;
-    }
-    let split = observed.repartition.spec.operation.split.as_ref()?;
-    let (at, target) = cut(split)?;
-    Some(Action::Start(Start {
-        operation_id,
-        from: split.from,
-        at,
-        target,
-    }))
+/// Returns whether the spec asks for the range to stay on, or return to, its source.
+pub(crate) fn is_withdrawn(spec: &TimRepartitionSpec) -> bool {
+    spec.cancel || spec.rollback.is_some_and(|rollback| rollback.requested)
 }
 
-/// Where the range is cut and who gets the upper part.
-fn cut(split: &Split) -> Option<(u32, String)> {
-    Some((*split.at.first()?, split.targets.first()?.database.clone()))
+fn next(observed: &Observed, waiting: bool) -> Option<Action> {
+    if let Some(report) = running(observed) {
+        return steer(observed, report);
+    }
+    // An operation that was started and is not known any more is started again: its steps are found done.
+    let spec = &observed.repartition.spec;
+    if waiting || spec.paused || is_withdrawn(spec) || observed.known != Known::Nothing {
+        return None;
+    }
+    Start::new(operation_id(&observed.repartition), spec).map(Action::Start)
+}
+
+/// Returns the request that brings a running operation in line with the object.
+fn steer(observed: &Observed, report: &OperationReport) -> Option<Action> {
+    let operation_id = operation_id(&observed.repartition);
+    if wants_cancel(observed, report) {
+        return Some(Action::Cancel { operation_id });
+    }
+    let settings = changed_settings(observed, report).filter(|_| !observed.has_old_nodes())?;
+    Some(Action::Update {
+        operation_id,
+        settings,
+    })
+}
+
+fn wants_cancel(observed: &Observed, report: &OperationReport) -> bool {
+    let object = &observed.repartition;
+    (is_withdrawn(&object.spec) || object.metadata.deletion_timestamp.is_some())
+        && !is_past_return(report.phase)
+}
+
+/// Returns the desired settings if they differ from the reported ones and can still take effect.
+fn changed_settings(observed: &Observed, report: &OperationReport) -> Option<Settings> {
+    let present = report.settings;
+    let deleting = observed.repartition.metadata.deletion_timestamp.is_some();
+    let mut wanted = Settings::of(&observed.repartition.spec);
+    wanted.rollback |= present.rollback;
+    wanted.paused &= !deleting && !wanted.rollback;
+    match report.phase {
+        _ if report.phase.is_final() || wants_cancel(observed, report) => return None,
+        RepartitionPhase::Canceling => return None,
+        RepartitionPhase::Cleaning | RepartitionPhase::RollingBack => {
+            wanted = Settings {
+                paused: wanted.paused,
+                ..present
+            };
+        }
+        // Without the object, no rollback can be requested, so the window would only block other repartitions.
+        RepartitionPhase::Switched if deleting && !wanted.rollback => wanted.rollback_window_seconds = 0,
+        _ => {}
+    }
+    (wanted != present).then_some(wanted)
 }
 
 /// Whether the source has given the range away already.
 fn is_past_return(phase: RepartitionPhase) -> bool {
-    matches!(phase, RepartitionPhase::Cleaning | RepartitionPhase::Completed)
+    use RepartitionPhase::{Cleaning, Completed, RolledBack, RollingBack, Switched};
+    matches!(phase, Switched | Cleaning | Completed | RollingBack | RolledBack)
 }
 
 /// An object goes when its operation is over or cleared away, with its cluster, or at a deadline.
@@ -250,11 +368,24 @@ fn deletion(observed: &Observed, before: &TimRepartitionStatus, actions: &mut Ve
         Known::Nothing => true,
         Known::Report(report) => report.phase.is_final(),
     };
-    if cluster_goes || overdue || over || before.phase.is_final() {
+    if cluster_goes || over || before.phase.is_final() || overdue && ends_unattended(observed, before) {
         actions.push(Action::RemoveFinalizer);
-    } else if running(observed).is_some_and(|report| !is_past_return(report.phase)) {
-        actions.push(Action::Cancel {
-            operation_id: operation_id(&observed.repartition),
-        });
+    } else {
+        actions.extend(running(observed).and_then(|report| steer(observed, report)));
     }
+}
+
+/// Returns whether the nodes can finish the operation without further requests. Otherwise it needs its object, or it
+/// would block all later repartitions.
+fn ends_unattended(observed: &Observed, before: &TimRepartitionStatus) -> bool {
+    let spec = &observed.repartition.spec;
+    let (phase, paused) = match running(observed) {
+        Some(report) => (report.phase, report.settings.paused),
+        None => (
+            before.phase,
+            spec.paused || before.phase == RepartitionPhase::Paused,
+        ),
+    };
+    let needs_approval = spec.cutover.policy == CutoverPolicy::Manual && !is_past_return(phase);
+    phase == RepartitionPhase::Canceling || !paused && !needs_approval
 }

@@ -15,7 +15,7 @@ use kube::runtime::controller::Action;
 use std::sync::Arc;
 use tim_crds::{TimCluster, TimRepartition};
 use tim_plan::control_api;
-use tim_plan::observed::NodeReport;
+use tim_plan::observed::{NodeReport, RepartitionSummary};
 use tim_plan::repartition::{self as planner, Known, Observed};
 use tim_proto::control::v1::{CancelRepartitionRequest, RepartitionReply, RepartitionStatusRequest};
 
@@ -43,7 +43,10 @@ pub(crate) async fn reconcile(
         observed.refusal = Some(refusal);
         plan = planner::plan(&observed);
     }
-    status::write_repartition(&context, &repartition, &plan.status).await?;
+    // Once the object is gone, its name may already belong to a new step of the layout.
+    if !plan.actions.contains(&planner::Action::RemoveFinalizer) {
+        status::write_repartition(&context, &repartition, &plan.status).await?;
+    }
     context
         .failures
         .lock()
@@ -105,7 +108,15 @@ async fn observe(
     Ok(Observed {
         now: Timestamp::now(),
         ranges: newest.map(|report| report.ranges.clone()).unwrap_or_default(),
-        others: others.into_iter().filter(|other| other.name != name).collect(),
+        others: others
+            .iter()
+            .filter_map(RepartitionSummary::of)
+            .filter(|other| other.name != name)
+            .collect(),
+        nodes: nodes.map_or_else(Vec::new, |nodes| {
+            let names = nodes.answering.iter().map(|node| node.name.clone());
+            names.zip(nodes.reports.iter().cloned()).collect()
+        }),
         known: match nodes {
             Some(nodes) => known(context, nodes, &operation_id).await,
             None => Known::Silence,
@@ -168,6 +179,17 @@ async fn carry_out(
                     control.start_repartition(request).await
                 });
                 start.await?.cause
+            }
+            planner::Action::Update {
+                operation_id,
+                settings,
+            } => {
+                let request = control_api::update_request(operation_id, settings);
+                let (links, (trust, node)) = (&context.links, driver(nodes)?);
+                let update = links.call(trust, node, "update a repartition at", |mut control| async move {
+                    control.update_repartition(request).await
+                });
+                update.await?.cause
             }
             planner::Action::Cancel { operation_id } => {
                 let request = CancelRepartitionRequest {

@@ -13,7 +13,7 @@ use crate::{
     action::{Action, DeleteReason},
     condition::whole_seconds,
     intent::Intent,
-    observed::{Node, NodePhase, Observed, ReportedState},
+    observed::{Awaits, Node, NodePhase, Observed, ReportedState},
 };
 
 /// The one node that is being taken away.
@@ -95,7 +95,11 @@ pub(super) fn deferred(observed: &Observed, intent: &Intent) -> Option<Report> {
             && node.revision != intent.revision
             && !facts::is_broken(observed, node)
     });
-    let detail = format!("the rolling update is waiting for repartition {}", running.name);
+    let remedy = running.awaits.map_or("", Awaits::explanation);
+    let detail = format!(
+        "the rolling update is waiting for repartition {}{remedy}",
+        running.name
+    );
     outdated.then(|| Report::new(&ROLLOUT_DEFERRED, detail))
 }
 

@@ -1,35 +1,32 @@
 //! Why an operation cannot start yet.
 
+use jiff::Timestamp;
 use tim_catalogue::{Report, node, repartition};
-use tim_crds::{TimCluster, TimRepartition, TimRepartitionStatus};
+use tim_crds::{TimCluster, TimRepartition, TimRepartitionStatus, repartition::RepartitionPhase};
 
-use super::{Known, Observed, cut};
+use super::{Known, Observed, Start, changed_settings, is_withdrawn, movement};
 use crate::condition::is_true;
+use crate::observed::{Awaits, RepartitionSummary};
 
 /// What it waits for; nothing: it may start, or has.
 pub(super) fn waiting(observed: &Observed) -> Option<Report> {
-    if matches!(observed.known, Known::Report(_)) || observed.repartition.spec.cancel {
+    let spec = &observed.repartition.spec;
+    if matches!(observed.known, Known::Report(_)) || is_withdrawn(spec) {
         return None;
     }
-    let name = &observed.repartition.spec.cluster_ref.name;
+    let name = &spec.cluster_ref.name;
     let Some(cluster) = &observed.cluster else {
         return Some(Report::new(
             &repartition::CLUSTER_MISSING,
             format!("clusterRef: there is no TimCluster {name} in this namespace"),
         ));
     };
-    let Some(split) = &observed.repartition.spec.operation.split else {
-        return Some(Report::new(
-            &repartition::OPERATION_UNSUPPORTED,
-            "spec.operation has no operation that this version knows; it can only split",
-        ));
+    let Some(start) = Start::new(String::new(), spec) else {
+        return Some(movement::unsupported());
     };
-    let (at, target) = cut(split)?;
-    if !cluster
-        .spec
-        .databases
-        .iter()
-        .any(|database| database.name == target)
+    let databases = &cluster.spec.databases;
+    if let Some(target) = &start.request.target
+        && !databases.iter().any(|database| database.name == *target)
     {
         return Some(Report::new(
             &repartition::TARGET_INVALID,
@@ -37,10 +34,11 @@ pub(super) fn waiting(observed: &Observed) -> Option<Report> {
         ));
     }
     if let Some(first) = ahead(observed) {
-        return Some(Report::new(
-            &repartition::ONE_AT_A_TIME,
-            format!("queued behind {first}: one repartition runs at a time"),
-        ));
+        let reason = first
+            .awaits
+            .map_or(": one repartition runs at a time", Awaits::explanation);
+        let detail = format!("queued behind {}{reason}", first.name);
+        return Some(Report::new(&repartition::ONE_AT_A_TIME, detail));
     }
     if observed.known == Known::Silence || observed.ranges.is_empty() {
         return Some(Report::new(
@@ -48,7 +46,24 @@ pub(super) fn waiting(observed: &Observed) -> Option<Report> {
             format!("no node of {name} is reachable"),
         ));
     }
-    range(observed, split.from, at, &target).or_else(|| rollout(cluster, name))
+    let invalid = movement::describe(&spec.operation, &observed.ranges).err();
+    invalid
+        .or_else(|| rollout(cluster, name))
+        .or_else(|| (observed.has_old_nodes() && !start.is_plain_split()).then(old_nodes))
+        .or_else(|| {
+            let nodes = observed
+                .nodes
+                .iter()
+                .map(|(name, report)| (name.as_str(), report));
+            crate::databases::unopened(start.request.target.as_deref()?, nodes)
+        })
+}
+
+fn old_nodes() -> Report {
+    Report::new(
+        &repartition::FEATURE_LEVEL_TOO_LOW,
+        "some nodes can only run a split with default settings; upgrade them with spec.image",
+    )
 }
 
 /// The rolling update that is running or due, according to the cluster's status.
@@ -74,7 +89,7 @@ pub(crate) fn defers_rollout(object: &TimRepartition) -> bool {
         return false;
     };
     let running = status.operation_id.is_some() && !is_true(&status.conditions, "Waiting");
-    let cancelled = object.spec.cancel || object.metadata.deletion_timestamp.is_some();
+    let cancelled = is_withdrawn(&object.spec) || object.metadata.deletion_timestamp.is_some();
     let reason = status.phase_reason.as_deref().unwrap_or_default();
     running && !cancelled && !reason.starts_with(repartition::UNKNOWN_SCHEMA.code)
 }
@@ -89,6 +104,13 @@ pub(crate) fn is_blocked(status: &TimRepartitionStatus) -> bool {
         &repartition::STEP_REFUSED,
         &repartition::OPERATION_UNSUPPORTED,
         &repartition::UNKNOWN_SCHEMA,
+        &repartition::FEATURE_LEVEL_TOO_LOW,
+        &repartition::RANGE_NOT_FOUND,
+        &repartition::NOTHING_TO_MERGE,
+        &repartition::NOT_REVERSIBLE,
+        &repartition::REQUEST_INVALID,
+        &repartition::TARGET_FULL,
+        &repartition::TARGET_NOT_EMPTY,
     ];
     status.conditions.iter().any(|condition| {
         condition.type_ == "Waiting"
@@ -98,7 +120,7 @@ pub(crate) fn is_blocked(status: &TimRepartitionStatus) -> bool {
 }
 
 /// The repartition that comes before this one: one that has begun, else an older one that is not blocked.
-fn ahead(observed: &Observed) -> Option<&str> {
+fn ahead(observed: &Observed) -> Option<&RepartitionSummary> {
     let own = &observed.repartition;
     let begun = own
         .status
@@ -107,54 +129,53 @@ fn ahead(observed: &Observed) -> Option<&str> {
     let created = own.metadata.creation_timestamp.as_ref().map(|time| time.0);
     let name = own.metadata.name.as_deref().unwrap_or_default();
     let own_turn = (!begun, created, name);
-    let turns = observed
-        .others
-        .iter()
-        .filter(|other| !other.blocked)
-        .map(|other| (!other.started, Some(other.created), other.name.as_str()));
-    turns
-        .filter(|turn| *turn < own_turn)
-        .min()
-        .map(|(_, _, name)| name)
-}
-
-fn range(observed: &Observed, from: u32, at: u32, target: &str) -> Option<Report> {
-    let mut ranges = observed.ranges.clone();
-    ranges.sort_by_key(|range| range.from);
-    let Some(index) = ranges.iter().position(|range| range.from == from) else {
-        let known = ranges
-            .iter()
-            .map(|range| range.from.to_string())
-            .collect::<Vec<_>>()
-            .join(", ");
-        return Some(Report::new(
-            &repartition::SLOT_INVALID,
-            format!("no range begins at {from}; ranges begin at {known}"),
-        ));
-    };
-    let end = ranges
-        .get(index + 1)
-        .map_or(tim_crds::SLOT_COUNT, |next| next.from);
-    if at <= from || at >= end {
-        return Some(Report::new(
-            &repartition::SLOT_INVALID,
-            format!("slot {at} is not inside the range {from} … {}", end - 1),
-        ));
+    fn turn(other: &RepartitionSummary) -> (bool, Option<Timestamp>, &str) {
+        (!other.started, Some(other.created), other.name.as_str())
     }
-    let source = &ranges[index].database;
-    (source == target).then(|| {
-        Report::new(
-            &repartition::TARGET_INVALID,
-            format!("\"{target}\" already holds the range {from} … {}", end - 1),
-        )
-    })
+    let others = observed.others.iter();
+    others
+        .filter(|other| !other.blocked && turn(other) < own_turn)
+        .min_by_key(|other| turn(other))
 }
 
 /// What the nodes said when they were asked to start it.
 pub(super) fn refusal(observed: &Observed) -> Option<Report> {
-    if observed.known != Known::Nothing || observed.repartition.spec.cancel {
+    if observed.known != Known::Nothing || is_withdrawn(&observed.repartition.spec) {
         return None;
     }
+    relayed_refusal(observed)
+}
+
+/// Returns why a change to the spec of a started operation cannot take effect.
+pub(super) fn unapplied(observed: &Observed) -> Option<Report> {
+    let Known::Report(report) = &observed.known else {
+        return None;
+    };
+    let requested = observed
+        .repartition
+        .spec
+        .rollback
+        .is_some_and(|rollback| rollback.requested);
+    if requested
+        && matches!(
+            report.phase,
+            RepartitionPhase::Cleaning | RepartitionPhase::Completed
+        )
+    {
+        let detail = format!(
+            "the rollback was requested after the window closed; {} serves the range",
+            report.target
+        );
+        return Some(Report::new(&repartition::WINDOW_CLOSED, detail));
+    }
+    changed_settings(observed, report)?;
+    observed
+        .has_old_nodes()
+        .then(old_nodes)
+        .or_else(|| relayed_refusal(observed))
+}
+
+fn relayed_refusal(observed: &Observed) -> Option<Report> {
     let (code, details) = observed.refusal.as_ref()?;
     let cause = tim_catalogue::find(code).unwrap_or(&repartition::STEP_REFUSED);
     Some(Report::new(cause, details.clone()))

@@ -1,45 +1,105 @@
 //! What is said about a repartition.
 
+use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::Report;
 use tim_crds::{
     TimRepartitionStatus, Time,
     repartition::{CutoverStatus, Progress, RangeProgress, RepartitionPhase as Phase},
 };
 
-use super::{Action, Known, Observed, OperationReport, cut, is_past_return, operation_id};
+use super::{
+    Action, Known, Observed, OperationReport, Request, checks, is_past_return, is_withdrawn, operation_id,
+};
 use crate::condition::{Judgement, merge, whole_seconds};
 
 /// Copied share that is shown while copying: the rest is shown only when it has ended.
 const COPYING_PERCENT_MAX: i32 = 99;
+/// The schema's limit for `phaseReason`.
+const REASON_CHARACTERS_MAX: usize = 512;
+/// The interval between counter updates grows by one second for this many seconds of run time.
+const REFRESH_GROWTH_SECONDS: i64 = 30;
+/// Longest interval between counter updates.
+const REFRESH_SECONDS_MAX: i64 = 10;
 
 pub(super) fn build(
     observed: &Observed,
-    before: TimRepartitionStatus,
+    before: &TimRepartitionStatus,
     waiting: Option<&Report>,
     actions: &[Action],
 ) -> TimRepartitionStatus {
-    let mut status = before;
-    status.observed_generation = observed.repartition.metadata.generation;
-    let starts = actions.iter().any(|action| matches!(action, Action::Start(_)));
+    let mut status = before.clone();
+    let spec = &observed.repartition.spec;
+    let generation = observed.repartition.metadata.generation;
+    let unapplied = checks::unapplied(observed);
+    let updates = actions
+        .iter()
+        .any(|action| matches!(action, Action::Update { .. }));
+    // A generation counts as observed once the nodes have accepted or refused its settings.
+    if !updates || unapplied.is_some() {
+        status.observed_generation = generation;
+    }
     match &observed.known {
-        Known::Report(report) => follow(observed, report, &mut status),
+        Known::Report(report) => follow(observed, report, unapplied.as_ref(), &mut status),
         Known::Silence if status.operation_id.is_some() => {
             status.phase_reason = Some("no node is reachable".into())
         }
-        _ if observed.repartition.spec.cancel => end_unstarted(observed, &mut status),
+        _ if is_withdrawn(spec) => end_unstarted(observed, &mut status),
         _ => {
-            status.phase_reason = match waiting {
-                Some(report) => Some(format!("waiting: {}", report.condition_message())),
-                None => Some("starting".into()),
-            };
+            if status.start_time.is_none() {
+                status.phase = if spec.paused {
+                    Phase::Paused
+                } else {
+                    Phase::Pending
+                };
+            }
+            status.phase_reason = Some(match waiting {
+                Some(report) => format!("waiting: {}", report.condition_message()),
+                None if spec.paused => phase_message(Phase::Paused).into(),
+                None => "starting".into(),
+            });
         }
     }
-    if starts {
+    if actions.iter().any(|action| matches!(action, Action::Start(_))) {
         status.operation_id = Some(operation_id(&observed.repartition));
     }
-    let judgements = judge(&status, waiting);
-    let generation = observed.repartition.metadata.generation;
+    let judgements = judge(&status, waiting, unapplied.as_ref());
     status.conditions = merge(&status.conditions, judgements, generation, observed.now);
+    limit_writes(before, status, observed.now)
+}
+
+/// Returns `before` if only the counters changed and they were written recently. Every write triggers another
+/// reconciliation, so without this limit a running copy would write continuously.
+fn limit_writes(
+    before: &TimRepartitionStatus,
+    mut status: TimRepartitionStatus,
+    now: Timestamp,
+) -> TimRepartitionStatus {
+    if status == *before {
+        return status;
+    }
+    let cause = |status: &TimRepartitionStatus| {
+        let word = status.phase_reason.as_deref()?.split(' ').next()?;
+        word.starts_with("TIM-").then(|| word.to_owned())
+    };
+    let only_counters = (status.phase, status.observed_generation)
+        == (before.phase, before.observed_generation)
+        && status.conditions == before.conditions
+        && status.cutover == before.cutover
+        && cause(&status) == cause(before);
+    let written = before
+        .progress
+        .as_ref()
+        .and_then(|progress| progress.updated_at.as_ref());
+    if let (true, Some(written), Some(started)) = (only_counters, written, &before.start_time) {
+        let seconds = now.duration_since(started.0).as_secs() / REFRESH_GROWTH_SECONDS;
+        let interval = SignedDuration::from_secs(seconds.clamp(1, REFRESH_SECONDS_MAX));
+        if now.duration_since(written.0).abs() < interval {
+            return before.clone();
+        }
+    }
+    if let Some(progress) = &mut status.progress {
+        progress.updated_at = Some(Time(whole_seconds(now)));
+    }
     status
 }
 
@@ -50,22 +110,44 @@ fn end_unstarted(observed: &Observed, status: &mut TimRepartitionStatus) {
     status.completion_time = Some(Time(whole_seconds(observed.now)));
 }
 
-fn follow(observed: &Observed, report: &OperationReport, status: &mut TimRepartitionStatus) {
+fn signed(number: u64) -> i64 {
+    i64::try_from(number).unwrap_or(i64::MAX)
+}
+
+/// Returns the reported phase, or `Paused` while a pause is in effect.
+fn shown_phase(report: &OperationReport) -> Phase {
+    use Phase::{CatchingUp, Cleaning, Copying, Pending, PreparingTargets, ReadyToCutOver, Verifying};
+    let can_pause = [
+        Pending,
+        PreparingTargets,
+        Copying,
+        CatchingUp,
+        Verifying,
+        ReadyToCutOver,
+        Cleaning,
+    ];
+    if report.settings.paused && can_pause.contains(&report.phase) {
+        Phase::Paused
+    } else {
+        report.phase
+    }
+}
+
+fn follow(
+    observed: &Observed,
+    report: &OperationReport,
+    unapplied: Option<&Report>,
+    status: &mut TimRepartitionStatus,
+) {
     status.operation_id = Some(operation_id(&observed.repartition));
-    status.phase = report.phase;
-    status.phase_reason = Some(match &report.cause {
-        Some((code, details)) => format!("{code} {details}"),
-        None => reason(report),
-    });
-    let at = observed
-        .repartition
-        .spec
-        .operation
-        .split
-        .as_ref()
-        .and_then(cut)
-        .map_or(0, |(at, _)| at);
-    let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+    status.phase = shown_phase(report);
+    let reason = match (&report.cause, unapplied) {
+        (Some((code, details)), _) => format!("{code} {details}"),
+        (None, Some(refusal)) => refusal.condition_message(),
+        (None, None) => reason(report),
+    };
+    status.phase_reason = Some(reason.chars().take(REASON_CHARACTERS_MAX).collect());
+    let at = Request::of(&observed.repartition.spec.operation).map_or(0, |request| request.from);
     status.ranges = vec![RangeProgress {
         from: at,
         source: report.source.clone(),
@@ -82,23 +164,31 @@ fn follow(observed: &Observed, report: &OperationReport, status: &mut TimReparti
     if report.fencing_epoch > 0 {
         status.fencing_epoch = Some(signed(report.fencing_epoch));
     }
-    let shown = status.progress.as_ref().map_or(-1, |progress| progress.percent);
+    let shown = status.progress.take();
+    let copying = status.phase == Phase::Copying;
     status.progress = Some(Progress {
-        percent: percent(report).max(shown),
+        percent: percent(report).max(shown.as_ref().map_or(-1, |progress| progress.percent)),
+        eta_seconds: report.eta_seconds.filter(|_| copying).map(signed),
+        rows_per_second: (copying && report.rows_per_second > 0).then(|| signed(report.rows_per_second)),
+        updated_at: shown.and_then(|progress| progress.updated_at),
     });
     status.point_of_no_return |= is_past_return(report.phase);
     if status.point_of_no_return || report.cutovers > 0 {
         let before = status.cutover.clone().unwrap_or_default();
-        let now = status
-            .point_of_no_return
-            .then(|| Time(whole_seconds(observed.now)));
+        let time = |time| Time(whole_seconds(time));
+        let switched = report.switched.unwrap_or(observed.now);
+        let reversible = report.phase == Phase::Switched;
         status.cutover = Some(CutoverStatus {
             attempts: i32::try_from(report.cutovers)
                 .unwrap_or(i32::MAX)
                 .max(before.attempts)
                 .max(1),
             last_write_pause_millis: signed(report.write_pause_millis),
-            switched_at: before.switched_at.or(now),
+            switched_at: before
+                .switched_at
+                .or(status.point_of_no_return.then(|| time(switched))),
+            reversible,
+            rollback_deadline: report.rollback_deadline.filter(|_| reversible).map(time),
         });
     }
     // Older nodes do not report the start, so the first sighting stands in for it.
@@ -121,8 +211,15 @@ fn reason(report: &OperationReport) -> String {
         rows_total,
         ..
     } = report;
-    match report.phase {
+    match shown_phase(report) {
         Phase::Pending => "accepted by the nodes".into(),
+        phase @ (Phase::Paused | Phase::ReadyToCutOver) => phase_message(phase).into(),
+        Phase::Cleaning if source == target => format!("joining the ranges on {target}"),
+        Phase::Switched => {
+            format!("{target} serves the range; changes are copied back to {source} for a rollback")
+        }
+        Phase::RollingBack => format!("returning the range from {target} to {source}"),
+        Phase::RolledBack => format!("{source} serves the range again"),
         Phase::PreparingTargets => format!("creating the schema and fence on {target}"),
         Phase::Copying if *rows_total == 0 => format!("{rows_copied} rows copied from {source} to {target}"),
         Phase::Copying => format!("{rows_copied} of {rows_total} rows copied from {source} to {target}"),
@@ -138,7 +235,7 @@ fn reason(report: &OperationReport) -> String {
 }
 
 fn is_copied(phase: Phase) -> bool {
-    matches!(phase, Phase::CuttingOver | Phase::Cleaning | Phase::Completed)
+    matches!(phase, Phase::ReadyToCutOver | Phase::CuttingOver) || is_past_return(phase)
 }
 
 /// −1 unknown, 100 only after the copy has ended.
@@ -156,11 +253,15 @@ fn percent(report: &OperationReport) -> i32 {
     }
 }
 
-fn judge(status: &TimRepartitionStatus, waiting: Option<&Report>) -> Vec<Judgement> {
+fn judge(
+    status: &TimRepartitionStatus,
+    waiting: Option<&Report>,
+    unapplied: Option<&Report>,
+) -> Vec<Judgement> {
     let phase = status.phase;
     let reason = phase.as_str();
     let message = || phase_message(phase);
-    let verified = is_copied(phase);
+    let verified = is_copied(phase) || status.point_of_no_return;
     let flag = |type_, holds: bool| {
         if holds {
             Judgement::yes(type_, reason, message())
@@ -179,7 +280,12 @@ fn judge(status: &TimRepartitionStatus, waiting: Option<&Report>) -> Vec<Judgeme
         },
         flag("InSync", verified || phase == Phase::Verifying),
         flag("Verified", verified),
-        flag("CutOver", status.point_of_no_return),
+        flag("CutOver", status.point_of_no_return && phase != Phase::RolledBack),
+        flag("Reversible", phase == Phase::Switched),
+        match unapplied {
+            Some(report) => Judgement::because("SettingsAccepted", "False", report),
+            None => Judgement::yes("SettingsAccepted", "NotRefused", "no setting was refused"),
+        },
         match waiting {
             Some(report) => Judgement::because("Waiting", "True", report),
             None => Judgement::no("Waiting", "NotWaiting", "not blocked"),
@@ -207,5 +313,10 @@ fn phase_message(phase: Phase) -> &'static str {
         Phase::Canceling => "removing the copy",
         Phase::Canceled => "cancelled; the source still serves the range",
         Phase::Failed => "failed; the source still serves the range",
+        Phase::Paused => "paused; set spec.paused to false to resume",
+        Phase::ReadyToCutOver => "the copy is verified; set spec.cutover.approved to true to cut over",
+        Phase::Switched => "the target serves the range; the rollback window is open",
+        Phase::RollingBack => "returning the range to the source",
+        Phase::RolledBack => "rolled back; the source serves the range",
     }
 }

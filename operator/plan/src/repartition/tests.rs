@@ -1,5 +1,6 @@
 use serde_json::json;
-use tim_crds::Time;
+use tim_crds::{Time, repartition::Operation};
+use tim_proto::control::v1 as api;
 
 use super::*;
 use crate::condition::is_true;
@@ -30,6 +31,7 @@ fn observed() -> Observed {
         others: Vec::new(),
         known: Known::Nothing,
         refusal: None,
+        nodes: Vec::new(),
     }
 }
 
@@ -43,7 +45,7 @@ fn step(observed: &mut Observed) -> Plan {
                 observed.repartition.metadata.finalizers = Some(vec![labels::FINALIZER.into()])
             }
             Action::RemoveFinalizer => observed.repartition.metadata.finalizers = None,
-            Action::Start(_) | Action::Cancel { .. } => {}
+            Action::Start(_) | Action::Update { .. } | Action::Cancel { .. } => {}
         }
     }
     plan
@@ -63,9 +65,15 @@ fn report(phase: RepartitionPhase, rows_copied: u64) -> Known {
 fn start() -> Action {
     Action::Start(Start {
         operation_id: "op-1".into(),
-        from: 0,
-        at: 262_144,
-        target: "d2".into(),
+        request: Request {
+            kind: Kind::Split,
+            range: 0,
+            from: 262_144,
+            target: Some("d2".into()),
+        },
+        rows_per_second: 0,
+        manual_cutover: false,
+        rollback_window_seconds: 0,
     })
 }
 
@@ -87,6 +95,7 @@ fn it_is_started_followed_and_left_alone_at_the_end() {
         (RepartitionPhase::Completed, 200),
     ] {
         observed.known = report(phase, rows);
+        observed.now += SignedDuration::from_secs(2);
         let plan = step(&mut observed);
         assert!(plan.actions.is_empty());
         shown.push(plan.status.progress.map_or(-2, |progress| progress.percent));
@@ -177,6 +186,7 @@ fn one_runs_at_a_time_the_one_that_has_begun_then_the_oldest() {
         blocked: false,
         defers_rollout: started,
         targets: Vec::new(),
+        awaits: None,
     };
     for (other, waits) in [
         (other("older", -5, false), true),
@@ -237,7 +247,6 @@ fn repartition_that_cannot_start_does_not_hold_the_queue() {
 
 #[test]
 fn status_shows_the_measurements_of_the_nodes() {
-    use tim_proto::control::v1 as api;
     let started = now() - SignedDuration::from_secs(30);
     let mut observed = observed();
     let operation = api::Repartition {
@@ -318,4 +327,279 @@ fn deletion_cancels_waits_and_has_a_deadline() {
     let mut orphan = deleted(Known::Silence, 0);
     orphan.cluster = None;
     assert_eq!(plan(&orphan).actions, [Action::RemoveFinalizer]);
+}
+
+/// Returns a split with these additional spec fields, which the nodes report in `phase` with their initial settings.
+fn started(fields: serde_json::Value, phase: RepartitionPhase) -> Observed {
+    let mut observed = observed();
+    edit(&mut observed, fields);
+    step(&mut observed);
+    observed.known = report(phase, 10);
+    reported(&mut observed).settings = Settings::of(&observed.repartition.spec);
+    assert_eq!(step(&mut observed).actions, []);
+    observed
+}
+
+fn edit(observed: &mut Observed, fields: serde_json::Value) {
+    let mut spec = serde_json::to_value(&observed.repartition.spec).unwrap();
+    for (key, value) in fields.as_object().unwrap() {
+        spec[key] = value.clone();
+    }
+    observed.repartition.spec = serde_json::from_value(spec).unwrap();
+    *observed.repartition.metadata.generation.get_or_insert(0) += 1;
+}
+
+fn reported(observed: &mut Observed) -> &mut OperationReport {
+    match &mut observed.known {
+        Known::Report(report) => report,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn update(settings: Settings) -> Action {
+    Action::Update {
+        operation_id: "op-1".into(),
+        settings,
+    }
+}
+
+fn phase_reason(observed: &mut Observed) -> String {
+    step(observed).status.phase_reason.unwrap()
+}
+
+#[test]
+fn move_and_merge_start_with_their_settings() {
+    for (operation, kind, target) in [
+        (
+            Operation::move_to(524_288, "d2"),
+            api::RepartitionOperation::Move,
+            "d2",
+        ),
+        (Operation::merge(524_288), api::RepartitionOperation::Merge, ""),
+    ] {
+        let mut observed = observed();
+        let fields = json!({
+            "operation": operation,
+            "throttle": {"rowsPerSecond": 500},
+            "cutover": {"policy": "Manual"},
+            "rollback": {"windowSeconds": 60},
+        });
+        edit(&mut observed, fields);
+        let Some(Action::Start(start)) = step(&mut observed).actions.pop() else {
+            panic!("{operation:?} was not started");
+        };
+        let expected = api::StartRepartitionRequest {
+            operation_id: "op-1".into(),
+            operation: kind.into(),
+            from: 524_288,
+            at: 0,
+            target_database: target.into(),
+            write_pause_max_ms: 1_000,
+            rows_per_second: 500,
+            manual_cutover: true,
+            rollback_window_seconds: 60,
+        };
+        assert_eq!(crate::control_api::start_request(&start), expected);
+    }
+}
+
+#[test]
+fn invalid_move_or_merge_is_reported_and_does_not_hold_the_queue() {
+    for (operation, code) in [
+        (Operation::move_to(7, "d2"), "TIM-R116"),
+        (Operation::move_to(0, "d0"), "TIM-R101"),
+        (Operation::move_to(0, "d9"), "TIM-R101"),
+        (Operation::merge(7), "TIM-R116"),
+        (Operation::merge(0), "TIM-R117"),
+    ] {
+        let mut observed = observed();
+        observed.repartition.spec.operation = operation;
+        let plan = step(&mut observed);
+        assert_eq!(plan.actions, [Action::AddFinalizer]);
+        assert_eq!(plan.problem.unwrap().cause().code, code);
+        assert!(is_blocked(&plan.status));
+    }
+}
+
+#[test]
+fn old_nodes_get_no_settings_that_they_would_ignore() {
+    let old = NodeReport {
+        feature_level_max: 1,
+        ..NodeReport::default()
+    };
+    let mut manual = observed();
+    manual.nodes = vec![("chat-0".into(), old)];
+    edit(&mut manual, json!({"cutover": {"policy": "Manual"}}));
+    assert_eq!(step(&mut manual).actions, [Action::AddFinalizer]);
+    assert!(phase_reason(&mut manual).contains("TIM-R115"));
+
+    let mut running = started(json!({}), RepartitionPhase::Copying);
+    running.nodes = manual.nodes;
+    edit(&mut running, json!({"paused": true}));
+    assert_eq!(step(&mut running).actions, []);
+    assert!(phase_reason(&mut running).starts_with("TIM-R115"));
+}
+
+#[test]
+fn settings_are_sent_until_the_nodes_report_them() {
+    let mut observed = started(
+        json!({"cutover": {"policy": "Manual"}}),
+        RepartitionPhase::Copying,
+    );
+    let fields = json!({"paused": true, "throttle": {"rowsPerSecond": 9}, "cutover": {"policy": "Manual", "approved": true}});
+    edit(&mut observed, fields);
+    let wanted = Settings {
+        paused: true,
+        approved: true,
+        rows_per_second: 9,
+        ..Settings::default()
+    };
+    let sent = step(&mut observed);
+    assert_eq!(sent.actions, [update(wanted)]);
+    assert_eq!(sent.status.observed_generation, Some(1));
+
+    observed.refusal = Some(("TIM-R115".into(), "level 1".into()));
+    let refused = step(&mut observed).status;
+    assert_eq!(refused.phase_reason.unwrap(), "TIM-R115 level 1");
+    assert_eq!(refused.observed_generation, Some(2));
+    assert!(!is_true(&refused.conditions, "SettingsAccepted"));
+
+    observed.refusal = None;
+    reported(&mut observed).settings = wanted;
+    let applied = step(&mut observed);
+    assert_eq!(applied.actions, []);
+    assert_eq!(applied.status.phase, RepartitionPhase::Paused);
+    assert!(is_true(&applied.status.conditions, "SettingsAccepted"));
+}
+
+#[test]
+fn paused_repartition_does_not_start_and_explains_the_wait_behind_it() {
+    let mut first = observed();
+    first.repartition.metadata.name = Some("first".into());
+    first.repartition.spec.paused = true;
+    assert_eq!(step(&mut first).actions, [Action::AddFinalizer]);
+    let mut second = observed();
+    second.others.extend(RepartitionSummary::of(&first.repartition));
+    assert_eq!(
+        phase_reason(&mut second),
+        "waiting: TIM-R103 queued behind first, which is paused; set its spec.paused to false"
+    );
+    first.repartition.spec.paused = false;
+    let resumed = step(&mut first);
+    assert_eq!(
+        (resumed.actions, resumed.status.phase),
+        (vec![start()], RepartitionPhase::Pending)
+    );
+}
+
+#[test]
+fn rollback_request_cancels_rolls_back_or_comes_too_late() {
+    let requested = |phase| {
+        let mut observed = started(json!({"rollback": {"windowSeconds": 60}}), phase);
+        edit(
+            &mut observed,
+            json!({"rollback": {"windowSeconds": 60, "requested": true}}),
+        );
+        observed
+    };
+    let early = step(&mut requested(RepartitionPhase::Copying));
+    assert!(matches!(early.actions[..], [Action::Cancel { .. }]));
+
+    let mut late = requested(RepartitionPhase::Cleaning);
+    assert_eq!(step(&mut late).actions, []);
+    assert!(phase_reason(&mut late).starts_with("TIM-R119"));
+
+    let mut open = requested(RepartitionPhase::Switched);
+    reported(&mut open).rollback_deadline = Some(now());
+    let plan = step(&mut open);
+    let rollback = Settings {
+        rollback_window_seconds: 60,
+        rollback: true,
+        ..Settings::default()
+    };
+    assert_eq!(plan.actions, [update(rollback)]);
+    let cutover = plan.status.cutover.unwrap();
+    assert_eq!(
+        (cutover.reversible, cutover.rollback_deadline),
+        (true, Some(Time(now())))
+    );
+    let summary = RepartitionSummary::of(&open.repartition).unwrap();
+    assert_eq!(summary.targets, ["d0", "d2"], "the source is still in use");
+
+    open.known = report(RepartitionPhase::RolledBack, 10);
+    let status = step(&mut open).status;
+    assert!(status.completion_time.is_some() && !status.cutover.unwrap().reversible);
+    for type_ in ["Complete", "CutOver", "Reversible", "Reconciling"] {
+        assert!(!is_true(&status.conditions, type_), "{type_}");
+    }
+}
+
+#[test]
+fn changing_counters_are_written_at_a_limited_rate() {
+    let mut observed = started(json!({}), RepartitionPhase::Copying);
+    observed.now += SignedDuration::from_mins(10);
+    let mut writes = 0;
+    // One minute of reconciliations, five per second.
+    for round in 0..300 {
+        let report = reported(&mut observed);
+        (report.rows_copied, report.rows_per_second) = (round, 5);
+        report.eta_seconds = Some(1_000 - round);
+        let before = observed.repartition.status.clone();
+        writes += u32::from(Some(step(&mut observed).status) != before);
+        observed.now += SignedDuration::from_millis(200);
+    }
+    assert_eq!(writes, 6);
+    let progress = observed.repartition.status.clone().unwrap().progress.unwrap();
+    assert_eq!(
+        (progress.eta_seconds, progress.rows_per_second),
+        (Some(750), Some(5))
+    );
+
+    step(&mut observed);
+    reported(&mut observed).cause = Some(("TIM-R106".into(), "d2 is down".into()));
+    assert_eq!(
+        phase_reason(&mut observed),
+        "TIM-R106 d2 is down",
+        "errors are not delayed"
+    );
+    let idle = step(&mut observed).status;
+    observed.now += SignedDuration::from_hours(1);
+    assert_eq!(step(&mut observed).status, idle);
+}
+
+#[test]
+fn deletion_leaves_no_operation_waiting_for_an_administrator() {
+    let deleted = |fields, phase| {
+        let mut observed = started(fields, phase);
+        observed.repartition.metadata.deletion_timestamp = Some(Time(now()));
+        observed
+    };
+    for (fields, phase) in [
+        (
+            json!({"cutover": {"policy": "Manual"}}),
+            RepartitionPhase::ReadyToCutOver,
+        ),
+        (json!({"paused": true}), RepartitionPhase::Copying),
+    ] {
+        let mut observed = deleted(fields, phase);
+        observed.now += SignedDuration::from_hours(1);
+        assert!(matches!(plan(&observed).actions[..], [Action::Cancel { .. }]));
+        observed.known = Known::Silence;
+        assert_eq!(plan(&observed).actions, [], "it outlasts the deadline");
+    }
+    let cleaning = deleted(json!({"paused": true}), RepartitionPhase::Cleaning);
+    assert_eq!(plan(&cleaning).actions, [update(Settings::default())]);
+    let mut switched = deleted(
+        json!({"rollback": {"windowSeconds": 60}}),
+        RepartitionPhase::Switched,
+    );
+    assert_eq!(plan(&switched).actions, [update(Settings::default())]);
+    edit(
+        &mut switched,
+        json!({"rollback": {"windowSeconds": 60, "requested": true}}),
+    );
+    let actions = plan(&switched).actions;
+    assert!(
+        matches!(actions[..], [Action::Update { settings, .. }] if settings.rollback && settings.rollback_window_seconds == 60)
+    );
 }

@@ -71,6 +71,7 @@ impl World {
             others: Vec::new(),
             known: self.known.clone(),
             refusal: self.refusal.clone(),
+            nodes: Vec::new(),
         });
         self.split.status = Some(plan.status);
         self.model.repartitions = RepartitionSummary::of(&self.split).into_iter().collect();
@@ -145,6 +146,24 @@ fn rollout_and_its_new_nodes_wait_for_a_running_split() {
 }
 
 #[test]
+fn rollout_names_the_field_that_ends_its_wait() {
+    for (phase, remedy) in [
+        (RepartitionPhase::ReadyToCutOver, "spec.cutover.approved to true"),
+        (RepartitionPhase::Switched, "spec.rollback.windowSeconds to 0"),
+    ] {
+        let mut world = World::deferred();
+        world.report(phase, None);
+        world.run(30);
+        assert_eq!(world.images(), ["tim:1"; 3]);
+        let message = planned_condition(&world.model.observed(), "Progressing");
+        assert!(
+            message.contains("TIM-R114") && message.contains(remedy),
+            "{message}"
+        );
+    }
+}
+
+#[test]
 fn drain_that_raced_with_the_start_of_a_split_is_abandoned() {
     let mut world = World::new();
     world.change_image();
@@ -206,7 +225,7 @@ fn refused_split_does_not_defer_the_rollout_that_it_needs() {
 #[test]
 fn unknown_operation_is_reported_instead_of_started() {
     let mut world = World::new();
-    world.split.spec.operation = serde_json::from_value(json!({"merge": {"from": 524_288}})).unwrap();
+    world.split.spec.operation = serde_json::from_value(json!({"rebalance": {}})).unwrap();
     assert!(!world.plan_split());
     assert!(
         world.split_reason().contains("TIM-R110"),
