@@ -400,11 +400,36 @@ spec:
               partitioning:
                 description: Assignment of slots to databases.
                 properties:
+                  defaults:
+                    description: Settings of the TimRepartitions that the operator
+                      creates in Declarative mode.
+                    properties:
+                      cutover:
+                        default: Automatic
+                        description: With Manual, each step that moves data waits
+                          for approval before its cutover.
+                        enum:
+                        - Automatic
+                        - Manual
+                        type: string
+                      rollbackWindowSeconds:
+                        default: 0
+                        description: Seconds after each cutover during which the step
+                          can be rolled back. The next step waits for the window.
+                        maximum: 604800
+                        minimum: 0
+                        type: integer
+                      rowsPerSecond:
+                        default: 0
+                        description: Maximum rows copied per second; 0 is unlimited.
+                        maximum: 1000000000
+                        minimum: 0
+                        type: integer
+                    type: object
                   layout:
                     description: |-
-                      Initial partition map. Each range ends where the next one starts. Applied only at cluster creation: later
-                      edits move no data and set the LayoutDiffers condition. By default, slots are divided evenly among the
-                      databases.
+                      Desired partition map. Each range ends where the next one starts. If omitted, slots are divided evenly among
+                      the databases at cluster creation.
                     items:
                       description: A range of slots, by its lower bound, and the database
                         that holds it.
@@ -432,7 +457,23 @@ spec:
                     - message: 'TIM-C108 partitioning.layout: exactly one range must
                         begin at slot 0, so that every slot has a database'
                       rule: size(self) == 0 || self.exists_one(r, r.from == 0)
+                  mode:
+                    description: |-
+                      With Manual (the default), `layout` applies only at cluster creation, and later edits only set the
+                      LayoutDiffers condition. With Declarative, the operator moves data until the partition map matches `layout`.
+                    enum:
+                    - Manual
+                    - Declarative
+                    type: string
                 type: object
+                x-kubernetes-validations:
+                - message: 'TIM-C108 partitioning.mode: Declarative requires a layout.
+                    try: copy the ranges from status.partitions.map'
+                  rule: '!has(self.mode) || self.mode != ''Declarative'' || has(self.layout)
+                    && size(self.layout) > 0'
+                - message: 'TIM-C102 partitioning.defaults has no effect without mode:
+                    Declarative'
+                  rule: '!has(self.defaults) || has(self.mode) && self.mode == ''Declarative'''
               pod:
                 default:
                   terminationGracePeriodSeconds: 360
@@ -485,6 +526,36 @@ spec:
                     maximum: 86400
                     minimum: 1
                     type: integer
+                type: object
+              presence:
+                description: The store for online sessions. By default, the nodes
+                  keep them in memory. A change triggers a rolling restart.
+                properties:
+                  redis:
+                    description: Keeps sessions in a standalone Redis or Valkey server.
+                      Redis Cluster and Sentinel are not supported.
+                    properties:
+                      urlSecretRef:
+                        description: Secret that contains the `redis://` or `rediss://`
+                          URL. Nodes reload its content without a restart.
+                        properties:
+                          key:
+                            default: url
+                            description: Key in the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                    required:
+                    - urlSecretRef
+                    type: object
                 type: object
               replicas:
                 default: 1
@@ -674,6 +745,36 @@ spec:
                   default when the cluster was created.'
                 maxLength: 512
                 type: string
+              layoutPlan:
+                description: Remaining steps towards `spec.partitioning.layout`. Set
+                  only in Declarative mode.
+                properties:
+                  firstStep:
+                    default: 0
+                    description: Number of the first TimRepartition (CLUSTER-layout-NUMBER)
+                      that belongs to this plan.
+                    format: int64
+                    type: integer
+                  layoutHash:
+                    description: Hash of the layout that this plan is for.
+                    maxLength: 64
+                    type: string
+                  remaining:
+                    default: 0
+                    description: Number of operations that have not changed the partition
+                      map yet.
+                    format: int32
+                    type: integer
+                  steps:
+                    description: The next 16 of those operations, in order.
+                    items:
+                      maxLength: 200
+                      type: string
+                    maxItems: 16
+                    type: array
+                required:
+                - layoutHash
+                type: object
               nodes:
                 description: Status of each node.
                 items:
@@ -916,6 +1017,11 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - description: Estimated seconds until the copy is complete.
+      jsonPath: .status.progress.etaSeconds
+      name: ETA
+      priority: 1
+      type: integer
     - description: Reason for the current phase.
       jsonPath: .status.phaseReason
       name: Reason
@@ -927,8 +1033,8 @@ spec:
         description: An online data migration between the databases of a TimCluster.
         properties:
           spec:
-            description: An online data migration between databases. All fields except
-              `cancel` are immutable.
+            description: An online data migration between databases. `clusterRef`,
+              `operation` and `cutover.policy` are immutable.
             properties:
               cancel:
                 default: false
@@ -951,17 +1057,58 @@ spec:
                   policy: Automatic
                 description: Policy for the cutover to the target database.
                 properties:
+                  approved:
+                    description: Allows a Manual cutover. Can be set before the copy
+                      is complete.
+                    type: boolean
                   policy:
                     default: Automatic
                     description: With Automatic, the cutover starts as soon as the
-                      copy is verified, and source cleanup follows immediately.
+                      copy is verified. With Manual, it also waits for `approved`.
                     enum:
                     - Automatic
+                    - Manual
                     type: string
                 type: object
+                x-kubernetes-validations:
+                - message: 'TIM-C102 cutover.approved has no effect without policy:
+                    Manual'
+                  rule: '!has(self.approved) || !self.approved || self.policy == ''Manual'''
               operation:
                 description: Operation to perform. Set exactly one.
                 properties:
+                  merge:
+                    description: Joins a range to the one below it, moving its data
+                      to that range's database if needed.
+                    properties:
+                      from:
+                        description: First slot of the upper range, as listed in the
+                          TimCluster's `status.partitions`.
+                        maximum: 1048575
+                        minimum: 1
+                        type: integer
+                    required:
+                    - from
+                    type: object
+                  move:
+                    description: Moves a whole range to another database.
+                    properties:
+                      from:
+                        description: First slot of the range, as listed in the TimCluster's
+                          `status.partitions`.
+                        maximum: 1048575
+                        minimum: 0
+                        type: integer
+                      to:
+                        description: Name of a database in `spec.databases` of the
+                          TimCluster.
+                        maxLength: 40
+                        minLength: 1
+                        type: string
+                    required:
+                    - from
+                    - to
+                    type: object
                   split:
                     description: Splits a range in two and moves the upper part to
                       another database.
@@ -1013,17 +1160,66 @@ spec:
                       rule: size(self.at) == size(self.targets)
                 type: object
                 x-kubernetes-validations:
-                - message: 'TIM-C105 operation: exactly one of [split] is required'
-                  rule: has(self.split)
+                - message: 'TIM-C105 operation: exactly one of [split, move, merge]
+                    is required'
+                  rule: '(has(self.split) ? 1 : 0) + (has(self.move) ? 1 : 0) + (has(self.merge)
+                    ? 1 : 0) == 1'
+              paused:
+                description: Suspends the copy and the cleanup, and keeps their progress.
+                  A cutover, rollback window or rollback continues.
+                type: boolean
+              rollback:
+                description: Keeps the source up to date after the cutover, so that
+                  the repartition can be rolled back.
+                properties:
+                  requested:
+                    default: false
+                    description: |-
+                      Returns the range to the source, including writes made since the cutover. Before the cutover, it cancels the
+                      repartition. Cannot be undone.
+                    type: boolean
+                  windowSeconds:
+                    default: 0
+                    description: Seconds after the cutover during which a rollback
+                      is possible. Set it to 0 to close the window early.
+                    maximum: 604800
+                    minimum: 0
+                    type: integer
+                type: object
+                x-kubernetes-validations:
+                - message: 'TIM-C102 rollback.requested requires windowSeconds above
+                    0. try: cancel before the cutover, or move the range back after
+                    it'
+                  rule: '!self.requested || self.windowSeconds > 0'
+              throttle:
+                description: Limits the copy rate. Unlimited by default.
+                properties:
+                  rowsPerSecond:
+                    default: 0
+                    description: Maximum rows copied per second; 0 is unlimited.
+                    maximum: 1000000000
+                    minimum: 0
+                    type: integer
+                type: object
             required:
             - clusterRef
             - operation
             type: object
             x-kubernetes-validations:
-            - message: 'TIM-C104 a TimRepartition cannot be changed, only cancelled
-                (spec.cancel: true). try: delete it and create another'
+            - message: 'TIM-C104 clusterRef, operation and cutover.policy cannot be
+                changed. try: cancel this TimRepartition (spec.cancel: true) and create
+                another'
               rule: self.clusterRef == oldSelf.clusterRef && self.operation == oldSelf.operation
-                && self.cutover == oldSelf.cutover
+                && self.cutover.policy == oldSelf.cutover.policy
+            - message: 'TIM-C104 rollback.windowSeconds cannot be raised from 0: a
+                rollback window must be set at creation and cannot be reopened. try:
+                create another TimRepartition'
+              rule: '!has(self.rollback) || self.rollback.windowSeconds == 0 || has(oldSelf.rollback)
+                && oldSelf.rollback.windowSeconds > 0'
+            - message: 'TIM-C104 rollback.requested cannot be undone. try: create
+                another TimRepartition'
+              rule: '!has(oldSelf.rollback) || !oldSelf.rollback.requested || has(self.rollback)
+                && self.rollback.requested'
             - message: 'TIM-C104 cancel cannot be undone. try: create another TimRepartition'
               rule: '!oldSelf.cancel || self.cancel'
           status:
@@ -1097,6 +1293,15 @@ spec:
                     description: Write pause during the last attempt, in milliseconds.
                     format: int64
                     type: integer
+                  reversible:
+                    default: false
+                    description: Whether a rollback is possible now.
+                    type: boolean
+                  rollbackDeadline:
+                    description: Time at which the rollback window closes. Set only
+                      while it is open.
+                    format: date-time
+                    type: string
                   switchedAt:
                     description: Time of the successful cutover.
                     format: date-time
@@ -1124,12 +1329,17 @@ spec:
                 - Copying
                 - CatchingUp
                 - Verifying
+                - ReadyToCutOver
                 - CuttingOver
+                - Switched
                 - Cleaning
                 - Completed
                 - Canceling
                 - Canceled
                 - Failed
+                - Paused
+                - RollingBack
+                - RolledBack
                 type: string
               phaseReason:
                 description: Reason for the current phase, such as the cause of a
@@ -1139,15 +1349,30 @@ spec:
               pointOfNoReturn:
                 default: false
                 description: True once the repartition can no longer be cancelled.
+                  See `cutover.reversible` for rollback.
                 type: boolean
               progress:
                 description: Overall progress.
                 properties:
+                  etaSeconds:
+                    description: Estimated seconds until the copy is complete. Set
+                      only while copying.
+                    format: int64
+                    type: integer
                   percent:
                     description: Percentage copied; -1 if unknown. Reaches 100 only
                       when the copy is complete.
                     format: int32
                     type: integer
+                  rowsPerSecond:
+                    description: Measured copy rate. Set only while copying.
+                    format: int64
+                    type: integer
+                  updatedAt:
+                    description: Time of the last change to the counters. Within a
+                      phase, they are refreshed every 1 to 10 seconds.
+                    format: date-time
+                    type: string
                 required:
                 - percent
                 type: object
@@ -1286,7 +1511,9 @@ rules:
   verbs:
   - list
   - watch
+  - create
   - patch
+  - delete
 - apiGroups:
   - timcluster.io
   resources:

@@ -3,6 +3,7 @@
 mod metadata;
 mod nodes;
 mod objects;
+mod repartitions;
 mod workload;
 
 use crate::context::Context;
@@ -62,6 +63,9 @@ pub(crate) async fn action(context: &Context, seen: &Seen, action: &Action) -> R
         } => nodes::drain(context, seen, node, uid, *deadline, *leave_control_group).await,
         Action::Undrain { node, uid } => nodes::undrain(context, seen, node, uid).await,
         Action::DeleteNode { node, uid, reason } => nodes::delete(context, seen, node, uid, *reason).await,
+        Action::CreateRepartition(step) => repartitions::create(context, cluster, step).await,
+        Action::CancelRepartition { name } => repartitions::cancel(context, cluster, name).await,
+        Action::DeleteRepartition { name } => repartitions::delete(context, cluster, name).await,
         Action::RemoveVoter { voter, via } => nodes::remove_voter(context, seen, voter, via).await,
     }
 }

@@ -4,9 +4,10 @@ clusters:
 - apiGroups: [timcluster.io]
   resources: [timclusters]
   verbs: [get, list, watch, patch]
+# In Declarative mode, the operator creates TimRepartitions and deletes old ones.
 - apiGroups: [timcluster.io]
   resources: [timrepartitions]
-  verbs: [list, watch, patch]
+  verbs: [list, watch, create, patch, delete]
 - apiGroups: [timcluster.io]
   resources: [timclusters/status, timrepartitions/status]
   verbs: [patch]

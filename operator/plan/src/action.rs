@@ -2,6 +2,7 @@
 //! resource version, so that it does nothing to an object that is no longer the one that was observed.
 
 use jiff::Timestamp;
+use tim_crds::TimRepartition;
 
 /// One thing to do. Actions of a plan are carried out in order; [`crate::steps`] says which may follow a failure.
 #[derive(Debug, Clone, PartialEq)]
@@ -84,6 +85,18 @@ pub enum Action {
         voter: String,
         /// A node that answers.
         via: String,
+    },
+    /// Create the next step towards the layout. Fails if an object of that name exists.
+    CreateRepartition(Box<TimRepartition>),
+    /// Set `spec.cancel` on a step that the layout no longer needs.
+    CancelRepartition {
+        /// Name of the TimRepartition.
+        name: String,
+    },
+    /// Delete a finished step to limit the history.
+    DeleteRepartition {
+        /// Name of the TimRepartition.
+        name: String,
     },
     /// Delete the workload and with it all nodes.
     DeleteWorkload {

@@ -7,6 +7,7 @@ mod certificates;
 mod deletion;
 mod disruption;
 mod facts;
+mod layout;
 mod problems;
 mod status;
 mod volumes;
@@ -52,13 +53,19 @@ struct Work {
     waiting: Option<String>,
     /// Why the rolling update is on hold.
     deferred: Option<Report>,
+    /// Progress towards a declared layout.
+    layout: layout::Outcome,
 }
 
 /// Makes the plan.
 pub fn plan(observed: &Observed) -> Plan {
     let intent = Intent::of(observed);
+    let observed = &*crate::intent::with_current_revisions(observed, &intent);
     let problems = problems::find(observed, &intent);
-    let mut work = Work::default();
+    let mut work = Work {
+        layout: layout::plan(observed, problems.iter().any(|problem| problem.blocks)),
+        ..Work::default()
+    };
     let actions = if intent.deleting {
         deletion::plan(observed, &intent)
     } else if intent.paused {
@@ -105,6 +112,7 @@ fn wanted(observed: &Observed, intent: &Intent, problems: &[Problem], work: &mut
     if !written || stuck {
         workload::scale_in(observed, intent, work, &mut actions);
     }
+    actions.append(&mut work.layout.actions);
     actions
 }
 

@@ -87,7 +87,7 @@ async fn patch(context: &Context, cluster: &TimCluster, id: &ObjectId, patch: Va
     unless_deleted(patched, format!("write the metadata of {id}"))
 }
 
-fn unless_deleted<T>(result: kube::Result<T>, operation: String) -> Result<(), Failure> {
+pub(super) fn unless_deleted<T>(result: kube::Result<T>, operation: String) -> Result<(), Failure> {
     match result {
         Ok(_) => Ok(()),
         Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),

@@ -98,6 +98,7 @@ pub(super) fn build(
         conditions: conditions::of(&picture, &before.conditions),
         nodes: nodes::of(&picture),
         partitions: partitions(observed, before.partitions),
+        layout_plan: work.layout.status.clone(),
         certificates: certificates_of(observed, intent),
     }
 }

@@ -1,6 +1,8 @@
 //! The planner against a model of Kubernetes.
 
+mod databases;
 mod failures;
+mod layouts;
 mod model;
 mod pages;
 mod rollouts;

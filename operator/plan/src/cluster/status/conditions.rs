@@ -8,10 +8,11 @@ use super::Picture;
 use crate::{
     cluster::{
         certificates, facts,
+        layout::State,
         problems::{Area, NODES_CREATED, Problem},
     },
     condition::{Judgement, merge},
-    observed::{Node, ReportedRange},
+    observed::{Node, RepartitionSummary, ReportedRange},
 };
 
 /// A node that began less than this ago is starting, not failing.
@@ -219,7 +220,10 @@ fn layout_differs(picture: &Picture<'_>) -> Judgement {
     let type_ = "LayoutDiffers";
     let mut wanted: Vec<&Range> = picture.observed.cluster.spec.partitioning.layout.iter().collect();
     wanted.sort_by_key(|range| range.from);
-    let Some(report) = facts::best_map_report(picture.observed) else {
+    let state = &picture.work.layout.state;
+    let Some(report) =
+        facts::best_map_report(picture.observed).filter(|_| !matches!(state, State::MapUnknown))
+    else {
         return Judgement::unknown(type_, "MapUnknown", "no node has reported its partition map");
     };
     if wanted.is_empty() {
@@ -230,8 +234,13 @@ fn layout_differs(picture: &Picture<'_>) -> Judgement {
             .iter()
             .zip(&report.ranges)
             .all(|(wanted, present)| wanted.from == present.from && wanted.database == present.database);
-    if same {
+    if matches!(state, State::Reached) || same && matches!(state, State::Manual) {
         return Judgement::no(type_, "Same", "the partition map matches the layout");
+    }
+    match state {
+        State::Converging(message) => return Judgement::yes(type_, "Converging", message),
+        State::Halted(report) => return Judgement::because(type_, "True", report),
+        State::Manual | State::MapUnknown | State::Reached => {}
     }
     let message = format!(
         "spec: {}; nodes: {}. The layout applies only at creation; use a TimRepartition to move data",
@@ -257,6 +266,15 @@ fn repartitioning(picture: &Picture<'_>) -> Judgement {
         .iter()
         .find(|repartition| repartition.started);
     match active {
+        Some(RepartitionSummary {
+            name,
+            awaits: Some(awaits),
+            ..
+        }) => Judgement::yes(
+            "Repartitioning",
+            "OnHold",
+            format!("waiting for {name}{}", awaits.explanation()),
+        ),
         Some(repartition) => Judgement::yes(
             "Repartitioning",
             "Moving",
@@ -279,9 +297,12 @@ fn paused(picture: &Picture<'_>) -> Judgement {
 }
 
 fn stalled(picture: &Picture<'_>) -> Judgement {
-    match picture.problems.iter().find(|problem| problem.stalls) {
-        Some(problem) => Judgement::because("Stalled", "True", &problem.report),
-        None => Judgement::no("Stalled", "NotStalled", "no action is required"),
+    let problem = picture.problems.iter().find(|problem| problem.stalls);
+    match (problem, &picture.work.layout.state) {
+        (Some(Problem { report, .. }), _) | (None, State::Halted(report)) => {
+            Judgement::because("Stalled", "True", report)
+        }
+        (None, _) => Judgement::no("Stalled", "NotStalled", "no action is required"),
     }
 }
 

@@ -1,0 +1,272 @@
+//! Declarative mode: runs the steps towards the layout, one TimRepartition at a time.
+//!
+//! Steps are numbered. `status.layoutPlan.firstStep` separates those of the current layout from earlier ones, and
+//! is stored before any action relies on it. So a restarted operator makes the same decisions.
+
+use std::collections::BTreeMap;
+
+use jiff::SignedDuration;
+use tim_catalogue::{Report, repartition::LAYOUT_HALTED};
+use tim_crds::{
+    TimCluster, TimRepartition, TimRepartitionSpec,
+    cluster::LayoutPlan,
+    labels,
+    repartition::{ClusterRef, Cutover, RepartitionPhase, Rollback, Throttle},
+};
+
+use super::facts;
+use crate::{
+    action::Action,
+    intent::hash,
+    layout::{step_number, steps},
+    observed::{Observed, ReportedRange},
+    ownership::controller_reference,
+    repartition::{Movement, describe, is_blocked, is_withdrawn},
+};
+
+/// Finished steps that are kept.
+const HISTORY_MAX: usize = 5;
+/// Remaining steps that the status lists.
+const STEPS_SHOWN_MAX: usize = 16;
+/// How long after a step has completed the nodes may still report the earlier map.
+const MAP_LAG: SignedDuration = SignedDuration::from_secs(10);
+
+/// The result of planning the layout.
+#[derive(Debug, Default)]
+pub(super) struct Outcome {
+    pub(super) status: Option<LayoutPlan>,
+    pub(super) state: State,
+    pub(super) actions: Vec<Action>,
+}
+
+/// How far the map is from the layout.
+#[derive(Debug, Default)]
+pub(super) enum State {
+    #[default]
+    Manual,
+    MapUnknown,
+    Reached,
+    /// Steps remain; the text says what is running or awaited.
+    Converging(String),
+    /// A step did not complete, and an administrator must decide what follows.
+    Halted(Report),
+}
+
+/// A TimRepartition that the operator created.
+#[derive(Clone, Copy)]
+struct Step<'a> {
+    number: i64,
+    object: &'a TimRepartition,
+}
+
+impl Step<'_> {
+    fn name(self) -> String {
+        self.object.metadata.name.clone().unwrap_or_default()
+    }
+
+    fn phase(self) -> RepartitionPhase {
+        let status = self.object.status.as_ref();
+        status.map(|status| status.phase).unwrap_or_default()
+    }
+
+    /// Whether it has ended and is not being deleted.
+    fn is_history(self) -> bool {
+        self.phase().is_final() && self.object.metadata.deletion_timestamp.is_none()
+    }
+
+    fn has_cut_over(self) -> bool {
+        let status = self.object.status.as_ref();
+        status.is_some_and(|status| status.point_of_no_return)
+    }
+}
+
+/// Plans the next step. No step is created while `blocked`.
+pub(super) fn plan(observed: &Observed, blocked: bool) -> Outcome {
+    let cluster = &observed.cluster;
+    if cluster.spec.partitioning.mode.is_manual() {
+        return Outcome::default();
+    }
+    let stored = cluster
+        .status
+        .as_ref()
+        .and_then(|status| status.layout_plan.as_ref());
+    // A starting node guesses ranges from the layout, and reports them with version or epoch 0.
+    let report = facts::best_map_report(observed)
+        .filter(|report| report.map_version > 0 && report.ranges.iter().all(|range| range.epoch > 0));
+    let Some(report) = report else {
+        return Outcome {
+            status: stored.cloned(),
+            state: State::MapUnknown,
+            actions: Vec::new(),
+        };
+    };
+    let mut layout = cluster.spec.partitioning.layout.clone();
+    layout.sort_by_key(|range| range.from);
+    let remaining = steps(&report.ranges, &layout);
+    let layout_hash = hash(&layout);
+    let stored = stored.filter(|stored| stored.layout_hash == layout_hash);
+    let created = created_steps(observed);
+    let latest = created.last().copied();
+    let first_step = first_step(stored, latest, &report.ranges, &remaining);
+    let is_stored = stored.is_some_and(|stored| stored.first_step == first_step);
+
+    let mut actions = Vec::new();
+    if let Some(step) = latest.filter(|step| is_stored && step.number < first_step)
+        && !step.phase().is_final()
+        && !step.has_cut_over()
+        && !is_withdrawn(&step.object.spec)
+    {
+        actions.push(Action::CancelRepartition { name: step.name() });
+    }
+    let state = match remaining.first() {
+        None => State::Reached,
+        Some(next) => obstacle(observed, latest, first_step, next, blocked).unwrap_or_else(|| {
+            let number = latest.map_or(1, |step| step.number + 1).max(first_step);
+            if is_stored {
+                actions.push(Action::CreateRepartition(Box::new(new_step(
+                    cluster, number, next,
+                ))));
+            }
+            State::Converging(format!("starting {}", step_name(cluster, number)))
+        }),
+    };
+    let expired = created
+        .iter()
+        .rev()
+        .filter(|step| step.is_history())
+        .skip(HISTORY_MAX);
+    actions.extend(expired.map(|step| Action::DeleteRepartition { name: step.name() }));
+    let status = LayoutPlan {
+        layout_hash,
+        first_step,
+        remaining: i32::try_from(remaining.len()).unwrap_or(i32::MAX),
+        steps: remaining
+            .iter()
+            .take(STEPS_SHOWN_MAX)
+            .map(Movement::to_string)
+            .collect(),
+    };
+    Outcome {
+        status: Some(status),
+        state,
+        actions,
+    }
+}
+
+fn created_steps(observed: &Observed) -> Vec<Step<'_>> {
+    let objects = observed.layout_steps.iter();
+    let mut steps: Vec<Step<'_>> = objects
+        .filter_map(|object| step_number(object).map(|number| Step { number, object }))
+        .collect();
+    steps.sort_by_key(|step| step.number);
+    steps
+}
+
+/// Returns the number of the first step that counts for the current layout. An unfinished step below it is cancelled.
+fn first_step(
+    stored: Option<&LayoutPlan>,
+    latest: Option<Step<'_>>,
+    ranges: &[ReportedRange],
+    remaining: &[Movement],
+) -> i64 {
+    let Some(step) = latest else {
+        return stored.map_or(1, |stored| stored.first_step);
+    };
+    let spec = &step.object.spec;
+    // The map changed before the step could start, so it might wait forever.
+    let is_stale = step.object.status.as_ref().is_some_and(is_blocked)
+        && remaining.first().map(Movement::operation).as_ref() != Some(&spec.operation);
+    // An operation that no longer fits the map has taken effect, even if its status does not say so yet.
+    let is_needless =
+        !step.has_cut_over() && describe(&spec.operation, ranges).is_ok_and(|own| !remaining.contains(&own));
+    match stored {
+        Some(stored) if is_stale => stored.first_step.max(step.number + 1),
+        Some(stored) => stored.first_step,
+        None if is_stale || is_needless || is_withdrawn(spec) || step.phase().is_final() => step.number + 1,
+        None => step.number,
+    }
+}
+
+/// Returns why `next` cannot be created now.
+fn obstacle(
+    observed: &Observed,
+    latest: Option<Step<'_>>,
+    first_step: i64,
+    next: &Movement,
+    blocked: bool,
+) -> Option<State> {
+    let waiting_for = |name: &str| {
+        let summary = observed.repartitions.iter().find(|other| other.name == name);
+        let awaits = summary.and_then(|summary| summary.awaits);
+        let remedy = awaits.map_or("", |awaits| awaits.explanation());
+        State::Converging(format!("waiting for {name}{remedy}"))
+    };
+    if let Some(step) = latest {
+        if !step.is_history() {
+            return Some(waiting_for(&step.name()));
+        }
+        if step.phase() != RepartitionPhase::Completed && step.number >= first_step {
+            let (name, phase) = (step.name(), step.phase().as_str());
+            let detail = format!("{name} is {phase}; delete it to retry, or change spec.partitioning.layout");
+            return Some(State::Halted(Report::new(&LAYOUT_HALTED, detail)));
+        }
+        let completed = step
+            .object
+            .status
+            .as_ref()
+            .and_then(|status| status.completion_time.as_ref());
+        if step.phase() == RepartitionPhase::Completed
+            && step.object.spec.operation == next.operation()
+            && completed.is_some_and(|time| observed.now.duration_since(time.0) < MAP_LAG)
+        {
+            return Some(State::Converging(
+                "waiting for the nodes to report the new map".into(),
+            ));
+        }
+    }
+    let runnable = observed.repartitions.iter().filter(|other| !other.blocked);
+    if let Some(other) = runnable.min_by_key(|other| (!other.started, other.created)) {
+        return Some(waiting_for(&other.name));
+    }
+    blocked.then(|| State::Converging("waiting until the error in the Reconciled condition is fixed".into()))
+}
+
+fn step_name(cluster: &TimCluster, number: i64) -> String {
+    let cluster = cluster.metadata.name.as_deref().unwrap_or_default();
+    format!("{cluster}-layout-{number}")
+}
+
+fn new_step(cluster: &TimCluster, number: i64, movement: &Movement) -> TimRepartition {
+    // A merge within one database has nothing to throttle, approve or roll back.
+    let defaults = cluster
+        .spec
+        .partitioning
+        .defaults
+        .filter(|_| movement.moves_data());
+    let defaults = defaults.unwrap_or_default();
+    let (rows_per_second, window_seconds) = (defaults.rows_per_second, defaults.rollback_window_seconds);
+    let spec = TimRepartitionSpec {
+        cluster_ref: ClusterRef {
+            name: cluster.metadata.name.clone().unwrap_or_default(),
+        },
+        operation: movement.operation(),
+        cutover: Cutover {
+            policy: defaults.cutover,
+            approved: false,
+        },
+        throttle: (rows_per_second > 0).then_some(Throttle { rows_per_second }),
+        rollback: (window_seconds > 0).then_some(Rollback {
+            window_seconds,
+            requested: false,
+        }),
+        ..TimRepartitionSpec::default()
+    };
+    let mut step = TimRepartition::new(&step_name(cluster, number), spec);
+    step.metadata.namespace.clone_from(&cluster.metadata.namespace);
+    step.metadata.owner_references = controller_reference(cluster).map(|owner| vec![owner]);
+    step.metadata.labels = Some(BTreeMap::from([
+        (labels::LABEL_MANAGED_BY.to_owned(), labels::MANAGER.to_owned()),
+        (labels::LABEL_LAYOUT_STEP.to_owned(), number.to_string()),
+    ]));
+    step
+}
