@@ -189,7 +189,7 @@ impl Checker {
         self.delivered
     }
 
-    fn violate(&mut self, invariant: &'static str, at: u64, what: String) {
+    pub(crate) fn violate(&mut self, invariant: &'static str, at: u64, what: String) {
         self.violations.push(Violation { invariant, at, what });
     }
 

@@ -1,5 +1,6 @@
 //! Databases with locks, commits that fail, and outcomes nobody learns.
 
+pub(crate) mod fence;
 mod statement;
 mod transaction;
 
@@ -10,15 +11,19 @@ use tim_core::conversation::{
     ConversationBatch, ConversationState, Entry, KnownEntry, MemberCursor, Relations, RoomMember,
     SettledNotices, Windows, concerned, newcomers_cursor,
 };
-use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass, MessageKey, Seq};
+use tim_core::id::{
+    AccountId, ContentHash, ConversationId, DatabaseName, DeviceClass, MessageKey, Seq, Slot,
+};
+use tim_core::map::HomePlacement;
 
+use crate::database::fence::{Fence, Key};
 use crate::database::transaction::Transaction;
 use crate::event::{Asker, DatabaseEvent, DatabaseIndex, Event, Member, NodeIndex, Statement};
 use crate::world::World;
 use tim_core::home::RequestId;
 
 /// A conversation as committed.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Row {
     pub(crate) state: ConversationState,
     entries: Vec<Arc<Entry>>,
@@ -157,8 +162,14 @@ pub(crate) struct Waiting {
 }
 
 pub(crate) struct Database {
-    /// One writer at a time, as SQLite; else locks per conversation.
-    one_writer: bool,
+    pub(crate) name: DatabaseName,
+    /// With one home per database it has one writer at a time, as SQLite; otherwise locks per conversation.
+    pub(crate) homes: HomePlacement,
+    pub(crate) fences: BTreeMap<Slot, Fence>,
+    /// The change table.
+    pub(crate) changes: BTreeSet<Key>,
+    /// The checkpoint of the incoming copy: the number of keys copied.
+    pub(crate) copied: usize,
     rows: BTreeMap<ConversationId, Row>,
     lists: BTreeMap<usize, BTreeSet<ConversationId>>,
     /// Classes of devices that have logged in, of the accounts whose lists are here.
@@ -172,9 +183,13 @@ pub(crate) struct Database {
 }
 
 impl Database {
-    pub(crate) fn new(one_writer: bool) -> Self {
+    pub(crate) fn new(name: DatabaseName, homes: HomePlacement) -> Self {
         Self {
-            one_writer,
+            name,
+            homes,
+            fences: BTreeMap::new(),
+            changes: BTreeSet::new(),
+            copied: 0,
             rows: BTreeMap::new(),
             lists: BTreeMap::new(),
             classes: BTreeSet::new(),
@@ -207,7 +222,7 @@ impl Database {
     }
 
     fn may_lock(&self, batches: &[ConversationBatch]) -> bool {
-        if self.one_writer {
+        if self.homes == HomePlacement::PerDatabase {
             self.transactions.is_empty()
         } else {
             batches

@@ -8,6 +8,8 @@ use tim_core::home::{Load, RequestId};
 use tim_core::id::{ConversationId, Epoch, Seq, SessionId};
 use tim_core::session::Position;
 
+use crate::repartition::RepartitionEvent;
+
 pub(crate) type NodeIndex = usize;
 pub(crate) type ClientIndex = usize;
 pub(crate) type DatabaseIndex = usize;
@@ -77,6 +79,7 @@ pub(crate) enum Event {
         action: ClientAction,
     },
     Fault(Fault),
+    Repartition(Box<RepartitionEvent>),
     Probe,
 }
 

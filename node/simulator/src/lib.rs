@@ -16,9 +16,11 @@ mod network;
 mod node;
 pub mod options;
 mod queue;
+mod repartition;
 pub mod streaming;
 mod trace;
 mod world;
 
 pub use options::{Mutation, Options, Part};
+pub use repartition::Counts;
 pub use world::{Report, run};

@@ -87,6 +87,7 @@ struct Sum {
     stored: u64,
     delivered: u64,
     faults: u64,
+    repartitions: u64,
     moves: u64,
     written: u64,
     pushed: u64,
@@ -102,6 +103,9 @@ impl Sum {
             self.stored += chat.stored;
             self.delivered += chat.delivered;
             self.faults += chat.faults;
+            let ended = chat.repartitions;
+            self.repartitions +=
+                ended.splits + ended.moves + ended.merges + ended.rollbacks + ended.cancellations;
         }
         if let Some(moves) = &outcome.moves {
             self.events += moves.events;
@@ -186,7 +190,7 @@ fn summary(arguments: &Arguments, sum: &Sum, started: Instant) -> ExitCode {
     }
     println!(
         "{} seeds of {} virtual minutes in {:.1} s: {} events, {} faults, {} entries stored, {} handed to clients, \
-         {} moves under {} writes, {} frames pushed and {} heard",
+         {} repartitions during the chat, {} moves under {} writes, {} frames pushed and {} heard",
         sum.runs,
         arguments.minutes,
         started.elapsed().as_secs_f64(),
@@ -194,6 +198,7 @@ fn summary(arguments: &Arguments, sum: &Sum, started: Instant) -> ExitCode {
         sum.faults,
         sum.stored,
         sum.delivered,
+        sum.repartitions,
         sum.moves,
         sum.written,
         sum.pushed,

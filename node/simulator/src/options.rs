@@ -50,6 +50,8 @@ pub enum Mutation {
     NeverVouch,
     /// A node marks every message as pre-authorised.
     AlwaysVouch,
+    /// The target of a reversible repartition is opened first and marked for the reverse copy later.
+    LateReverseMark,
 }
 
 /// What a run can be about.
@@ -65,7 +67,7 @@ pub enum Part {
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::AcknowledgeBeforeCommit,
         Self::RetryInHome,
         Self::RefuseWithoutVersion,
@@ -85,6 +87,7 @@ impl Mutation {
         Self::IgnoreEvictions,
         Self::NeverVouch,
         Self::AlwaysVouch,
+        Self::LateReverseMark,
     ];
 
     /// Its name on the command line.
@@ -110,6 +113,7 @@ impl Mutation {
             Self::IgnoreEvictions => "ignore-evictions",
             Self::NeverVouch => "never-vouch",
             Self::AlwaysVouch => "always-vouch",
+            Self::LateReverseMark => "late-reverse-mark",
         }
     }
 
@@ -209,6 +213,12 @@ impl Options {
     #[must_use]
     pub(crate) fn has_lagging_replicas(&self) -> bool {
         self.mutation.is_none() || self.mutation == Some(Mutation::OtherReplica)
+    }
+
+    /// Whether ranges are split, moved and merged during the chat. Other planted bugs are looked for without that.
+    pub(crate) fn has_repartitions(&self) -> bool {
+        self.mutation
+            .is_none_or(|mutation| mutation == Mutation::LateReverseMark)
     }
 
     /// An account has at most three devices, so only a connection that its client has abandoned exceeds these limits. Odd

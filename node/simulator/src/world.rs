@@ -21,6 +21,7 @@ use crate::network::Network;
 use crate::node::Node;
 use crate::options::{Options, SECOND};
 use crate::queue::Queue;
+use crate::repartition::{Counts, RepartitionEvent, Repartitions};
 use crate::trace::Trace;
 
 /// How often presence is compared with the truth.
@@ -60,6 +61,8 @@ pub struct Report {
     pub evictions: u64,
     /// Pre-authorised messages that were stored.
     pub vouched: u64,
+    /// Repartitions that ran during the chat.
+    pub repartitions: Counts,
 }
 
 /// Runs one seed.
@@ -85,7 +88,9 @@ pub(crate) struct World {
     pub(crate) network: Network,
     pub(crate) views: Views,
     pub(crate) databases: Vec<Database>,
+    /// The map that the fences describe. Each node's engine has its own, which may be older.
     pub(crate) map: Arc<PartitionMap>,
+    pub(crate) repartitions: Repartitions,
     pub(crate) accounts: Vec<AccountId>,
     pub(crate) clients: Vec<Client>,
     /// The two accounts of a conversation.
@@ -110,21 +115,23 @@ impl World {
         let names: Vec<NodeName> = (0..node_count)
             .filter_map(|n| NodeName::new(format!("n{n}")).ok())
             .collect();
-        let homes = if shared {
-            HomePlacement::PerDatabase
-        } else {
-            HomePlacement::PerConversation
+        // Repartitions get an empty database of the other kind.
+        let homes = |n: i32| match shared == (n < database_count) {
+            true => HomePlacement::PerDatabase,
+            false => HomePlacement::PerConversation,
         };
-        let database_names: Vec<(DatabaseName, HomePlacement)> = (0..database_count)
-            .filter_map(|n| DatabaseName::new(format!("d{n}")).ok())
-            .map(|name| (name, homes))
+        let mut database_names: Vec<(DatabaseName, HomePlacement)> = (0..database_count
+            + i32::from(options.has_repartitions()))
+            .filter_map(|n| Some((DatabaseName::new(format!("d{n}")).ok()?, homes(n))))
             .collect();
+        let new_database = |(name, homes): &(DatabaseName, _)| Database::new(name.clone(), *homes);
+        let databases = database_names.iter().map(new_database).collect();
+        database_names.truncate(database_count as usize);
         let accounts: Vec<AccountId> = (0..random.random_range(8..=12))
             .filter_map(|n| AccountId::new(format!("a{n}")).ok())
             .collect();
         let map = PartitionMap::even(&database_names).unwrap_or_else(|bad| unreachable_map(&bad));
         let views = Views::new(&names, &mut random);
-        let databases = database_names.iter().map(|_| Database::new(shared)).collect();
         let mut world = Self {
             now: 0,
             queue: Queue::default(),
@@ -134,6 +141,7 @@ impl World {
             views,
             databases,
             map: Arc::new(map),
+            repartitions: Repartitions::default(),
             clients: Client::of_accounts(accounts.len(), options.has_shared_cursors(), &mut random),
             pairs: HashMap::new(),
             rooms: Vec::new(),
@@ -148,6 +156,7 @@ impl World {
             names,
             accounts,
         };
+        world.create_fences();
         world.befriend();
         if world.options.has_rooms() {
             world.make_rooms();
@@ -242,6 +251,9 @@ impl World {
         self.later(20 * SECOND, Event::Fault(Fault::Weather { storm: true }));
         self.later(SECOND, Event::Fault(Fault::SlowLink));
         self.later(PROBE_EVERY, Event::Probe);
+        if self.options.has_repartitions() {
+            self.repartition_later(SECOND, RepartitionEvent::Tick);
+        }
         let calm = self.options.calm();
         self.later(calm, Event::Fault(Fault::Calm));
     }
@@ -258,6 +270,7 @@ impl World {
         self.now = self.now.max(end);
         let broken = self.checker.is_broken();
         if !broken {
+            self.finish_repartitions();
             self.checker.finish(end);
         }
     }
@@ -272,6 +285,7 @@ impl World {
             faults: self.faults,
             evictions: self.checker.evictions,
             vouched: self.checker.vouched,
+            repartitions: self.repartitions.counts,
             violations: self.checker.into_violations(),
         }
     }
@@ -317,6 +331,7 @@ impl World {
                 action,
             } => self.client_acts(client, nonce, action),
             Event::Fault(fault) => self.fault(fault),
+            Event::Repartition(event) => self.repartition_event(*event),
             Event::Probe => {
                 self.probe();
                 self.later(PROBE_EVERY, Event::Probe);

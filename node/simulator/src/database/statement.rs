@@ -6,6 +6,7 @@ use tim_core::id::{ConversationId, Epoch, Seq, SessionId, Version};
 use tim_core::placement;
 use tim_core::session::Position;
 
+use crate::database::fence::Key;
 use crate::event::{Asker, DatabaseIndex, DatabaseReply, Event, Fetched, Listed, Member, Statement};
 use crate::options::{MILLISECOND, Mutation, SECOND};
 use crate::world::World;
@@ -23,10 +24,49 @@ impl World {
             self.answer(asker, failure(statement), after);
             return;
         }
+        let (keys, writes) = self.accessed(&statement);
+        let admits = |key: &Key| self.databases[database].admits(*key, None, writes).is_ok();
+        if !keys.iter().all(admits) {
+            let after = self.between(5 * MILLISECOND, 50 * MILLISECOND);
+            self.answer(asker, failure(statement), after);
+            return;
+        }
+        for key in keys.into_iter().filter(|_| writes) {
+            self.databases[database].record_change(key);
+        }
         let failed = lost.then(|| failure(statement.clone()));
         let reply = self.run(database, statement);
         let after = self.database_latency(database);
         self.answer(asker, failed.unwrap_or(reply), after);
+    }
+
+    /// Returns the keys whose fences must admit a statement, and whether it may write to them.
+    fn accessed(&self, statement: &Statement) -> (Vec<Key>, bool) {
+        match statement {
+            // A load reports a refusal for each conversation.
+            Statement::Load { .. } => (Vec::new(), false),
+            Statement::Fetch {
+                member,
+                conversation,
+                after,
+                ..
+            } => (
+                vec![Key::Conversation(*conversation)],
+                after.is_none() && self.is_new(*member),
+            ),
+            Statement::MoveCursor { conversation, .. } => (vec![Key::Conversation(*conversation)], true),
+            Statement::Positions {
+                is_new,
+                conversations,
+                ..
+            } => (
+                conversations.iter().copied().map(Key::Conversation).collect(),
+                *is_new,
+            ),
+            Statement::List { member, .. } => (vec![self.account_key(member.account)], false),
+            Statement::ListClass { member, .. } => (vec![self.account_key(member.account)], true),
+            Statement::Enlist { account, .. } => (vec![self.account_key(*account)], true),
+        }
     }
 
     pub(super) fn answer(&mut self, asker: Asker, reply: DatabaseReply, after: u64) {
@@ -129,7 +169,11 @@ impl World {
 
     fn load(&self, database: DatabaseIndex, conversations: &[(ConversationId, Epoch)]) -> Vec<Load> {
         let rows = &self.databases[database].rows;
-        let load = |(conversation, _): &(ConversationId, Epoch)| {
+        let load = |(conversation, epoch): &(ConversationId, Epoch)| {
+            let key = Key::Conversation(*conversation);
+            if let Err(refusal) = self.databases[database].admits(key, Some(*epoch), false) {
+                return Load::Fenced(refusal);
+            }
             let Some(row) = rows.get(conversation) else {
                 return Load::Version(Version(0));
             };

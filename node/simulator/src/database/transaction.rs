@@ -11,6 +11,7 @@ use tim_core::id::{ContentHash, ConversationId, Seq};
 
 use crate::checker::StoredEntry;
 use crate::database::Waiting;
+use crate::database::fence::Key;
 use crate::event::{Asker, DatabaseEvent, DatabaseIndex, DatabaseReply, Event};
 use crate::node::Status;
 use crate::options::{MILLISECOND, Mutation, SECOND};
@@ -111,10 +112,12 @@ impl World {
         let mut writes = Vec::new();
         let mut outcomes = Vec::new();
         for batch in &batches {
-            let row = self.databases[database]
-                .rows
-                .entry(batch.conversation)
-                .or_default();
+            let key = Key::Conversation(batch.conversation);
+            if let Err(refusal) = self.databases[database].admits(key, Some(batch.epoch), true) {
+                outcomes.push(ConversationOutcome::Fenced(refusal));
+                continue;
+            }
+            let row = self.databases[database].row(batch.conversation);
             let known = row.known(batch);
             let targets = row.targets(batch);
             let cursors = row.cursors(&self.accounts);
@@ -292,10 +295,8 @@ impl World {
             for seq in &write.erased {
                 self.checker.erased(self.now, &write.conversation, seq.0);
             }
-            let row = self.databases[database]
-                .rows
-                .entry(write.conversation)
-                .or_default();
+            self.databases[database].record_change(Key::Conversation(write.conversation));
+            let row = self.databases[database].row(write.conversation);
             row.state = write.state;
             for member in write.standings {
                 row.standings.insert(member.account.clone(), member);

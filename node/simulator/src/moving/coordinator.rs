@@ -4,8 +4,8 @@ use tim_core::id::{DatabaseName, Epoch, Slot, Term};
 use tim_core::map::HomePlacement;
 use tim_core::placement::SLOT_COUNT;
 use tim_core::repartition::{
-    Config, Coordinator, Done, Effect, Ending, Event as Heard, OperationId, Phase, Plan, Progress, Step,
-    StepError,
+    Config, Coordinator, Direction, Done, Effect, Ending, Event as Heard, Kind, OperationId, Phase, Plan,
+    Progress, Settings, Step, StepError,
 };
 
 use super::database::{Database, State};
@@ -91,7 +91,13 @@ impl World {
             dead: false,
         });
         let term = Term(term);
-        self.tell(life, Heard::Lead { term, progress });
+        let event = Heard::Lead {
+            term,
+            progress,
+            settings: Settings::default(),
+            unix_ms: 0,
+        };
+        self.tell(life, event);
         if self.group.cancel {
             self.tell(life, Heard::Cancel);
         }
@@ -195,7 +201,7 @@ impl World {
             }
             _ => {}
         }
-        if progress.mismatches > 0 && progress.phase == Phase::CatchingUp {
+        if progress.mismatches > 0 {
             self.violate(format!(
                 "move {}: a verification found a difference",
                 side.operation
@@ -350,5 +356,7 @@ fn plan(side: &Side) -> Option<Plan> {
         target: name(side.target)?,
         target_epoch: Epoch(side.target_epoch),
         homes: HomePlacement::PerConversation,
+        kind: Kind::Split,
+        direction: Direction::OneWay,
     })
 }

@@ -50,7 +50,7 @@ pub(super) enum Read {
 pub(super) fn raised(step: &Step, side: &Side) -> Option<usize> {
     match step {
         Step::PrepareTarget | Step::OpenTarget | Step::CleanTarget => Some(side.target),
-        Step::CopyChunk | Step::DrainChanges | Step::Verify => None,
+        Step::CopyChunk | Step::DrainChanges | Step::Verify { .. } => None,
         _ => Some(side.source),
     }
 }
@@ -65,7 +65,7 @@ pub(super) fn run(
     match step {
         Step::PrepareTarget => prepare(&mut databases[side.target], side, term),
         Step::MarkSource => mark(&mut databases[side.source], side, term),
-        Step::Verify => verify(databases, side, term),
+        Step::Verify { .. } => verify(databases, side, term),
         Step::Close { attempt } => close(&mut databases[side.source], side, term, *attempt),
         Step::Move { attempt } => move_source(&mut databases[side.source], side, term, *attempt),
         Step::Reopen { attempt } => reopen(&mut databases[side.source], side, term, *attempt),
@@ -80,6 +80,7 @@ pub(super) fn run(
         }
         Step::UnmarkSource => unmark(&mut databases[side.source], side, term),
         Step::CleanTarget => clean_target(databases, side, term),
+        Step::Join => Err(refused("this model has a single range")),
         Step::CopyChunk | Step::DrainChanges => Err(refused("a step of several transactions")),
     }
 }
@@ -221,8 +222,13 @@ fn verify(databases: &mut [Database; 2], side: &Side, term: u64) -> Result<Done,
     databases[side.source].announce(term)?;
     databases[side.target].announce(term)?;
     let source = &databases[side.source];
+    let verified = |equal| Done::Verified {
+        equal,
+        rows: source.rows.len() as u64,
+        next: None,
+    };
     if source.has_moved(side.operation) {
-        return Ok(Done::Verified { equal: true });
+        return Ok(verified(true));
     }
     let noted = |key: &u32| source.notes.contains_key(key);
     let settled = |database: &Database| -> Vec<(u32, Row)> {
@@ -234,7 +240,7 @@ fn verify(databases: &mut [Database; 2], side: &Side, term: u64) -> Result<Done,
             .collect()
     };
     let equal = settled(source) == settled(&databases[side.target]);
-    Ok(Done::Verified { equal })
+    Ok(verified(equal))
 }
 
 fn close(source: &mut Database, side: &Side, term: u64, attempt: u32) -> Result<Done, StepError> {

@@ -113,7 +113,7 @@ impl World {
                 let after = self.database_latency(database);
                 self.later(after, Event::Database { database, event });
             }
-            Effect::NeedMap => self.post(node, Input::Map(self.map.clone())),
+            Effect::NeedMap => self.read_map_soon(node),
             Effect::Outcome(session, conversation, key, outcome) => {
                 let tag = self.nodes[node].tags.remove(&key).unwrap_or_default();
                 self.outcome(node, session, conversation, tag, outcome);
@@ -124,7 +124,7 @@ impl World {
             Effect::Evict(sessions) => sessions.into_iter().for_each(|session| self.evict(node, session)),
             Effect::Gone(departures) => self.tell_gone(node, departures),
             // Simulated clients do not subscribe to presence.
-            Effect::Back(_) => {}
+            Effect::Back(_) | Effect::PresenceStore(_) => {}
         }
     }
 

@@ -77,6 +77,11 @@ fn a_frame_that_counts_for_what_is_still_on_its_way_is_found() {
 }
 
 #[test]
+fn a_target_opened_without_the_reverse_mark_is_found() {
+    is_found(Mutation::LateReverseMark, &["I1"]);
+}
+
+#[test]
 fn ignoring_evictions_is_found() {
     is_found(Mutation::IgnoreEvictions, &["devices"]);
 }

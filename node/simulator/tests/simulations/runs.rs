@@ -40,5 +40,24 @@ fn storms_and_quiet_times_violate_nothing() {
             "{report:?}"
         );
         assert!(report.evictions > 0 && report.vouched > 10, "{report:?}");
+        let ran = report.repartitions;
+        let ended = [
+            ran.splits,
+            ran.moves,
+            ran.merges,
+            ran.rollbacks,
+            ran.cancellations,
+        ];
+        assert!(
+            !ended.contains(&0) && ran.pauses > 0 && ran.failovers > 0,
+            "{ran:?}"
+        );
+    }
+}
+
+#[test]
+fn full_repartitions_during_chat_violate_nothing() {
+    for seed in 6..=40 {
+        assert_eq!(short(seed).violations, [], "seed {seed}");
     }
 }

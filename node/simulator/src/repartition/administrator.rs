@@ -1,0 +1,108 @@
+//! An administrator who starts one repartition after another and changes their settings at random.
+
+use tim_core::control::{Command, Repartition, Response, Start};
+use tim_core::id::{Epoch, Slot};
+use tim_core::map::PartitionMap;
+use tim_core::repartition::{Direction, Event, Kind, OperationId, Plan, Progress, Settings};
+
+use crate::world::World;
+
+/// With this many ranges, none is split.
+const RANGES_MAX: usize = 5;
+
+impl World {
+    pub(super) fn administer(&mut self) {
+        match self.repartitions.control.running().cloned() {
+            Some(held) => self.intervene(&held),
+            None if !self.calm => self.start_repartition(),
+            None => {}
+        }
+    }
+
+    fn start_repartition(&mut self) {
+        let Some(map) = self.repartitions.control.map.clone() else {
+            return;
+        };
+        let plan = self.random_plan(&map);
+        let settings = Settings {
+            manual_cutover: self.chance(0.3),
+            rollback_window_seconds: u32::from(plan.is_reversible()) * self.between(1, 8) as u32,
+            ..Settings::default()
+        };
+        let start = Start {
+            settings,
+            ..Start::from(plan.clone())
+        };
+        match self.repartitions.control.apply(Command::Start(start)) {
+            Response::Done => self.repartitions.history = vec![Progress::new(plan)],
+            Response::Refused(refused) => self.violate_i9(format!("{plan:?} was refused: {refused}")),
+        }
+    }
+
+    fn random_plan(&mut self, map: &PartitionMap) -> Plan {
+        let ranges = map.ranges();
+        let range = &ranges[self.random_choice(ranges.len() as u64) as usize];
+        let (until, below) = (map.end_of(range.from), map.range_below(range.from));
+        let count = self.databases.len();
+        let other =
+            (self.database_index(&range.database) + self.between(1, count as u64 - 1) as usize) % count;
+        let (kind, from, target) = match (self.random_choice(5), below) {
+            (0 | 1, Some(below)) => (Kind::Merge, range.from, self.database_index(&below.database)),
+            (0..4, _) if ranges.len() < RANGES_MAX && until.0 - range.from.0 > 1 => {
+                let at = self.between(u64::from(range.from.0) + 1, u64::from(until.0) - 1);
+                (Kind::Split, Slot(at as u32), other)
+            }
+            _ => (Kind::Move, range.from, other),
+        };
+        let reversible = self.chance(0.6) && self.databases[target].name != range.database;
+        let newest = ranges.iter().map(|range| range.epoch.0).max().unwrap_or(0);
+        Plan {
+            operation: OperationId(format!("op-{}", self.repartitions.control.starts)),
+            from,
+            until,
+            source: range.database.clone(),
+            source_epoch: range.epoch,
+            target: self.databases[target].name.clone(),
+            target_epoch: Epoch(newest + 1),
+            homes: self.databases[target].homes,
+            kind,
+            direction: match reversible {
+                true => Direction::Reversible {
+                    source_homes: range.homes,
+                },
+                false => Direction::OneWay,
+            },
+        }
+    }
+
+    /// Requests are made in any phase; the control group refuses those that do not apply.
+    fn intervene(&mut self, held: &Repartition) {
+        let operation = held.progress.plan.operation.clone();
+        let mut settings = held.settings;
+        match self.random_choice(40) {
+            _ if self.calm => {
+                (settings.paused, settings.approved, settings.rows_per_second) = (false, true, 0);
+            }
+            0 => {
+                if self.repartitions.control.apply(Command::Cancel(operation)) == Response::Done {
+                    self.notify_current(Event::Cancel);
+                }
+                return;
+            }
+            1 => settings.rollback_window_seconds = 0,
+            2..5 => settings.paused = true,
+            5..8 => settings.rows_per_second = self.between(0, 40),
+            8..18 => settings.rollback = true,
+            _ => (settings.paused, settings.approved) = (false, settings.approved || self.chance(0.3)),
+        }
+        if self
+            .repartitions
+            .control
+            .apply(Command::Update { operation, settings })
+            == Response::Done
+        {
+            self.repartitions.counts.pauses += u64::from(settings.paused && !held.settings.paused);
+            self.notify_current(Event::Settings(settings));
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! The control group's leaders and their coordinators. They crash and stall with their nodes, and a new one may start from
+//! outdated progress while the old one's steps are still in flight.
+
+use tim_core::control::{Command, Response};
+use tim_core::id::Term;
+use tim_core::repartition::{Config, Coordinator, Effect, Event, OperationId, Plan, Step, StepError};
+
+use super::RepartitionEvent;
+use super::steps::Move;
+use crate::event::{self, NodeIndex};
+use crate::node::Status;
+use crate::options::{MILLISECOND, Mutation, SECOND};
+use crate::world::World;
+
+/// How long a step waits for the transactions that hold a fence.
+const LOCK_TIMEOUT: u64 = 500 * MILLISECOND;
+
+/// The coordinator of one term and one repartition.
+pub(super) struct Leader {
+    node: NodeIndex,
+    boot: u64,
+    term: Term,
+    operation: OperationId,
+    coordinator: Coordinator,
+}
+
+impl World {
+    /// Replaces a leader whose node is not running, and sometimes one whose node is.
+    pub(super) fn check_leader(&mut self) {
+        let is_up = |(node, boot): (NodeIndex, u64)| {
+            self.nodes[node].boot == boot && self.nodes[node].status == Status::Up
+        };
+        if !self.repartitions.leading.is_some_and(is_up) || (self.storm && self.chance(0.15)) {
+            let node = self.random_choice(self.nodes.len() as u64) as usize;
+            let state = &mut self.repartitions;
+            state.term = Term(state.term.0 + 1);
+            state.leading = Some((node, self.nodes[node].boot));
+            state.counts.failovers += u64::from(state.control.running().is_some());
+        }
+        let state = &self.repartitions;
+        let is_active =
+            |leader: &Leader| leader.term == state.term && leader.coordinator.progress().is_some();
+        if !state.leaders.last().is_some_and(is_active) {
+            self.lead();
+        }
+    }
+
+    fn lead(&mut self) {
+        let state = &self.repartitions;
+        let (Some(held), Some((node, boot))) = (state.control.running().cloned(), state.leading) else {
+            return;
+        };
+        if self.nodes[node].status != Status::Up {
+            return;
+        }
+        let mut progress = held.progress;
+        if self.storm && self.chance(0.3) {
+            let index = self.random_choice(self.repartitions.history.len() as u64);
+            progress = self.repartitions.history[index as usize].clone();
+        }
+        let config = Config {
+            cutover_retry_ms: 500,
+            retry_max_ms: 1_000,
+            cutover_backlog: 3,
+            abandon_target_ms: 2_000,
+            ..Config::default()
+        };
+        let (leader, term) = (self.repartitions.leaders.len(), self.repartitions.term);
+        self.repartitions.leaders.push(Leader {
+            node,
+            boot,
+            term,
+            operation: progress.plan.operation.clone(),
+            coordinator: Coordinator::new(config),
+        });
+        let event = Event::Lead {
+            term,
+            progress,
+            settings: held.settings,
+            unix_ms: self.wall_ns(node) / 1_000_000,
+        };
+        self.notify(leader, event);
+        if held.cancel {
+            self.notify(leader, Event::Cancel);
+        }
+    }
+
+    /// Notifies the newest coordinator if it drives the running repartition.
+    pub(super) fn notify_current(&mut self, event: Event) {
+        let state = &self.repartitions;
+        let running = state.control.running().map(|held| &held.progress.plan.operation);
+        if state.leaders.last().map(|leader| &leader.operation) == running && running.is_some() {
+            self.notify(state.leaders.len() - 1, event);
+        }
+    }
+
+    pub(super) fn notify(&mut self, leader: usize, event: Event) {
+        let Leader { node, boot, .. } = self.repartitions.leaders[leader];
+        let again = || {
+            let event = event.clone();
+            event::Event::Repartition(Box::new(RepartitionEvent::Notify { leader, event }))
+        };
+        if !self.is_awake(node, boot, again) {
+            return;
+        }
+        let (now, mut effects) = (self.moment(), Vec::new());
+        let held = &mut self.repartitions.leaders[leader];
+        let before = held.coordinator.deadline();
+        held.coordinator.handle(now, event, &mut effects);
+        let (term, operation) = (held.term, held.operation.clone());
+        if let Some(due) = held.coordinator.deadline().filter(|due| Some(*due) != before) {
+            let (after, event) = (due.since_ms(now) * MILLISECOND, Event::Timer);
+            self.repartition_later(after, RepartitionEvent::Notify { leader, event });
+        }
+        for effect in effects {
+            let after = self.step_latency();
+            let propose = |command| RepartitionEvent::Propose { leader, command };
+            let event = match effect {
+                Effect::Persist(progress) => propose(Command::Report { term, progress }),
+                Effect::Publish(change) => propose(Command::publish(operation.clone(), change)),
+                Effect::Run { plan, step, .. } => RepartitionEvent::Step {
+                    leader,
+                    plan,
+                    step,
+                    since: self.now + after,
+                },
+                Effect::Stop => continue,
+            };
+            self.repartition_later(after, event);
+        }
+    }
+
+    /// Steps are slow compared with the chat, so that writes fall into every phase.
+    fn step_latency(&mut self) -> u64 {
+        match self.storm && self.chance(0.02) {
+            true => self.between(SECOND, 5 * SECOND),
+            false => self.between(MILLISECOND, 80 * MILLISECOND),
+        }
+    }
+
+    fn respond(&mut self, leader: usize, event: Event) {
+        let after = self.between(MILLISECOND, 20 * MILLISECOND);
+        self.repartition_later(after, RepartitionEvent::Notify { leader, event });
+    }
+
+    pub(super) fn propose(&mut self, leader: usize, command: Command) {
+        let was_running = self.repartitions.control.running().is_some();
+        let event = match (self.repartitions.control.apply(command.clone()), command) {
+            (Response::Refused(_), Command::Report { .. }) => Event::Deposed,
+            (Response::Refused(refused), command) => {
+                return self.violate_i9(format!("{command:?} was refused: {refused}"));
+            }
+            (Response::Done, Command::Report { progress, .. }) => {
+                if !progress.phase.is_final() {
+                    self.repartitions.history.push(progress);
+                } else if was_running && self.repartitions.control.running().is_none() {
+                    self.repartition_ended(&progress);
+                }
+                Event::Persisted
+            }
+            (Response::Done, _) => {
+                (0..self.nodes.len()).for_each(|node| self.read_map_soon(node));
+                Event::Published
+            }
+        };
+        let lost = event != Event::Deposed && self.storm && self.chance(0.05);
+        self.respond(leader, if lost { Event::PersistFailed } else { event });
+    }
+
+    pub(super) fn run_step(&mut self, leader: usize, plan: Plan, step: Step, since: u64) {
+        let mut moving = Move {
+            source: self.database_index(&plan.source),
+            target: self.database_index(&plan.target),
+            keys: self.keys_of(&plan),
+            term: self.repartitions.leaders[leader].term,
+            now: self.now,
+            marks_late: self.options.mutation == Some(Mutation::LateReverseMark),
+            plan: &plan,
+            databases: &mut self.databases,
+        };
+        let retry = |reason: &str| Err(StepError::Retry(reason.to_owned()));
+        let mut result = if moving.is_unreachable(&step) {
+            retry("a database is down")
+        } else if !moving.is_blocked(&step) {
+            moving.run(&step)
+        } else if self.now - since > LOCK_TIMEOUT {
+            retry("the fence is held")
+        } else {
+            let event = RepartitionEvent::Step {
+                leader,
+                plan,
+                step,
+                since,
+            };
+            return self.repartition_later(5 * MILLISECOND, event);
+        };
+        self.follow_fences();
+        if self.storm && self.chance(0.03) {
+            result = retry("the response was lost");
+        }
+        self.respond(leader, Event::StepDone { step, result });
+    }
+}

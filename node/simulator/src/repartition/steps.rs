@@ -1,0 +1,381 @@
+//! The coordinator's steps at the chat databases, as [`Step`] specifies them. Each is atomic here; [`crate::moving`]
+//! interleaves the transactions within a step.
+
+use tim_core::id::{Slot, Term};
+use tim_core::repartition::{Done, Plan, Step, StepError};
+
+use crate::database::Database;
+use crate::database::fence::{Contents, Fence, Key, State};
+
+/// Keys copied, compared or deleted per step.
+const CHUNK: usize = 4;
+
+type Outcome = Result<Done, StepError>;
+
+fn refused(reason: &str) -> StepError {
+    StepError::Never(reason.to_owned())
+}
+
+/// One step's view of the databases.
+pub(super) struct Move<'a> {
+    pub(super) databases: &'a mut [Database],
+    pub(super) source: usize,
+    pub(super) target: usize,
+    pub(super) plan: &'a Plan,
+    pub(super) term: Term,
+    pub(super) now: u64,
+    /// Every key of the plan's range, in order.
+    pub(super) keys: Vec<Key>,
+    /// The planted bug: the target is marked by the first reverse copy instead of when it is opened.
+    pub(super) marks_late: bool,
+}
+
+impl Move<'_> {
+    /// Returns whether a database that the step needs is down.
+    pub(super) fn is_unreachable(&self, step: &Step) -> bool {
+        let (source, target) = (self.databases[self.source].down, self.databases[self.target].down);
+        match step {
+            Step::Close { .. } | Step::Move { .. } | Step::Reopen { .. } | Step::UnmarkSource => source,
+            Step::PrepareTarget | Step::Join => target,
+            _ => source || target,
+        }
+    }
+
+    /// Returns whether a transaction holds a fence that the step must lock.
+    pub(super) fn is_blocked(&self, step: &Step) -> bool {
+        let (from, target) = (self.plan.from, &self.databases[self.target]);
+        match step {
+            Step::MarkSource
+            | Step::Close { .. }
+            | Step::Move { .. }
+            | Step::Reopen { .. }
+            | Step::UnmarkSource => self.databases[self.source].is_held(from),
+            Step::Join => target.is_held(from) || target.is_held(Slot(from.0 - 1)),
+            _ => false,
+        }
+    }
+
+    pub(super) fn run(&mut self, step: &Step) -> Outcome {
+        match step {
+            Step::PrepareTarget => self.prepare(),
+            Step::MarkSource => self.mark(),
+            Step::CopyChunk => self.copy(),
+            Step::DrainChanges => self.drain(),
+            Step::Verify { after } => self.verify(after.first().map_or(0, |done| usize::from(*done))),
+            Step::Close { attempt } => self.close(*attempt),
+            Step::Move { attempt } => self.move_source(*attempt),
+            Step::Reopen { attempt } => self.reopen(*attempt),
+            Step::OpenTarget => self.open(),
+            Step::Join => self.join(),
+            Step::CleanSource => self.clean_source(),
+            Step::UnmarkSource => self.unmark(),
+            Step::CleanTarget => self.clean_target(),
+        }
+    }
+
+    /// Returns the fence over the range, after checking and raising its term.
+    fn fence(&mut self, database: usize) -> Result<&mut Fence, StepError> {
+        let fence = self.databases[database].fence_mut(self.plan.from);
+        let fence = fence.ok_or_else(|| refused("there is no fence over the range"))?;
+        if fence.term > self.term {
+            return Err(StepError::OldTerm);
+        }
+        fence.term = self.term;
+        Ok(fence)
+    }
+
+    fn has_moved(&mut self) -> Result<bool, StepError> {
+        let plan = self.plan;
+        Ok(self.fence(self.source)?.has_moved(plan))
+    }
+
+    /// Returns the result of a step whose source is not marked, or `None` if it is.
+    fn unless_marked(&mut self) -> Result<Option<Done>, StepError> {
+        let (plan, marks_late) = (self.plan, self.marks_late);
+        let fence = self.fence(self.source)?;
+        let ours = fence.serves() && fence.belongs_to(plan) && fence.epoch == plan.source_epoch;
+        fence.marked |= ours && marks_late && plan.is_reverse();
+        match (ours && fence.marked, plan.is_reverse()) {
+            (true, _) => Ok(None),
+            (false, true) => Ok(Some(Done::WindowClosed)),
+            (false, false) => Err(refused("the source is not marked for this move")),
+        }
+    }
+
+    fn check_accepts_copies(&mut self) -> Result<(), StepError> {
+        let plan = self.plan;
+        let fence = self.fence(self.target)?;
+        let accepts = match plan.is_reverse() {
+            true => matches!(fence.state, State::Moved(_)) && fence.marked,
+            false => fence.state == State::Incoming,
+        };
+        (accepts && fence.belongs_to(plan))
+            .then_some(())
+            .ok_or_else(|| refused("the target does not accept this copy"))
+    }
+
+    fn copy_key(&mut self, key: Key) {
+        let contents = self.databases[self.source].read(key);
+        self.databases[self.target].replace(key, contents);
+    }
+
+    fn prepare(&mut self) -> Outcome {
+        let plan = self.plan;
+        let target = &mut self.databases[self.target];
+        for fence in target.fences.values_mut() {
+            if fence.until <= plan.from || plan.until <= fence.from {
+                continue;
+            }
+            if fence.term > self.term {
+                return Err(StepError::OldTerm);
+            }
+            if fence.belongs_to(plan) {
+                fence.term = self.term;
+                return Ok(Done::Ok);
+            }
+            if fence.serves() {
+                return Err(refused("the target serves a part of the range"));
+            }
+        }
+        for key in &self.keys {
+            if target
+                .fence(key.slot())
+                .is_some_and(|fence| fence.state == State::Incoming)
+            {
+                target.replace(*key, Contents::default());
+            } else if target.has_rows(*key) {
+                return Err(refused("the target has rows of the range"));
+            }
+        }
+        target.copied = 0;
+        target.put_fence(Fence {
+            state: State::Incoming,
+            moving: Some((plan.operation.clone(), plan.from)),
+            ..Fence::open(plan.from, plan.until, plan.target_epoch, self.term)
+        });
+        Ok(Done::Ok)
+    }
+
+    fn mark(&mut self) -> Outcome {
+        let plan = self.plan;
+        let fence = self.fence(self.source)?;
+        if fence.has_moved(plan) {
+            return Ok(Done::Ok);
+        }
+        let matches = fence.serves() && fence.epoch == plan.source_epoch && fence.until == plan.until;
+        if !matches || (fence.marked && !fence.belongs_to(plan)) {
+            return Err(refused("the source does not match the plan"));
+        }
+        fence.marked = true;
+        fence.moving = Some((plan.operation.clone(), plan.from));
+        Ok(Done::Ok)
+    }
+
+    fn copy(&mut self) -> Outcome {
+        let (mut rows, mut finished) = (0, true);
+        if !self.has_moved()? {
+            self.check_accepts_copies()?;
+            let start = self.databases[self.target].copied.min(self.keys.len());
+            let end = self.keys.len().min(start + CHUNK);
+            (start..end).for_each(|index| self.copy_key(self.keys[index]));
+            self.databases[self.target].copied = end;
+            (rows, finished) = ((end - start) as u64, end == self.keys.len());
+        }
+        Ok(Done::Copied { rows, finished })
+    }
+
+    fn changes(&self) -> Vec<Key> {
+        let changes = &self.databases[self.source].changes;
+        self.keys
+            .iter()
+            .copied()
+            .filter(|key| changes.contains(key))
+            .collect()
+    }
+
+    fn drain(&mut self) -> Outcome {
+        if self.has_moved()? {
+            return Ok(Done::Drained { left: 0 });
+        }
+        if let Some(done) = self.unless_marked()? {
+            return Ok(done);
+        }
+        self.check_accepts_copies()?;
+        let changes = self.changes();
+        for key in changes.iter().take(CHUNK) {
+            self.copy_key(*key);
+            self.databases[self.source].changes.remove(key);
+        }
+        let left = changes.len().saturating_sub(CHUNK) as u64;
+        Ok(Done::Drained { left })
+    }
+
+    /// The cursor is the number of chunks compared.
+    fn verify(&mut self, chunks: usize) -> Outcome {
+        let (mut equal, mut rows, mut next) = (true, 0, None);
+        if !self.has_moved()? {
+            self.check_accepts_copies()?;
+            let (source, target) = (&self.databases[self.source], &self.databases[self.target]);
+            for key in self.keys.iter().skip(chunks * CHUNK).take(CHUNK) {
+                equal &= source.changes.contains(key) || source.read(*key) == target.read(*key);
+                rows += 1;
+            }
+            next = ((chunks + 1) * CHUNK < self.keys.len()).then(|| vec![chunks as u8 + 1]);
+        }
+        Ok(Done::Verified { equal, rows, next })
+    }
+
+    fn close(&mut self, attempt: u32) -> Outcome {
+        if self.has_moved()? {
+            return Ok(Done::Ok);
+        }
+        if let Some(done) = self.unless_marked()? {
+            return Ok(done);
+        }
+        let since = self.now;
+        let fence = self.fence(self.source)?;
+        if attempt >= fence.next_attempt {
+            fence.state = State::Closing { attempt, since };
+            fence.next_attempt = attempt;
+        }
+        Ok(Done::Ok)
+    }
+
+    fn move_source(&mut self, attempt: u32) -> Outcome {
+        let (plan, drained) = (self.plan, self.changes().is_empty());
+        let fence = self.fence(self.source)?;
+        if fence.has_moved(plan) {
+            return Ok(Done::Moved(true));
+        }
+        if !(fence.belongs_to(plan) && is_closing(fence, attempt) && drained) {
+            return Ok(Done::Moved(false));
+        }
+        let moved = Fence {
+            from: plan.from,
+            epoch: plan.target_epoch,
+            state: State::Moved(plan.target.clone()),
+            marked: plan.is_reversible(),
+            ..fence.clone()
+        };
+        *fence = Fence::open(fence.from, fence.until, fence.epoch, fence.term);
+        self.databases[self.source].put_fence(moved);
+        Ok(Done::Moved(true))
+    }
+
+    fn reopen(&mut self, attempt: u32) -> Outcome {
+        let plan = self.plan;
+        let fence = self.fence(self.source)?;
+        if fence.has_moved(plan) {
+            return Ok(Done::Moved(true));
+        }
+        if fence.belongs_to(plan) {
+            if is_closing(fence, attempt) {
+                fence.state = State::Open;
+            }
+            fence.next_attempt = fence.next_attempt.max(attempt + 1);
+        }
+        Ok(Done::Ok)
+    }
+
+    fn open(&mut self) -> Outcome {
+        let moved = self.databases[self.source].fence(self.plan.from);
+        let moved = moved.filter(|fence| fence.has_moved(self.plan)).cloned();
+        let moved = moved.ok_or_else(|| refused("the source has not moved the range"))?;
+        open_target(&mut self.databases[self.target], &moved, self.marks_late)
+            .then_some(Done::Ok)
+            .ok_or_else(|| refused("the target was not prepared for this move"))
+    }
+
+    fn join(&mut self) -> Outcome {
+        let (plan, term) = (self.plan, self.term);
+        let upper = self.fence(self.target)?.clone();
+        if upper.epoch >= plan.joined_epoch() {
+            return Ok(Done::Ok);
+        }
+        let target = &mut self.databases[self.target];
+        let idle = |fence: &Fence| fence.state == State::Open && !fence.marked;
+        let lower = target.fence(Slot(plan.from.0 - 1));
+        let lower = lower.filter(|lower| idle(lower) && idle(&upper) && lower.until == upper.from);
+        let from = lower.ok_or_else(|| refused("the fences cannot be joined"))?.from;
+        target.put_fence(Fence::open(from, plan.until, plan.joined_epoch(), term));
+        Ok(Done::Ok)
+    }
+
+    fn unmark(&mut self) -> Outcome {
+        let plan = self.plan;
+        let fence = self.fence(self.source)?;
+        if fence.has_moved(plan) {
+            return Ok(Done::Moved(true));
+        }
+        if fence.belongs_to(plan) && fence.serves() {
+            *fence = Fence::open(fence.from, fence.until, fence.epoch, fence.term);
+            let changes = &mut self.databases[self.source].changes;
+            changes.retain(|key| !self.keys.contains(key));
+        }
+        Ok(Done::Ok)
+    }
+
+    fn clean_source(&mut self) -> Outcome {
+        let plan = self.plan;
+        let target = self.databases[self.target].fence(plan.from);
+        let released =
+            target.is_some_and(|fence| fence.serves() && !(fence.marked && fence.belongs_to(plan)));
+        if !(self.has_moved()? && released) {
+            return Err(refused("the source's rows are still needed"));
+        }
+        self.fence(self.source)?.marked = false;
+        let finished = self.delete_chunk(self.source);
+        Ok(Done::Cleaned { finished })
+    }
+
+    fn clean_target(&mut self) -> Outcome {
+        let plan = self.plan;
+        if self.has_moved()? {
+            return Err(refused("the target's rows are in use"));
+        }
+        let fence = self.databases[self.target].fence(plan.from);
+        if !fence.is_some_and(|fence| fence.belongs_to(plan) && fence.state == State::Incoming) {
+            return Ok(Done::Cleaned { finished: true });
+        }
+        self.fence(self.target)?;
+        let finished = self.delete_chunk(self.target);
+        if finished {
+            self.databases[self.target].fences.remove(&plan.from);
+        }
+        Ok(Done::Cleaned { finished })
+    }
+
+    /// Returns whether the range is empty afterwards.
+    fn delete_chunk(&mut self, database: usize) -> bool {
+        let database = &mut self.databases[database];
+        let keys = self.keys.iter().copied().filter(|key| database.has_rows(*key));
+        let keys: Vec<Key> = keys.take(CHUNK).collect();
+        for key in &keys {
+            database.replace(*key, Contents::default());
+        }
+        keys.len() < CHUNK
+    }
+}
+
+fn is_closing(fence: &Fence, attempt: u32) -> bool {
+    matches!(fence.state, State::Closing { attempt: current, .. } if current == attempt)
+}
+
+/// Opens the database that the fence `moved` points to, as any node may. Returns whether it has been opened.
+pub(super) fn open_target(target: &mut Database, moved: &Fence, marks_late: bool) -> bool {
+    let Some(fence) = target.fence_mut(moved.from) else {
+        return false;
+    };
+    let waits = match fence.state {
+        State::Incoming => fence.epoch == moved.epoch,
+        State::Moved(_) => fence.marked && fence.epoch < moved.epoch,
+        State::Open | State::Closing { .. } => false,
+    };
+    if waits && fence.moving == moved.moving {
+        fence.state = State::Open;
+        fence.epoch = moved.epoch;
+        fence.marked = moved.marked && !marks_late;
+        fence.next_attempt = 0;
+    }
+    fence.state != State::Incoming && fence.epoch >= moved.epoch
+}
