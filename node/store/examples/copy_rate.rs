@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use tim_core::conversation::{ConversationBatch, Operation, Submission};
 use tim_core::id::{
@@ -55,14 +55,25 @@ async fn main() -> Result<()> {
         target: to,
         target_epoch: Epoch(2),
         homes: HomePlacement::PerConversation,
+        kind: Default::default(),
+        direction: Default::default(),
     };
     for step in [Step::PrepareTarget, Step::MarkSource] {
         store.run_step(&plan, TERM, &step).await?;
     }
     let copied = copy(&store, &plan).await?;
     let start = Instant::now();
-    let verified = store.run_step(&plan, TERM, &Step::Verify).await?;
-    ensure!(verified == Done::Verified { equal: true }, "{verified:?}");
+    let mut cursor = Some(Vec::new());
+    while let Some(after) = cursor {
+        let done = store.run_step(&plan, TERM, &Step::Verify { after }).await?;
+        let Done::Verified {
+            equal: true, next, ..
+        } = done
+        else {
+            bail!("{done:?}");
+        };
+        cursor = next;
+    }
     report("compared", copied, start);
     let start = Instant::now();
     for step in [

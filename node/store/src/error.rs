@@ -243,6 +243,34 @@ pub enum StoreError {
         /// The name of the backfill.
         migration: String,
     },
+    /// The target of a repartition has foreign data in the range. Nothing changed; it stays so.
+    #[error("database {database} already has {found} in the range")]
+    TargetNotEmpty {
+        /// The target.
+        database: DatabaseName,
+        /// The fence, or the table that has rows.
+        found: String,
+    },
+    /// A repartition cannot decode or decrypt a row. Nothing changed; it stays so until the row is fixed.
+    #[error("database {database}: corrupt row in {table} ({reason}) at {key}")]
+    CorruptRow {
+        /// The database's name.
+        database: DatabaseName,
+        /// The table.
+        table: &'static str,
+        /// The primary key, which holds only numbers and keyed hashes.
+        key: String,
+        /// What is wrong.
+        reason: &'static str,
+    },
+    /// A database error that has its own code and remedy when it interrupts a repartition.
+    #[error("{error}")]
+    StepFailed {
+        /// The catalogue entry for the repartition.
+        cause: &'static Cause,
+        /// The database error, which decides whether to retry.
+        error: Box<StoreError>,
+    },
     /// Anything else the engine refused. Nothing changed, as the transaction was rolled back.
     #[error("database {database} rejected a statement: {reason}")]
     Engine {
@@ -259,6 +287,7 @@ impl StoreError {
     pub fn changed(&self) -> Changed {
         match self {
             Self::CommitInDoubt { .. } => Changed::Perhaps,
+            Self::StepFailed { error, .. } => error.changed(),
             _ => Changed::No,
         }
     }
@@ -290,7 +319,10 @@ impl StoreError {
             | Self::TooLarge { .. }
             | Self::UnknownSchema { .. }
             | Self::BackfillPending { .. }
+            | Self::TargetNotEmpty { .. }
+            | Self::CorruptRow { .. }
             | Self::DamagedRow { .. } => Retry::AfterRemedy,
+            Self::StepFailed { error, .. } => error.retry(),
         }
     }
 
@@ -323,6 +355,9 @@ impl StoreError {
             Self::StepRefused { .. } => &repartition::STEP_REFUSED,
             Self::UnknownSchema { .. } => &repartition::UNKNOWN_SCHEMA,
             Self::BackfillPending { .. } => &repartition::BACKFILL_IN_PROGRESS,
+            Self::TargetNotEmpty { .. } => &repartition::TARGET_NOT_EMPTY,
+            Self::CorruptRow { .. } => &repartition::CORRUPT_ROW,
+            Self::StepFailed { cause, .. } => cause,
             Self::Engine { .. } => &storage::ENGINE,
         }
     }

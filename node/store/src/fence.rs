@@ -14,7 +14,9 @@ use sea_orm::{DbErr, QueryResult};
 use tim_core::conversation::FenceRefusal;
 use tim_core::id::{DatabaseName, Epoch, Slot, Term};
 use tim_core::map::Range;
+use tim_core::repartition::Kind;
 
+mod served;
 pub(crate) mod take;
 
 /// Namespace of our advisory locks in PostgreSQL: "TIMF".
@@ -45,6 +47,12 @@ pub struct Moving {
     pub from: Slot,
     /// Where to, in the source; where from, in the target.
     pub other: DatabaseName,
+    /// Whether it is a split, a move or a merge.
+    pub kind: Kind,
+    /// Whether the cutover opens a rollback window.
+    pub reversible: bool,
+    /// Whether the sides are swapped: the fence is being copied back, or records a rollback.
+    pub reverse: bool,
 }
 
 /// The fence of one range in one database.
@@ -60,7 +68,8 @@ pub struct Fence {
     pub state: FenceState,
     /// The repartition that is under way, or was the last to finish here.
     pub moving: Option<Moving>,
-    /// Whether writers note what they write in the change table.
+    /// Whether writers record their changes in the change table. On a `moved` fence: whether its rows are retained for a
+    /// rollback and accept the reverse copy.
     pub copying: bool,
     /// The highest coordinator's term seen.
     pub term: Term,
@@ -82,6 +91,19 @@ impl Fence {
     #[must_use]
     pub fn covers(&self, slot: Slot) -> bool {
         self.from <= slot && slot < self.to
+    }
+
+    /// Whether this database serves the range.
+    #[must_use]
+    pub fn is_serving(&self) -> bool {
+        matches!(self.state, FenceState::Open | FenceState::Closing(_))
+    }
+
+    /// Whether the fence records the repartition named `operation`.
+    pub(crate) fn belongs_to(&self, operation: &str) -> bool {
+        self.moving
+            .as_ref()
+            .is_some_and(|moving| moving.operation == operation)
     }
 
     /// Whether a slot is in the part that a repartition moves.
@@ -136,10 +158,29 @@ impl Fence {
 /// The columns of `tim_fence`, in the order of [`read`].
 pub(crate) const COLUMNS: &str = "from_slot, to_slot, epoch, state, closing, moved_to, operation, moving_from, other, copying, term, closings";
 
-const STATE_OPEN: i16 = 1;
-const STATE_CLOSING: i16 = 2;
+pub(crate) const STATE_OPEN: i16 = 1;
+pub(crate) const STATE_CLOSING: i16 = 2;
 const STATE_MOVED: i16 = 3;
 const STATE_INCOMING: i16 = 4;
+
+// Bits of the `copying` column. Nodes of the first release read any non-zero value as `FLAG_COPYING`, and a plain split
+// sets no other bit.
+const FLAG_COPYING: i16 = 1;
+const FLAG_REVERSIBLE: i16 = 1 << 1;
+const FLAG_REVERSE: i16 = 1 << 2;
+const FLAG_MOVE: i16 = 1 << 3;
+const FLAG_MERGE: i16 = 1 << 4;
+
+fn flags(fence: &Fence) -> i16 {
+    let flag = |is_set: bool, bit: i16| if is_set { bit } else { 0 };
+    let operation = fence.moving.as_ref().map_or(0, |moving| {
+        flag(moving.reversible, FLAG_REVERSIBLE)
+            | flag(moving.reverse, FLAG_REVERSE)
+            | flag(moving.kind == Kind::Move, FLAG_MOVE)
+            | flag(moving.kind == Kind::Merge, FLAG_MERGE)
+    });
+    flag(fence.copying, FLAG_COPYING) | operation
+}
 
 fn damaged(what: &str) -> DbErr {
     DbErr::Type(format!("tim_fence: {what}"))
@@ -168,12 +209,21 @@ pub(crate) fn read(row: &QueryResult) -> Result<Fence, DbErr> {
         STATE_INCOMING => FenceState::Incoming,
         _ => return Err(damaged("an unknown state")),
     };
+    let flags = row.try_get_by_index::<i16>(9)?;
+    let has = |bit: i16| flags & bit != 0;
     let moving = match row.try_get_by_index::<Option<String>>(6)? {
         None => None,
         Some(operation) => Some(Moving {
             operation,
             from: slot_of(row.try_get_by_index(7)?)?,
             other: name_of(row.try_get_by_index(8)?)?,
+            kind: match (has(FLAG_MERGE), has(FLAG_MOVE)) {
+                (true, _) => Kind::Merge,
+                (false, true) => Kind::Move,
+                (false, false) => Kind::Split,
+            },
+            reversible: has(FLAG_REVERSIBLE),
+            reverse: has(FLAG_REVERSE),
         }),
     };
     Ok(Fence {
@@ -182,7 +232,7 @@ pub(crate) fn read(row: &QueryResult) -> Result<Fence, DbErr> {
         epoch: Epoch(number(2)?),
         state,
         moving,
-        copying: row.try_get_by_index::<i16>(9)? != 0,
+        copying: has(FLAG_COPYING),
         term: Term(number(10)?),
         closings: number(11)?,
     })
@@ -207,7 +257,7 @@ pub(crate) fn values(fence: &Fence) -> Vec<sea_orm::Value> {
         moving.map(|moving| moving.operation.clone()).into(),
         moving.map_or(0, |moving| moving.from.0 as i32).into(),
         moving.map(|moving| moving.other.as_str().to_owned()).into(),
-        i16::from(fence.copying).into(),
+        flags(fence).into(),
         (fence.term.0 as i64).into(),
         (fence.closings as i64).into(),
     ]
@@ -227,6 +277,9 @@ mod tests {
                 operation: "split-1".to_owned(),
                 from: Slot(15),
                 other: DatabaseName::new("d2").unwrap(),
+                kind: Kind::Split,
+                reversible: false,
+                reverse: false,
             }),
             copying: true,
             term: Term(1),
@@ -278,6 +331,14 @@ mod tests {
             fence(FenceState::Incoming).admits(Slot(10), Epoch(3), Access::Read),
             Err(FenceRefusal::Stale)
         );
+    }
+
+    #[test]
+    fn plain_split_writes_only_flags_that_older_nodes_read() {
+        let mut split = fence(FenceState::Open);
+        assert_eq!(flags(&split), 1);
+        split.copying = false;
+        assert_eq!(flags(&split), 0);
     }
 
     #[test]

@@ -10,6 +10,8 @@
 //!   table `tim_change`). The change table is a set of keys with versions: the present state of a row is copied,
 //!   and its note goes away if the version is still the noted one.
 //! * The cut-over is decided in the source's fence row alone.
+//! * After a reversible cutover the source's `moved` fence retains its rows, and the target opens with changes being
+//!   recorded. The steps of [`Plan::reversed`] then copy changes back, roll back, or close the rollback window.
 
 mod changes;
 mod clean;
@@ -17,21 +19,27 @@ mod compatibility;
 mod copy;
 mod count;
 mod cutover;
+mod integrity;
+mod join;
 mod marks;
+mod open;
+mod prepare;
 mod recovery;
 pub(crate) mod rows;
 mod verify;
 
+use tim_catalogue::repartition as causes;
 use tim_core::id::{DatabaseName, Slot, Term};
 use tim_core::repartition::{Done, Plan, Step, StepError};
 use tracing::Instrument;
 
 use crate::error::{Retry, StoreError};
-use crate::fence::{Access, Fence, FenceState};
+use crate::fence::{Access, Fence, FenceState, Moving};
 use crate::store::{Database, Store};
 use crate::transaction::Transaction;
+use rows::SlotRange;
 
-pub use verify::Verification;
+pub use count::Estimate;
 
 /// How often a fence that was split meanwhile is looked for anew.
 const MAX_LOOKS: u32 = 3;
@@ -40,31 +48,49 @@ const MAX_LOOKS: u32 = 3;
 pub fn step_result(result: Result<Done, StoreError>) -> Result<Done, StepError> {
     result.map_err(|error| match &error {
         StoreError::StaleTerm { .. } => StepError::OldTerm,
-        // A database whose DSN has not arrived at this node yet is no reason to give up.
-        StoreError::UnknownDatabase { .. } => StepError::Retry(error.to_string()),
-        StoreError::StepRefused { .. } => StepError::Never(error.to_string()),
+        StoreError::StepRefused { .. } => StepError::Never(failure_reason(&error)),
         _ if error.retry() == Retry::AfterRemedy => StepError::Never(failure_reason(&error)),
-        _ => StepError::Retry(error.to_string()),
+        // Includes a database whose DSN has not arrived at this node yet.
+        _ => StepError::Retry(failure_reason(&error)),
     })
 }
 
-/// The text under which a failed step is recorded. It starts with the error code if the failure has its own remedy.
+/// Returns the text under which a failed step is recorded: the error code, a space and the error message.
 #[must_use]
 pub fn failure_reason(error: &StoreError) -> String {
-    match error {
-        StoreError::UnknownSchema { .. } | StoreError::BackfillPending { .. } => {
-            format!("{} {error}", error.cause().code)
+    format!("{} {error}", error.cause().code)
+}
+
+/// Gives an outage the code and remedy that apply during a repartition.
+fn step_error(plan: &Plan, error: StoreError) -> StoreError {
+    let cause = match &error {
+        StoreError::DiskFull { database, .. } if *database == plan.target => &causes::TARGET_FULL,
+        StoreError::Unreachable { database, .. } | StoreError::CommitInDoubt { database, .. }
+            if *database == plan.target =>
+        {
+            &causes::TARGET_UNREACHABLE
         }
-        _ => error.to_string(),
+        StoreError::Timeout { .. } | StoreError::Contention { .. } => &causes::STEP_TIMED_OUT,
+        _ => return error,
+    };
+    let error = Box::new(error);
+    StoreError::StepFailed { cause, error }
+}
+
+fn refuse(database: &DatabaseName, reason: &'static str) -> StoreError {
+    StoreError::StepRefused {
+        database: database.clone(),
+        reason,
     }
 }
 
-/// Both sides of a plan, and the term of who asks.
+/// Both sides of a plan, and the coordinator's term. A step fails only for a missing side that it needs.
 struct Move<'a> {
     plan: &'a Plan,
     term: Term,
-    source: Database,
-    target: Database,
+    source: Option<Database>,
+    target: Option<Database>,
+    store: &'a Store,
 }
 
 impl Store {
@@ -72,37 +98,44 @@ impl Store {
     ///
     /// # Errors
     /// [`StoreError::StaleTerm`] for a coordinator that was replaced, [`StoreError::StepRefused`] when the fences do not
-    /// fit, or any of the two databases. After [`StoreError::CommitInDoubt`] the step is run again.
+    /// fit, [`StoreError::TargetNotEmpty`], [`StoreError::CorruptRow`], or any of the two databases. Every step is safe
+    /// to repeat.
     pub async fn run_step(&self, plan: &Plan, term: Term, step: &Step) -> Result<Done, StoreError> {
-        let moving = self.start_move(plan, term)?;
-        moving.run(step).instrument(span(plan, step)).await
+        let moving = self.start_move(plan, term);
+        let result = Box::pin(moving.run(step)).instrument(span(plan, step)).await;
+        result.map_err(|error| step_error(plan, error))
     }
 
-    /// Runs [`Step::Verify`] and also returns the number of rows compared.
+    /// Checks that this version can move everything in the plan's range, and that the target has nothing in it. The steps
+    /// repeat these checks.
     ///
     /// # Errors
-    /// As [`Store::run_step`].
-    pub async fn verify_move(&self, plan: &Plan, term: Term) -> Result<Verification, StoreError> {
-        let moving = self.start_move(plan, term)?;
-        moving.verify().instrument(span(plan, &Step::Verify)).await
-    }
-
-    /// Checks that this version can move everything in the plan's range. The steps repeat this check.
-    ///
-    /// # Errors
-    /// [`StoreError::UnknownSchema`], [`StoreError::BackfillPending`], or any of the two databases.
+    /// [`StoreError::UnknownSchema`], [`StoreError::BackfillPending`], [`StoreError::TargetNotEmpty`], or any of the two
+    /// databases.
     pub async fn check_move(&self, plan: &Plan) -> Result<(), StoreError> {
-        self.start_move(plan, Term(0))?.check_compatible().await
+        if !plan.moves_data() {
+            return Ok(());
+        }
+        let moving = self.start_move(plan, Term(0));
+        moving.check_compatible().await?;
+        moving.check_target_empty().await
     }
 
-    fn start_move<'a>(&self, plan: &'a Plan, term: Term) -> Result<Move<'a>, StoreError> {
-        Ok(Move {
+    fn start_move<'a>(&'a self, plan: &'a Plan, term: Term) -> Move<'a> {
+        Move {
             plan,
             term,
-            source: self.database(&plan.source)?,
-            target: self.database(&plan.target)?,
-        })
+            source: self.database(&plan.source).ok(),
+            target: self.database(&plan.target).ok(),
+            store: self,
+        }
     }
+}
+
+fn configured<'a>(database: Option<&'a Database>, name: &DatabaseName) -> Result<&'a Database, StoreError> {
+    database.ok_or_else(|| StoreError::UnknownDatabase {
+        database: name.clone(),
+    })
 }
 
 fn span(plan: &Plan, step: &Step) -> tracing::Span {
@@ -111,8 +144,8 @@ fn span(plan: &Plan, step: &Step) -> tracing::Span {
         Step::MarkSource => "tim.repartition mark",
         Step::CopyChunk => "tim.repartition copy",
         Step::DrainChanges => "tim.repartition catch-up",
-        Step::Verify => "tim.repartition verify",
-        Step::Close { .. } | Step::Move { .. } | Step::Reopen { .. } | Step::OpenTarget => {
+        Step::Verify { .. } => "tim.repartition verify",
+        Step::Close { .. } | Step::Move { .. } | Step::Reopen { .. } | Step::OpenTarget | Step::Join => {
             "tim.repartition cutover"
         }
         Step::CleanSource | Step::UnmarkSource | Step::CleanTarget => "tim.repartition clean",
@@ -134,18 +167,43 @@ impl Move<'_> {
             Step::PrepareTarget => self.prepare_target().await,
             Step::MarkSource => self.mark_source().await,
             Step::CopyChunk => self.copy_chunk().await,
-            Step::DrainChanges => self.drain_changes(self.range()).await,
-            Step::Verify => self
-                .verify()
-                .await
-                .map(|found| Done::Verified { equal: found.equal }),
+            Step::DrainChanges => self.drain_changes().await,
+            Step::Verify { after } => self.verify(after).await,
             Step::Close { attempt } => self.close(u64::from(*attempt)).await,
             Step::Move { attempt } => self.move_source(u64::from(*attempt)).await,
             Step::Reopen { attempt } => self.reopen(u64::from(*attempt)).await,
             Step::OpenTarget => self.open_target().await,
+            Step::Join => self.join().await,
             Step::CleanSource => self.clean_source().await,
             Step::UnmarkSource => self.unmark_source().await,
             Step::CleanTarget => self.clean_target().await,
+        }
+    }
+
+    fn source(&self) -> Result<&Database, StoreError> {
+        configured(self.source.as_ref(), &self.plan.source)
+    }
+
+    fn target(&self) -> Result<&Database, StoreError> {
+        configured(self.target.as_ref(), &self.plan.target)
+    }
+
+    fn range(&self) -> SlotRange {
+        SlotRange {
+            from: self.plan.from,
+            until: self.plan.until,
+        }
+    }
+
+    /// Returns the record of this operation for the fence on the side opposite `other`.
+    fn moving(&self, other: &DatabaseName) -> Moving {
+        Moving {
+            operation: self.plan.operation.0.clone(),
+            from: self.plan.from,
+            other: other.clone(),
+            kind: self.plan.kind,
+            reversible: self.plan.is_reversible(),
+            reverse: false,
         }
     }
 
@@ -155,10 +213,7 @@ impl Move<'_> {
     }
 
     fn is_ours(&self, fence: &Fence) -> bool {
-        fence
-            .moving
-            .as_ref()
-            .is_some_and(|moving| moving.operation == self.plan.operation.0)
+        fence.belongs_to(&self.plan.operation.0)
     }
 
     /// The target's fence, as long as this operation fills it.
@@ -166,19 +221,31 @@ impl Move<'_> {
         fence.state == FenceState::Incoming && self.is_ours(fence)
     }
 
-    fn refuse(&self, database: &Database, reason: &'static str) -> StoreError {
-        StoreError::StepRefused {
-            database: database.name().clone(),
-            reason,
+    /// Whether a fence of the source records changes for this operation.
+    fn is_marked(&self, fence: &Fence) -> bool {
+        fence.is_serving() && fence.copying && self.is_ours(fence)
+    }
+
+    /// Whether a fence of a reverse plan's source shows that the rollback window is over.
+    fn is_window_closed(&self, fence: &Fence) -> bool {
+        self.plan.is_reverse() && fence.is_serving() && !self.is_marked(fence)
+    }
+
+    fn check_marked(&self, fence: &Fence) -> Result<(), StoreError> {
+        if self.is_marked(fence) {
+            return Ok(());
         }
+        Err(refuse(
+            &self.plan.source,
+            "the source is not marked for this move",
+        ))
     }
 
     /// Refuses a step of a coordinator that was replaced.
-    fn check_term(&self, database: &Database, fence: &Fence) -> Result<(), StoreError> {
+    fn check_term(&self, database: &DatabaseName, fence: &Fence) -> Result<(), StoreError> {
         if fence.term > self.term {
-            let database = database.name().clone();
             return Err(StoreError::StaleTerm {
-                database,
+                database: database.clone(),
                 seen: fence.term,
                 term: self.term,
             });
@@ -188,25 +255,24 @@ impl Move<'_> {
 
     /// The source's fence as it was taken: it must be there, and no newer coordinator may have seen to it.
     fn checked_source(&self, fence: Option<Fence>) -> Result<Fence, StoreError> {
-        let fence =
-            fence.ok_or_else(|| self.refuse(&self.source, "the source has no fence over the range"))?;
-        self.check_term(&self.source, &fence)?;
+        let source = &self.plan.source;
+        let fence = fence.ok_or_else(|| refuse(source, "the source has no fence over the range"))?;
+        self.check_term(source, &fence)?;
         Ok(fence)
     }
 
-    /// The source's fence over what moves, read without taking it.
-    async fn source_fence(&self) -> Result<Option<Fence>, StoreError> {
-        let fences = self.source.fences().await?;
-        Ok(fences.into_iter().find(|fence| fence.covers(self.plan.from)))
+    /// Returns the source's fence if this operation has moved the range. Takes no lock.
+    async fn moved_fence(&self) -> Result<Option<Fence>, StoreError> {
+        let fence = self.source()?.fence_at(self.plan.from).await?;
+        Ok(fence.filter(|fence| self.has_moved(fence)))
     }
 
     /// Makes sure that a fence has seen our term before work begins that only takes it shared.
     async fn announce_term(&self, database: &Database) -> Result<Option<Fence>, StoreError> {
-        let fences = database.fences().await?;
-        let Some(fence) = fences.into_iter().find(|fence| fence.covers(self.plan.from)) else {
+        let Some(fence) = database.fence_at(self.plan.from).await? else {
             return Ok(None);
         };
-        self.check_term(database, &fence)?;
+        self.check_term(database.name(), &fence)?;
         if fence.term == self.term {
             return Ok(Some(fence));
         }
@@ -215,7 +281,7 @@ impl Move<'_> {
                 Box::pin(async move {
                     let fence = transaction.raise_at(self.plan.from).await?;
                     if let Some(mut fence) = fence.clone() {
-                        self.check_term(database, &fence)?;
+                        self.check_term(database.name(), &fence)?;
                         fence.term = self.term;
                         transaction.write_fence(&fence).await?;
                     }
@@ -254,6 +320,11 @@ impl Transaction {
 }
 
 impl Database {
+    /// Reads the fence over a slot without taking it.
+    async fn fence_at(&self, slot: Slot) -> Result<Option<Fence>, StoreError> {
+        Ok(self.fences().await?.into_iter().find(|fence| fence.covers(slot)))
+    }
+
     /// The number of the cut-over that keeps a slot's writes waiting, if one does.
     ///
     /// # Errors
@@ -267,25 +338,5 @@ impl Database {
                 FenceState::Closing(number) => Some(number),
                 _ => None,
             }))
-    }
-}
-
-impl Store {
-    /// Opens the target of a move that its source has decided, so that no node has to wait for the coordinator; true
-    /// when the range is open there now.
-    ///
-    /// # Errors
-    /// Any of the two databases.
-    pub async fn finish_move(&self, source: &DatabaseName, slot: Slot) -> Result<bool, StoreError> {
-        let fences = self.database(source)?.fences().await?;
-        let Some(fence) = fences.into_iter().find(|fence| fence.covers(slot)) else {
-            return Ok(false);
-        };
-        let (FenceState::Moved(target), Some(moving)) = (&fence.state, &fence.moving) else {
-            return Ok(false);
-        };
-        self.database(target)?
-            .open_incoming(&moving.operation, fence.from, fence.epoch)
-            .await
     }
 }

@@ -231,20 +231,21 @@ pub(crate) fn read_row(table: &Table, result: &QueryResult) -> Result<Row, DbErr
         .columns
         .iter()
         .enumerate()
-        .map(|(place, column)| {
-            Ok(match column.kind {
-                Kind::Int => Cell::Number(i64::from(result.try_get_by_index::<i32>(place)?)),
-                Kind::Small => Cell::Number(i64::from(result.try_get_by_index::<i16>(place)?)),
-                Kind::Big => Cell::Number(result.try_get_by_index::<i64>(place)?),
-                Kind::Key | Kind::Sealed | Kind::RowKey => {
-                    Cell::Bytes(result.try_get_by_index::<Vec<u8>>(place)?)
-                }
-                Kind::KeyOptional => result
-                    .try_get_by_index::<Option<Vec<u8>>>(place)?
-                    .map_or(Cell::Nothing, Cell::Bytes),
-            })
-        })
+        .map(|(place, column)| read_cell(column.kind, result, place))
         .collect()
+}
+
+/// Reads the column at `index`.
+pub(crate) fn read_cell(kind: Kind, result: &QueryResult, index: usize) -> Result<Cell, DbErr> {
+    Ok(match kind {
+        Kind::Int => Cell::Number(i64::from(result.try_get_by_index::<i32>(index)?)),
+        Kind::Small => Cell::Number(i64::from(result.try_get_by_index::<i16>(index)?)),
+        Kind::Big => Cell::Number(result.try_get_by_index::<i64>(index)?),
+        Kind::Key | Kind::Sealed | Kind::RowKey => Cell::Bytes(result.try_get_by_index::<Vec<u8>>(index)?),
+        Kind::KeyOptional => result
+            .try_get_by_index::<Option<Vec<u8>>>(index)?
+            .map_or(Cell::Nothing, Cell::Bytes),
+    })
 }
 
 /// How many of the next rows go into one INSERT: all of a few, else a power of two, so that not many different texts occur,

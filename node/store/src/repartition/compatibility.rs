@@ -20,12 +20,12 @@ const CHECKPOINTS: &str = "tim_copy";
 impl Move<'_> {
     /// Checks both schemas, and that the target will not skip a backfill that the copied rows still need.
     pub(super) async fn check_compatible(&self) -> Result<(), StoreError> {
-        let source = Box::pin(self.check_database(&self.source)).await?;
-        let target = Box::pin(self.check_database(&self.target)).await?;
+        let source = Box::pin(self.check_database(self.source()?)).await?;
+        let target = Box::pin(self.check_database(self.target()?)).await?;
         let is_complete = |name: &str| source.iter().any(|other| other.name == name && other.done);
         match target.into_iter().find(|begun| !is_complete(&begun.name)) {
             Some(begun) => Err(StoreError::BackfillPending {
-                database: self.source.name().clone(),
+                database: self.plan.source.clone(),
                 migration: begun.name,
             }),
             None => Ok(()),

@@ -3,17 +3,21 @@
 
 use tim_core::repartition::Done;
 
-use super::Move;
 use super::rows::{Behind, Piece};
+use super::{Move, refuse};
 use crate::dsn::Engine;
 use crate::error::StoreError;
-use crate::fence::Access;
+use crate::fence::{Access, Fence, FenceState};
 use crate::read;
 use crate::schema::{MOVING, Table};
-use crate::statement::{Cell, Row};
+use crate::statement::Row;
+use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
 const CHECKPOINTS: &str = "tim_copy";
+
+/// Rows or primary keys of one table.
+pub(super) type Batch = (&'static Table, Vec<Row>);
 
 /// How far a table is copied.
 #[derive(Debug, Clone, Default)]
@@ -26,17 +30,14 @@ pub(super) struct Checkpoint {
 impl Move<'_> {
     /// Copies the next piece behind the target's checkpoint.
     pub(super) async fn copy_chunk(&self) -> Result<Done, StoreError> {
-        if self
-            .source_fence()
-            .await?
-            .is_some_and(|fence| self.has_moved(&fence))
-        {
+        let fence = self.announce_source().await?;
+        if self.has_moved(&fence) {
             return Ok(Done::Copied {
                 rows: 0,
                 finished: true,
             });
         }
-        self.announce_term(&self.target).await?;
+        self.announce_copy(&fence).await?;
         let checkpoints = self.checkpoints().await?;
         let Some((table, checkpoint)) = MOVING
             .into_iter()
@@ -49,22 +50,41 @@ impl Move<'_> {
                 finished: true,
             });
         };
-        let piece = self.read_source(table, &checkpoint.behind).await?;
+        let source = self.source()?;
+        let piece = self.read_piece(source, table, &checkpoint.behind).await?;
+        source.authenticate(table, &piece.rows)?;
         let rows = piece.rows.len() as u64;
         let next = Checkpoint {
             behind: piece.rows.last().map_or(checkpoint.behind.clone(), |row| {
-                Behind(Some(row[..table.key_columns].to_vec()))
+                Behind(Some(table.key_of(row).to_vec()))
             }),
             rows: checkpoint.rows + rows,
             done: piece.last,
         };
         let finished = piece.last && std::ptr::eq(table, MOVING[MOVING.len() - 1]);
-        self.write_target(table, piece.rows, Some(next)).await?;
+        self.write_target(&[(table, piece.rows)], Some((table, &next)))
+            .await?;
         Ok(Done::Copied { rows, finished })
     }
 
-    async fn read_source(&self, table: &'static Table, behind: &Behind) -> Result<Piece, StoreError> {
-        self.source
+    /// Records the term in the source's fence and returns that fence.
+    pub(super) async fn announce_source(&self) -> Result<Fence, StoreError> {
+        self.checked_source(self.announce_term(self.source()?).await?)
+    }
+
+    /// Records the term in the target's fence. Fails unless both fences allow copying.
+    pub(super) async fn announce_copy(&self, source: &Fence) -> Result<(), StoreError> {
+        self.check_marked(source)?;
+        self.check_target(self.announce_term(self.target()?).await?)
+    }
+
+    pub(super) async fn read_piece(
+        &self,
+        database: &Database,
+        table: &'static Table,
+        behind: &Behind,
+    ) -> Result<Piece, StoreError> {
+        database
             .transact(Access::Read, &move |transaction| {
                 Box::pin(async move {
                     let piece = transaction.read_piece(table, self.range(), behind).await?;
@@ -74,20 +94,20 @@ impl Move<'_> {
             .await
     }
 
-    /// Writes copies, unless the target is not `incoming` for this operation and term. A newer row stays.
+    /// Writes copies in one transaction. A newer row in the target is kept.
     pub(super) async fn write_target(
         &self,
-        table: &'static Table,
-        rows: Vec<Row>,
-        checkpoint: Option<Checkpoint>,
+        batches: &[Batch],
+        checkpoint: Option<(&'static Table, &Checkpoint)>,
     ) -> Result<(), StoreError> {
-        let (rows, checkpoint) = (&rows, &checkpoint);
-        self.target
+        self.target()?
             .transact(Access::Write, &move |mut transaction| {
                 Box::pin(async move {
-                    self.hold_incoming(&mut transaction).await?;
-                    transaction.upsert_quietly(table, rows.clone()).await?;
-                    if let Some(checkpoint) = checkpoint {
+                    self.hold_target(&mut transaction).await?;
+                    for (table, rows) in batches {
+                        transaction.upsert_quietly(table, rows.clone()).await?;
+                    }
+                    if let Some((table, checkpoint)) = checkpoint {
                         transaction
                             .write_checkpoint(&self.plan.operation.0, table, checkpoint)
                             .await?;
@@ -98,21 +118,25 @@ impl Move<'_> {
             .await
     }
 
-    pub(super) async fn hold_incoming(&self, transaction: &mut Transaction) -> Result<(), StoreError> {
-        let fence = transaction.hold_at(self.plan.from).await?;
-        let fence = fence.ok_or_else(|| self.refuse(&self.target, "the target was not prepared"))?;
-        self.check_term(&self.target, &fence)?;
-        if !self.is_incoming(&fence) || fence.term != self.term {
-            return Err(self.refuse(
-                &self.target,
-                "the target is not marked as incoming for this move and term",
-            ));
+    /// Holds the target's fence until the transaction ends, and fails unless it accepts this operation's copies.
+    pub(super) async fn hold_target(&self, transaction: &mut Transaction) -> Result<(), StoreError> {
+        self.check_target(transaction.hold_at(self.plan.from).await?)
+    }
+
+    fn check_target(&self, fence: Option<Fence>) -> Result<(), StoreError> {
+        let target = &self.plan.target;
+        let fence = fence.ok_or_else(|| refuse(target, "the target was not prepared"))?;
+        self.check_term(target, &fence)?;
+        let is_retained =
+            matches!(fence.state, FenceState::Moved(_)) && fence.copying && self.is_ours(&fence);
+        if self.is_incoming(&fence) || is_retained {
+            return Ok(());
         }
-        Ok(())
+        Err(refuse(target, "the target does not accept copies for this move"))
     }
 
     pub(super) async fn checkpoints(&self) -> Result<Vec<(i16, Checkpoint)>, StoreError> {
-        self.target
+        self.target()?
             .transact(Access::Read, &move |transaction| {
                 Box::pin(async move {
                     let checkpoints = transaction.checkpoints(&self.plan.operation.0).await?;
@@ -138,15 +162,10 @@ impl Transaction {
             };
             let slot = i64::from(row.try_get_by_index::<i32>(1).map_err(error)?);
             let key: Vec<u8> = row.try_get_by_index(2).map_err(error)?;
-            let behind = table.parse_row_key(&key).map(|rest| {
-                let mut cells = vec![Cell::Number(slot)];
-                cells.extend(rest);
-                cells
-            });
             checkpoints.push((
                 code,
                 Checkpoint {
-                    behind: Behind(behind),
+                    behind: Behind(table.parse_key(slot, &key)),
                     rows: read::number(row, 3).map_err(error)?,
                     done: row.try_get_by_index::<i16>(4).map_err(error)? != 0,
                 },

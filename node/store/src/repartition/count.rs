@@ -1,41 +1,64 @@
 //! Row counts for the progress of a repartition.
 
-use tim_core::id::Term;
+use tim_core::id::{DatabaseName, Slot, Term};
 use tim_core::repartition::Plan;
 
-use super::rows::SlotRange;
-use crate::dsn::Engine;
+use super::rows::{MAX_PIECE_ROWS, SlotRange, encrypted_length};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::read;
-use crate::schema::{MOVING, Table};
+use crate::schema::{KEY_BYTES, Kind, MOVING, Table};
 use crate::store::Store;
 use crate::transaction::{Transaction, summary};
 
 /// Most rows counted per table. A larger table is extrapolated from the slots that these rows span.
 const COUNTED_MAX: u64 = 100_000;
 
+/// The approximate size of a range.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Estimate {
+    /// Exact unless a table has more than 100,000 rows in the range.
+    pub rows: u64,
+    /// Column data without indexes, extrapolated from 1,024 rows per table.
+    pub bytes: u64,
+}
+
 impl Store {
-    /// Estimates the rows that a plan moves. Exact unless a table has more than 100,000 rows in the range.
+    /// Estimates the size of the slots `[from, until)` in a database. It only reads, and needs no target.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn estimate_range(
+        &self,
+        database: &DatabaseName,
+        from: Slot,
+        until: Slot,
+    ) -> Result<Estimate, StoreError> {
+        let (database, range) = (self.database(database)?, SlotRange { from, until });
+        let mut total = Estimate::default();
+        for table in MOVING {
+            let (rows, row_bytes) = database
+                .transact(Access::Read, &move |transaction| {
+                    Box::pin(async move {
+                        let rows = transaction.estimate(table, range).await?;
+                        let row_bytes = transaction.mean_row_bytes(table, range).await?;
+                        Ok((transaction, (rows, row_bytes)))
+                    })
+                })
+                .await?;
+            total.rows += rows;
+            total.bytes += rows * row_bytes;
+        }
+        Ok(total)
+    }
+
+    /// Estimates the rows that a plan moves.
     ///
     /// # Errors
     /// Any of the source.
     pub async fn estimate_rows(&self, plan: &Plan) -> Result<u64, StoreError> {
-        let moving = self.start_move(plan, Term(0))?;
-        let range = moving.range();
-        let mut total = 0;
-        for table in MOVING {
-            total += moving
-                .source
-                .transact(Access::Read, &move |transaction| {
-                    Box::pin(async move {
-                        let rows = transaction.estimate(table, range).await?;
-                        Ok((transaction, rows))
-                    })
-                })
-                .await?;
-        }
-        Ok(total)
+        let estimate = self.estimate_range(&plan.source, plan.from, plan.until).await?;
+        Ok(estimate.rows)
     }
 
     /// Returns the rows copied so far by all coordinators, according to the target's checkpoints.
@@ -43,21 +66,39 @@ impl Store {
     /// # Errors
     /// Any of the target.
     pub async fn copied_rows(&self, plan: &Plan) -> Result<u64, StoreError> {
-        let moving = self.start_move(plan, Term(0))?;
+        let moving = self.start_move(plan, Term(0));
         let checkpoints = moving.checkpoints().await?;
         Ok(checkpoints.iter().map(|(_, checkpoint)| checkpoint.rows).sum())
     }
 }
 
 impl Transaction {
-    async fn estimate(&self, table: &'static Table, range: SlotRange) -> Result<u64, StoreError> {
-        let integer = match self.engine() {
-            Engine::MySql => "SIGNED",
-            Engine::Postgres | Engine::Sqlite => "BIGINT",
+    async fn mean_row_bytes(&self, table: &'static Table, range: SlotRange) -> Result<u64, StoreError> {
+        let widths = table.columns.iter().map(|column| match column.kind {
+            Kind::Small => 2,
+            Kind::Int => 4,
+            Kind::Big => 8,
+            Kind::Key | Kind::KeyOptional | Kind::RowKey => KEY_BYTES as u64,
+            Kind::Sealed => 0,
+        });
+        let fixed: u64 = widths.sum();
+        let Some(length) = encrypted_length(table) else {
+            return Ok(fixed);
         };
         let text = format!(
-            "SELECT COUNT(*), CAST(COALESCE(MAX(slot), 0) AS {integer}) FROM \
+            "SELECT {} FROM (SELECT {length} AS bytes FROM {} \
+             WHERE slot >= ? AND slot < ? ORDER BY slot LIMIT {MAX_PIECE_ROWS}) sampled",
+            self.as_integer("COALESCE(AVG(bytes), 0)"),
+            table.name
+        );
+        Ok(fixed + self.number(table, &text, range.values()).await?)
+    }
+
+    async fn estimate(&self, table: &'static Table, range: SlotRange) -> Result<u64, StoreError> {
+        let text = format!(
+            "SELECT COUNT(*), {} FROM \
              (SELECT slot FROM {} WHERE slot >= ? AND slot < ? ORDER BY slot LIMIT {COUNTED_MAX}) counted",
+            self.as_integer("COALESCE(MAX(slot), 0)"),
             table.name
         );
         let rows = self
@@ -83,7 +124,6 @@ fn extrapolate(counted: u64, last_slot: u64, range: SlotRange) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tim_core::id::Slot;
 
     #[test]
     fn only_a_truncated_count_is_extrapolated() {

@@ -6,23 +6,23 @@ use tim_core::repartition::Done;
 use super::Move;
 use crate::error::StoreError;
 use crate::fence::{Access, Fence, FenceState};
-use crate::schema::CHANGE;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 impl Move<'_> {
     /// `open` → `closing(attempt)`.
     pub(super) async fn close(&self, attempt: u64) -> Result<Done, StoreError> {
-        self.source
+        self.source()?
             .transact(Access::Write, &move |mut transaction| {
                 Box::pin(async move {
                     let fence = self.raised_source(&mut transaction).await?;
                     if self.has_moved(&fence) {
                         return Ok((transaction, Done::Ok));
                     }
-                    if !fence.copying || !self.is_ours(&fence) {
-                        return Err(self.refuse(&self.source, "the source is not marked for this move"));
+                    if self.is_window_closed(&fence) {
+                        return Ok((transaction, Done::WindowClosed));
                     }
+                    self.check_marked(&fence)?;
                     // Its cut-over was given up since, by another node or by a later step of the coordinator. Moving
                     // will be found impossible, and the next attempt has a number of its own.
                     if attempt < fence.closings {
@@ -44,7 +44,7 @@ impl Move<'_> {
 
     /// `closing(attempt)` → `moved`, if nothing is left to be copied.
     pub(super) async fn move_source(&self, attempt: u64) -> Result<Done, StoreError> {
-        self.source
+        self.source()?
             .transact(Access::Write, &move |mut transaction| {
                 Box::pin(async move {
                     let fence = self.raised_source(&mut transaction).await?;
@@ -52,7 +52,7 @@ impl Move<'_> {
                         return Ok((transaction, Done::Moved(true)));
                     }
                     let closing = fence.state == FenceState::Closing(attempt) && self.is_ours(&fence);
-                    if !closing || transaction.changes_left(self).await? > 0 {
+                    if !closing || transaction.changes_left(self.range()).await? > 0 {
                         return Ok((transaction, Done::Moved(false)));
                     }
                     // The fence is held exclusively, so no newer node can write to the range after this check.
@@ -66,11 +66,12 @@ impl Move<'_> {
 
     async fn write_moved(&self, transaction: &mut Transaction, fence: Fence) -> Result<(), StoreError> {
         let plan = self.plan;
+        let retains_rows = (fence.moving.as_ref()).is_some_and(|moving| moving.reversible && !moving.reverse);
         let moved = Fence {
             from: plan.from,
             epoch: plan.target_epoch,
             state: FenceState::Moved(plan.target.clone()),
-            copying: false,
+            copying: retains_rows,
             term: self.term,
             ..fence.clone()
         };
@@ -92,7 +93,7 @@ impl Move<'_> {
 
     /// `closing(attempt)` → `open`. Says [`Done::Moved`] when it is too late for that.
     pub(super) async fn reopen(&self, attempt: u64) -> Result<Done, StoreError> {
-        self.source
+        self.source()?
             .transact(Access::Write, &move |mut transaction| {
                 Box::pin(async move {
                     let fence = self.raised_source(&mut transaction).await?;
@@ -123,19 +124,6 @@ impl Move<'_> {
     pub(super) async fn raised_source(&self, transaction: &mut Transaction) -> Result<Fence, StoreError> {
         let fence = transaction.raise_at(self.plan.from).await?;
         self.checked_source(fence)
-    }
-}
-
-impl Transaction {
-    /// Notes of the range that are left.
-    pub(super) async fn changes_left(&self, moving: &Move<'_>) -> Result<u64, StoreError> {
-        let text = "SELECT COUNT(*) FROM tim_change WHERE slot >= ? AND slot < ?";
-        let rows = self
-            .rows(summary("SELECT", CHANGE.name), text, moving.range().values())
-            .await?;
-        let error = |error| self.database.error(error);
-        rows.first()
-            .map_or(Ok(0), |row| crate::read::number(row, 0).map_err(error))
     }
 }
 

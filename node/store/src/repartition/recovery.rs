@@ -1,25 +1,39 @@
 //! The databases' part in recovering the control group: fencing off its old coordinators, and rebuilding the running
 //! repartition from the fences, because the surviving Raft state may be stale or missing.
 
+mod record;
+
+use futures::future::join_all;
 use tim_core::control::{ControlState, StartOptions};
-use tim_core::id::{DatabaseName, Epoch, Term};
+use tim_core::id::{DatabaseName, Term};
 use tim_core::map::PartitionMap;
-use tim_core::repartition::{Ending, OperationId, Phase, Plan, Progress};
+use tim_core::repartition::{Direction, Ending, Phase, Plan, Progress, Rollback, Settings};
 
 use super::MAX_LOOKS;
 use crate::error::StoreError;
 use crate::fence::{Access, Fence, FenceState};
 use crate::store::{Database, Store};
+use record::{Record, Stage};
 
 const ABANDONED: &str = "it was being cancelled or had failed when the control group lost its quorum";
 
+/// The rollback window of a repartition whose settings were lost. It leaves time to send them again.
+const RECOVERED_WINDOW_SECONDS: u32 = 60 * 60;
+
+/// The fences of all databases, including those that serve no range: an emptied source, or a new target.
+struct Snapshot {
+    fences: Vec<(DatabaseName, Fence)>,
+    /// Databases outside the map that could not be read.
+    unavailable: Vec<DatabaseName>,
+}
+
 impl Store {
-    /// Returns the highest coordinator term in the fences of the map's databases.
+    /// Returns the highest coordinator term in the fences.
     ///
     /// # Errors
-    /// Any of those databases.
+    /// Any of the map's databases. Other databases are skipped if they fail.
     pub async fn highest_term(&self, map: &PartitionMap) -> Result<Term, StoreError> {
-        let fences = self.fences_of(map).await?;
+        let fences = self.snapshot(map).await?.fences;
         Ok(fences
             .iter()
             .map(|(_, fence)| fence.term)
@@ -27,13 +41,19 @@ impl Store {
             .unwrap_or(Term(0)))
     }
 
-    /// Raises every fence of the map's databases to `term`. They then refuse all steps with a lower one.
+    /// Raises every fence to `term`. They then refuse all steps with a lower one.
     ///
     /// # Errors
-    /// Any of those databases. Some fences may have been raised; repeating is safe.
+    /// Any of the map's databases, whose fences decide every cutover. Other databases are skipped if they fail. Some fences
+    /// may have been raised; repeating is safe.
     pub async fn raise_terms(&self, map: &PartitionMap, term: Term) -> Result<(), StoreError> {
         for name in map.databases() {
             self.database(name)?.raise_terms(term).await?;
+        }
+        let others = self.outside(map);
+        let raised = join_all(others.iter().map(|database| database.raise_terms(term))).await;
+        for error in raised.into_iter().filter_map(Result::err) {
+            tracing::warn!(%error, "cannot raise the term of a database that serves no range");
         }
         Ok(())
     }
@@ -42,28 +62,42 @@ impl Store {
     /// replaces the state's map only if it is newer.
     ///
     /// # Errors
-    /// Any of the databases involved.
+    /// Any of the map's databases.
     pub async fn reconcile(
         &self,
         mut state: ControlState,
         map: PartitionMap,
     ) -> Result<ControlState, StoreError> {
-        let mut moves = Vec::new();
-        for (source, fence) in self.fences_of(&map).await? {
-            moves.extend(recorded_move(&map, source, &fence));
-        }
-        // Repartitions run one at a time with rising epochs, so only the last one can be unfinished.
-        moves.sort_by_key(|recorded| recorded.plan.target_epoch);
+        let snapshot = self.snapshot(&map).await?;
+        let records = record::collect(&snapshot.fences, &map);
         let mut repartitions = state.repartitions.values_mut();
         if let Some(running) = repartitions.find(|held| !held.progress.phase.is_final()) {
-            running.progress.phase = self.resumed_phase(&running.progress, &moves).await?;
+            let known = &mut running.progress;
+            match records
+                .iter()
+                .find(|record| record.plan.operation == known.plan.operation)
+            {
+                Some(record) => snapshot.resume(known, record),
+                None => {
+                    let superseded = record::newest_epoch(&map) >= known.plan.target_epoch
+                        || records.iter().any(|record| record.stage == Stage::Marked);
+                    known.phase = snapshot.unrecorded_phase(known, superseded);
+                }
+            }
         }
-        if let Some(mut last) = moves.pop()
-            && !state.repartitions.contains_key(&last.plan.operation)
+        if let Some(record) = records.iter().find(|record| record.is_latest)
+            && !state.repartitions.contains_key(&record.plan.operation)
             && state.running().is_none()
         {
-            last.plan.homes = self.database(&last.plan.target)?.home_placement();
-            state.insert(last, StartOptions::default());
+            let mut progress = Progress::new(self.with_homes(record.plan.clone()));
+            snapshot.resume(&mut progress, record);
+            let mut settings = Settings::default();
+            if progress.plan.is_reversible() {
+                settings.rollback_window_seconds = RECOVERED_WINDOW_SECONDS;
+            }
+            if !progress.phase.is_final() {
+                state.insert_with(progress, StartOptions::default(), settings);
+            }
         }
         if state
             .map
@@ -75,81 +109,97 @@ impl Store {
         Ok(state)
     }
 
-    /// Returns the phase from which a repartition continues, given the `moves` that the fences record, oldest first.
-    async fn resumed_phase(&self, known: &Progress, moves: &[Progress]) -> Result<Phase, StoreError> {
-        let plan = &known.plan;
-        let recorded = moves
-            .iter()
-            .find(|recorded| recorded.plan.operation == plan.operation);
-        let superseded = moves.last().is_some_and(|last| {
-            last.plan.operation != plan.operation && last.plan.target_epoch >= plan.target_epoch
-        });
-        let has_moved = recorded.is_some_and(|recorded| recorded.phase == Phase::Publishing)
-            || matches!(known.phase, Phase::Publishing | Phase::Cleaning);
-        if has_moved {
-            return Ok(if superseded {
-                Phase::Completed
-            } else {
-                Phase::Publishing
-            });
+    /// Sets the home placements from the engines of those databases that are configured.
+    fn with_homes(&self, mut plan: Plan) -> Plan {
+        if let Ok(target) = self.database(&plan.target) {
+            plan.homes = target.home_placement();
         }
-        if recorded.is_some() || (!superseded && matches!(known.phase, Phase::Preparing | Phase::Marking)) {
-            return Ok(known.phase.clone());
+        if let (Ok(source), Direction::Reversible { source_homes }) =
+            (self.database(&plan.source), &mut plan.direction)
+        {
+            *source_homes = source.home_placement();
         }
-        // The source is no longer marked, so the repartition was being undone.
-        let ending = match &known.phase {
-            Phase::Undoing(ending) => ending.clone(),
-            _ => Ending::Failed(ABANDONED.to_owned()),
-        };
-        let fences = self.database(&plan.target)?.fences().await?;
-        let has_copy = fences.iter().any(|fence| {
-            let operation = fence.moving.as_ref().map(|moving| &moving.operation);
-            fence.state == FenceState::Incoming && operation == Some(&plan.operation.0)
-        });
-        Ok(if has_copy && !superseded {
-            Phase::Undoing(ending)
-        } else {
-            Phase::Ended(ending)
-        })
+        plan
     }
 
-    async fn fences_of(&self, map: &PartitionMap) -> Result<Vec<(DatabaseName, Fence)>, StoreError> {
-        let mut all = Vec::new();
+    /// Returns the configured databases that serve no range of `map`.
+    fn outside(&self, map: &PartitionMap) -> Vec<Database> {
+        let (all, used) = (self.databases(), map.databases());
+        let others = all.iter().filter(|name| !used.contains(name));
+        others.filter_map(|name| self.database(name).ok()).collect()
+    }
+
+    async fn snapshot(&self, map: &PartitionMap) -> Result<Snapshot, StoreError> {
+        let (mut fences, mut unavailable) = (Vec::new(), Vec::new());
         for name in map.databases() {
-            let fences = self.database(name)?.fences().await?;
-            all.extend(fences.into_iter().map(|fence| (name.clone(), fence)));
+            let read = self.database(name)?.fences().await?;
+            fences.extend(read.into_iter().map(|fence| (name.clone(), fence)));
         }
-        Ok(all)
+        let others = self.outside(map);
+        for (database, read) in others
+            .iter()
+            .zip(join_all(others.iter().map(Database::fences)).await)
+        {
+            let name = database.name();
+            match read {
+                Ok(read) => fences.extend(read.into_iter().map(|fence| (name.clone(), fence))),
+                Err(_) => unavailable.push(name.clone()),
+            }
+        }
+        Ok(Snapshot { fences, unavailable })
     }
 }
 
-/// Returns the repartition that a fence of its source records, in the earliest phase that it can be in.
-fn recorded_move(map: &PartitionMap, source: DatabaseName, fence: &Fence) -> Option<Progress> {
-    let moving = fence.moving.as_ref()?;
-    let (phase, target_epoch) = match &fence.state {
-        FenceState::Moved(_) if fence.from == moving.from => (Phase::Publishing, fence.epoch),
-        FenceState::Open | FenceState::Closing(_) if fence.copying => {
-            let newest = map.ranges().iter().map(|range| range.epoch.0).max()?;
-            (Phase::Preparing, Epoch(newest + 1))
+impl Snapshot {
+    /// Advances `known` to the stage that the fences record.
+    fn resume(&self, known: &mut Progress, record: &Record) {
+        known.cutovers = known.cutovers.max(record.cutovers);
+        let plan = &known.plan;
+        // A database that has left the cluster, or whose fence was replaced since, has nothing to clean.
+        let needs_cleanup = |database| {
+            record.is_latest && self.may_have(database, plan, |state| matches!(state, FenceState::Moved(_)))
+        };
+        known.phase = match record.stage {
+            Stage::Marked => return,
+            Stage::WindowOpen if known.phase.is_reverse() => return,
+            Stage::WindowOpen => Phase::Publishing,
+            Stage::Moved if needs_cleanup(&plan.source) => Phase::Publishing,
+            Stage::Moved => Phase::Completed,
+            Stage::MovedBack if needs_cleanup(&plan.target) => Phase::RollingBack(Rollback::Publishing),
+            Stage::MovedBack => Phase::RolledBack,
+        };
+    }
+
+    /// Returns the phase of a repartition that no source's fence records. `superseded` means that a later one has run.
+    fn unrecorded_phase(&self, known: &Progress, superseded: bool) -> Phase {
+        let plan = &known.plan;
+        let ending = match &known.phase {
+            phase if !superseded && !plan.moves_data() => return phase.clone(),
+            phase @ (Phase::Preparing | Phase::Marking) if !superseded => return phase.clone(),
+            Phase::RollingBack(_) => return Phase::RolledBack,
+            Phase::Publishing | Phase::Switched | Phase::ClosingWindow | Phase::Joining | Phase::Cleaning => {
+                return Phase::Completed;
+            }
+            Phase::Undoing(ending) => ending.clone(),
+            // The source is no longer marked, so the repartition was being undone.
+            _ => Ending::Failed(ABANDONED.to_owned()),
+        };
+        if !superseded && self.may_have(&plan.target, plan, |state| *state == FenceState::Incoming) {
+            return Phase::Undoing(ending);
         }
-        _ => return None,
-    };
-    let plan = Plan {
-        operation: OperationId(moving.operation.clone()),
-        from: moving.from,
-        until: fence.to,
-        source,
-        // After the cut-over this is the target's epoch, and no remaining step reads it.
-        source_epoch: fence.epoch,
-        target: moving.other.clone(),
-        target_epoch,
-        homes: map.range_of(moving.from).homes,
-    };
-    Some(Progress {
-        phase,
-        cutovers: u32::try_from(fence.closings).unwrap_or(u32::MAX),
-        ..Progress::new(plan)
-    })
+        Phase::Ended(ending)
+    }
+
+    /// Returns whether `database` has a matching fence of the plan's operation, or could not be read.
+    fn may_have(&self, database: &DatabaseName, plan: &Plan, is_wanted: fn(&FenceState) -> bool) -> bool {
+        self.unavailable.contains(database)
+            || self.fences.iter().any(|(name, fence)| {
+                name == database
+                    && fence.covers(plan.from)
+                    && fence.belongs_to(&plan.operation.0)
+                    && is_wanted(&fence.state)
+            })
+    }
 }
 
 impl Database {

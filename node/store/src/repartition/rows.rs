@@ -5,15 +5,16 @@ use tim_core::id::Slot;
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
-use crate::schema::{Kind, Table};
-use crate::statement::{Cell, Row, read_row};
+use crate::read;
+use crate::schema::{Column, Kind, Table};
+use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
 use crate::transaction::{Transaction, summary};
 
 /// Most rows in one piece.
 pub(super) const MAX_PIECE_ROWS: usize = 1_024;
 
 /// Most sealed bytes in one piece; a single larger row still makes a piece.
-pub(super) const MAX_PIECE_BYTES: i64 = 4 << 20;
+pub(super) const MAX_PIECE_BYTES: u64 = 4 << 20;
 
 /// Slots `[from, until)`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,71 +57,177 @@ impl Transaction {
             .collect::<Vec<_>>()
             .join(", ");
         let limit = self
-            .rows_within_limit(table, &condition, &order, values.clone())
+            .piece_limit(table, &condition, &order, values.clone())
             .await?;
-        if limit == 0 {
-            return Ok(Piece {
-                rows: Vec::new(),
-                last: true,
-            });
-        }
         let text = format!(
             "SELECT {} FROM {} WHERE {condition} ORDER BY {order} LIMIT {limit}",
             table.column_list(),
             table.name
         );
         let rows = self.rows(summary("SELECT", table.name), &text, values).await?;
-        let rows = rows
-            .iter()
-            .map(|row| read_row(table, row))
-            .collect::<Result<Vec<_>, _>>()
-            .map_err(|error| self.database.error(error))?;
-        // Rows that came since the lengths were read are seen with the next piece.
+        let rows = self.database.decode_rows(table, &rows)?;
         Ok(Piece {
-            last: rows.is_empty(),
+            last: rows.len() < limit,
             rows,
         })
     }
 
-    /// How many of the next rows fit a piece; only their lengths travel for that.
-    async fn rows_within_limit(
+    /// Returns how many of the next rows fit in a piece, reading only their lengths. If the range ends sooner, it returns
+    /// one more than there are, so that the caller sees the end.
+    async fn piece_limit(
         &self,
         table: &'static Table,
         condition: &str,
         order: &str,
         values: Vec<Value>,
     ) -> Result<usize, StoreError> {
-        let sealed: Vec<String> = table
-            .columns
-            .iter()
-            .filter(|column| column.kind == Kind::Sealed)
-            .map(|column| format!("LENGTH({})", column.name))
-            .collect();
-        if sealed.is_empty() {
+        let Some(length) = encrypted_length(table) else {
             return Ok(MAX_PIECE_ROWS);
-        }
-        let cast = if self.engine() == Engine::MySql {
-            "SIGNED"
-        } else {
-            "BIGINT"
         };
         let text = format!(
-            "SELECT CAST({} AS {cast}) FROM {} WHERE {condition} ORDER BY {order} LIMIT {MAX_PIECE_ROWS}",
-            sealed.join(" + "),
+            "SELECT {} FROM {} WHERE {condition} ORDER BY {order} LIMIT {MAX_PIECE_ROWS}",
+            self.as_integer(&length),
             table.name
         );
         let rows = self.rows(summary("SELECT", table.name), &text, values).await?;
         let mut bytes = 0;
         for (count, row) in rows.iter().enumerate() {
-            bytes += row
-                .try_get_by_index::<i64>(0)
-                .map_err(|error| self.database.error(error))?;
+            bytes += read::number(row, 0).map_err(|error| self.database.error(error))?;
             if bytes > MAX_PIECE_BYTES {
                 return Ok(count.max(1));
             }
         }
-        Ok(rows.len())
+        Ok(MAX_PIECE_ROWS.min(rows.len() + 1))
     }
+
+    /// Casts an SQL expression to a 64-bit integer.
+    pub(super) fn as_integer(&self, expression: &str) -> String {
+        match self.engine() {
+            Engine::MySql => format!("CAST({expression} AS SIGNED)"),
+            Engine::Postgres | Engine::Sqlite => format!("CAST({expression} AS BIGINT)"),
+        }
+    }
+
+    /// Runs a query that returns one number.
+    pub(super) async fn number(
+        &self,
+        table: &'static Table,
+        text: &str,
+        values: Vec<Value>,
+    ) -> Result<u64, StoreError> {
+        let rows = self.rows(summary("SELECT", table.name), text, values).await?;
+        let number = rows.first().map_or(Ok(0), |row| read::number(row, 0));
+        number.map_err(|error| self.database.error(error))
+    }
+
+    /// Reads the rows with the given primary keys, in any order.
+    pub(super) async fn rows_by_key(
+        &self,
+        table: &'static Table,
+        keys: &[Row],
+    ) -> Result<Vec<Row>, StoreError> {
+        let columns: Vec<String> = table
+            .columns
+            .iter()
+            .map(|column| format!("t.{}", column.name))
+            .collect();
+        let text = self.select_by_key(table, &columns.join(", "));
+        let values = vec![key_parameter(keys)];
+        let rows = self.rows(summary("SELECT", table.name), &text, values).await?;
+        self.database.decode_rows(table, &rows)
+    }
+
+    /// Returns the encrypted bytes in the rows with the given primary keys.
+    pub(super) async fn bytes_by_key(&self, table: &'static Table, keys: &[Row]) -> Result<u64, StoreError> {
+        let Some(length) = encrypted_length(table) else {
+            return Ok(0);
+        };
+        let text = self.select_by_key(table, &self.as_integer(&format!("COALESCE(SUM({length}), 0)")));
+        self.number(table, &text, vec![key_parameter(keys)]).await
+    }
+
+    fn select_by_key(&self, table: &Table, selected: &str) -> String {
+        let (keys, equal) = key_join(self.engine(), table.key().iter());
+        let join = join(self.engine());
+        format!("SELECT {selected} FROM {keys} {join} {} t ON {equal}", table.name)
+    }
+
+    /// Deletes those of `rows` that still have the same version.
+    pub(super) async fn delete_unchanged(
+        &self,
+        table: &'static Table,
+        rows: &[Row],
+    ) -> Result<(), StoreError> {
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let columns = || table.key().iter().chain(table.columns.last());
+        let (name, (keys, equal)) = (table.name, key_join(self.engine(), columns()));
+        let text = match self.engine() {
+            Engine::MySql => format!("DELETE t FROM {keys} STRAIGHT_JOIN {name} t ON {equal}"),
+            Engine::Postgres => format!("DELETE FROM {name} t USING {keys} WHERE {equal}"),
+            Engine::Sqlite => {
+                let names: Vec<&str> = columns().map(|column| column.name).collect();
+                format!(
+                    "DELETE FROM {name} WHERE ({}) IN (SELECT * FROM {keys})",
+                    names.join(", ")
+                )
+            }
+        };
+        let versioned: Vec<Row> = rows
+            .iter()
+            .map(|row| table.key_of(row).iter().chain(row.last()).cloned().collect())
+            .collect();
+        self.run(summary("DELETE", name), &text, vec![key_parameter(&versioned)])
+            .await?;
+        Ok(())
+    }
+}
+
+impl Table {
+    /// Returns the primary key of a row.
+    pub(super) fn key_of<'a>(&self, row: &'a [Cell]) -> &'a [Cell] {
+        &row[..self.key_columns]
+    }
+
+    /// Returns the primary key that a slot and a [`Table::row_key`] stand for, or `None` if the key is malformed.
+    pub(super) fn parse_key(&self, slot: i64, row_key: &[u8]) -> Option<Row> {
+        let mut key = vec![Cell::Number(slot)];
+        key.extend(self.parse_row_key(row_key)?);
+        Some(key)
+    }
+}
+
+/// Returns the SQL expression for the encrypted bytes of a row, or `None` if the table has none.
+pub(super) fn encrypted_length(table: &Table) -> Option<String> {
+    let encrypted = table.columns.iter().filter(|column| column.kind == Kind::Sealed);
+    let lengths: Vec<String> = encrypted
+        .map(|column| format!("LENGTH({})", column.name))
+        .collect();
+    (!lengths.is_empty()).then(|| lengths.join(" + "))
+}
+
+/// Returns the key rows `k` with these columns, and the condition that joins them to a table `t`.
+fn key_join<'a>(engine: Engine, columns: impl Iterator<Item = &'a Column>) -> (String, String) {
+    let (keys, equal): (Vec<KeyColumn>, Vec<String>) = columns
+        .map(|column| (column.as_key_column(), format!("t.{0} = k.{0}", column.name)))
+        .unzip();
+    (key_rows(engine, &keys), equal.join(" AND "))
+}
+
+fn key_parameter(keys: &[Row]) -> Value {
+    let mut rows = KeyRows::new();
+    for key in keys {
+        rows.row();
+        for cell in key {
+            match cell {
+                Cell::Number(number) => rows.number(*number),
+                Cell::Bytes(bytes) => rows.bytes(bytes),
+                Cell::Nothing => rows.nothing(),
+            };
+        }
+    }
+    rows.finish()
 }
 
 /// The condition "in the range and behind the place", in the form whose index the engine uses: MySQL does not search

@@ -1,235 +1,244 @@
-//! Comparing both sides: counts and checksums over canonical rows, sub-range by sub-range.
+//! Compares source and target row by row, one piece per step, and repairs the target where they differ.
 //!
-//! Rows whose change is noted but not copied yet are left out on both sides; the source is read in one snapshot
-//! together with its notes. Nobody drains meanwhile, as the coordinator does one thing at a time, so what the target
-//! holds of the other rows is what the source held in that snapshot. A sub-range with more than [`NOTED_MAX`] notes is
-//! drained first, which bounds the memory for the keys.
+//! Writes and drains may run concurrently. The target is read before the source, and no row is deleted while a range is
+//! being copied, so a correct copy is either identical or, if the source has a change record for it, older or missing.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use aws_lc_rs::digest;
-use tim_core::id::Slot;
+use tim_core::repartition::Done;
 
-use super::Move;
-use super::changes::MAX_DRAIN_ROWS;
-use super::rows::{Behind, SlotRange};
+use super::rows::{Behind, Piece};
+use super::{Move, refuse};
 use crate::connection::Isolation;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::schema::{CHANGE, MOVING, Table};
 use crate::statement::{Cell, Row};
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
-/// Sub-ranges that are compared one by one: short snapshots, and a difference is near where it was seen.
-const SUB_RANGES: u32 = 64;
-
-/// A difference may be one that somebody else's step made; it counts when it is seen so often in a row.
-const LOOKS_AT_A_DIFFERENCE: u32 = 2;
-
-/// Most changed keys held in memory, about 100 bytes each.
-const NOTED_MAX: usize = 4_096;
-
-/// Most attempts to drain a sub-range below [`NOTED_MAX`]. After that the step fails and the coordinator retries it.
-const DRAIN_ATTEMPTS_MAX: u32 = 64;
-
-/// The result of comparing source and target.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Verification {
-    /// No difference was found.
-    pub equal: bool,
-    /// Rows found equal. Excludes rows with pending changes, and is 0 after the cut-over.
-    pub rows: u64,
+/// The position of a verification: a table, and the last key compared in it.
+#[derive(Debug, PartialEq, Eq)]
+struct Cursor {
+    /// Index into [`MOVING`].
+    table: usize,
+    behind: Behind,
 }
 
-/// Rows with their table that are left out.
-type Noted = HashSet<(i16, Vec<u8>, i64)>;
+impl Cursor {
+    /// Encodes the table's index (1 byte) and, unless it is at the table's start, the slot (8 bytes) and the row key.
+    fn encode(&self) -> Vec<u8> {
+        let mut bytes = vec![self.table as u8];
+        if let Some(key) = &self.behind.0 {
+            bytes.extend(key[0].as_number().to_be_bytes());
+            bytes.extend(MOVING[self.table].row_key(key));
+        }
+        bytes
+    }
 
-/// Count and checksum of a sub-range.
-#[derive(Debug, PartialEq, Eq)]
-struct Summed {
-    rows: u64,
-    checksum: Vec<u8>,
+    /// An empty cursor is the start of the first table.
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (table, key) = bytes
+            .split_first()
+            .map_or((0, bytes), |(table, key)| (usize::from(*table), key));
+        let schema = MOVING.get(table)?;
+        let behind = match key.split_first_chunk() {
+            Some((slot, key)) => Some(schema.parse_key(i64::from_be_bytes(*slot), key)?),
+            None if key.is_empty() => None,
+            None => return None,
+        };
+        let behind = Behind(behind);
+        Some(Self { table, behind })
+    }
+
+    /// Returns the position after `last_key`, or the start of the next table; `None` after the last table.
+    fn advance(&self, last_key: Option<Row>) -> Option<Self> {
+        let table = self.table + usize::from(last_key.is_none());
+        let behind = Behind(last_key);
+        (table < MOVING.len()).then_some(Self { table, behind })
+    }
+}
+
+/// The result of comparing one piece.
+#[derive(Debug, Default)]
+struct Comparison {
+    /// The last key compared, or `None` if both sides were read to the end of the table.
+    last_key: Option<Row>,
+    identical: u64,
+    /// Source rows whose copy is older or missing.
+    lagging: Vec<Row>,
+    /// Source rows whose copy is wrong.
+    to_write: Vec<Row>,
+    /// Target rows that the source never had in this form.
+    to_delete: Vec<Row>,
 }
 
 impl Move<'_> {
-    /// Compares the whole range.
-    pub(super) async fn verify(&self) -> Result<Verification, StoreError> {
-        let fence = self.announce_term(&self.source).await?;
-        let fence =
-            fence.ok_or_else(|| self.refuse(&self.source, "the source has no fence over the range"))?;
+    /// Compares the piece that follows the cursor `after`.
+    pub(super) async fn verify(&self, after: &[u8]) -> Result<Done, StoreError> {
+        let cursor = Cursor::decode(after)
+            .ok_or_else(|| refuse(&self.plan.source, "the verification cursor is invalid"))?;
+        let fence = self.announce_source().await?;
         if self.has_moved(&fence) {
-            // The cut-over was decided on a comparison before; the target may have moved on since.
-            return Ok(Verification { equal: true, rows: 0 });
+            // The cutover followed an earlier verification, and the target may have changed since.
+            return Ok(Done::Verified {
+                equal: true,
+                rows: 0,
+                next: None,
+            });
         }
-        if !fence.copying || !self.is_ours(&fence) {
-            return Err(self.refuse(&self.source, "the source is not marked for this move"));
+        self.announce_copy(&fence).await?;
+        let table = MOVING[cursor.table];
+        let comparison = self.compare_piece(table, &cursor.behind).await?;
+        if !comparison.to_write.is_empty() || !comparison.to_delete.is_empty() {
+            self.repair(table, &comparison).await?;
+            return Ok(Done::Verified {
+                equal: false,
+                rows: 0,
+                next: Some(cursor.encode()),
+            });
         }
-        self.announce_term(&self.target).await?;
-        let mut rows = 0;
-        for sub_range in sub_ranges(self.range()) {
-            let Some(compared) = self.verify_sub_range(sub_range).await? else {
-                tracing::warn!(
-                    from = sub_range.from.0, until = sub_range.until.0,
-                    operation = %self.plan.operation.0, "source and target differ"
-                );
-                return Ok(Verification { equal: false, rows });
-            };
-            rows += compared;
+        let next = cursor.advance(comparison.last_key);
+        if next.is_none() {
+            // The last check of both sides comes here, because the cutover that follows has a time limit.
+            self.check_compatible().await?;
         }
-        // The last check of both sides comes here, because the cut-over that follows has a time limit.
-        self.check_compatible().await?;
-        Ok(Verification { equal: true, rows })
-    }
-
-    /// Returns the number of rows compared, or `None` if they differ.
-    async fn verify_sub_range(&self, sub_range: SlotRange) -> Result<Option<u64>, StoreError> {
-        for _ in 0..LOOKS_AT_A_DIFFERENCE {
-            let (noted, source) = self.sum_drained_source(sub_range).await?;
-            let noted = &noted;
-            let target = self
-                .target
-                .transact(Access::Read, &move |mut transaction| {
-                    Box::pin(async move {
-                        self.hold_incoming(&mut transaction).await?;
-                        let summed = transaction.sum(sub_range, noted).await?;
-                        Ok((transaction, summed))
-                    })
-                })
-                .await?;
-            if source == target {
-                return Ok(Some(source.rows));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Sums the source, after draining the sub-range if it has too many notes.
-    async fn sum_drained_source(&self, sub_range: SlotRange) -> Result<(Noted, Summed), StoreError> {
-        for _ in 0..DRAIN_ATTEMPTS_MAX {
-            if let Some(summed) = self.sum_source(sub_range).await? {
-                return Ok(summed);
-            }
-            for _ in 0..NOTED_MAX / MAX_DRAIN_ROWS {
-                Box::pin(self.drain_changes(sub_range)).await?;
-            }
-        }
-        Err(StoreError::Contention {
-            database: self.source.name().clone(),
-            attempts: DRAIN_ATTEMPTS_MAX,
+        Ok(Done::Verified {
+            equal: true,
+            rows: comparison.identical,
+            next: next.map(|next| next.encode()),
         })
     }
 
-    /// Notes and rows of the source in one snapshot; `None` if there are more than [`NOTED_MAX`] notes.
-    async fn sum_source(&self, sub_range: SlotRange) -> Result<Option<(Noted, Summed)>, StoreError> {
-        let transaction = self
-            .source
-            .begin_isolated(Access::Read, Isolation::Snapshot)
-            .await?;
-        let noted = transaction.noted(sub_range).await?;
-        if noted.len() > NOTED_MAX {
-            transaction.rollback().await;
-            return Ok(None);
-        }
-        let summed = transaction.sum(sub_range, &noted).await?;
-        transaction.rollback().await;
-        Ok(Some((noted, summed)))
+    async fn compare_piece(&self, table: &'static Table, behind: &Behind) -> Result<Comparison, StoreError> {
+        let copy = self.read_piece(self.target()?, table, behind).await?;
+        let source = self.source()?;
+        let snapshot = source.begin_isolated(Access::Read, Isolation::Snapshot).await?;
+        let original = snapshot.read_piece(table, self.range(), behind).await?;
+        let mut comparison = compare(table, original, copy);
+        let lagging = std::mem::take(&mut comparison.lagging);
+        let lost = snapshot.without_change_record(table, lagging).await?;
+        snapshot.rollback().await;
+        comparison.to_write.extend(lost);
+        Ok(comparison)
+    }
+
+    /// Replaces the wrong copies. A row that a concurrent drain has updated is kept.
+    async fn repair(&self, table: &'static Table, comparison: &Comparison) -> Result<(), StoreError> {
+        self.source()?.authenticate(table, &comparison.to_write)?;
+        tracing::warn!(
+            tim.repartition.id = self.plan.operation.0,
+            table = table.name,
+            written = comparison.to_write.len(),
+            deleted = comparison.to_delete.len(),
+            "source and target differ; repairing the target"
+        );
+        self.target()?
+            .transact(Access::Write, &move |mut transaction| {
+                Box::pin(async move {
+                    self.hold_target(&mut transaction).await?;
+                    transaction.delete_unchanged(table, &comparison.to_delete).await?;
+                    transaction
+                        .upsert_quietly(table, comparison.to_write.clone())
+                        .await?;
+                    Ok((transaction, ()))
+                })
+            })
+            .await
     }
 }
 
-/// Up to [`SUB_RANGES`] pieces of nearly equal size.
-fn sub_ranges(range: SlotRange) -> Vec<SlotRange> {
-    let (from, until) = (u64::from(range.from.0), u64::from(range.until.0));
-    let slots = until.saturating_sub(from);
-    let count = slots.min(u64::from(SUB_RANGES));
-    let bound = |place: u64| Slot((from + slots * place / count) as u32);
-    (0..count)
-        .map(|place| SlotRange {
-            from: bound(place),
-            until: bound(place + 1),
-        })
-        .collect()
+/// Compares two pieces that start at the same key, up to the end of the shorter one.
+fn compare(table: &Table, original: Piece, copy: Piece) -> Comparison {
+    let ends = [&original, &copy]
+        .into_iter()
+        .filter(|piece| !piece.last)
+        .filter_map(|piece| piece.rows.last());
+    let last_key = ends.map(|row| table.key_of(row).to_vec()).min();
+    let is_compared = |row: &Row| last_key.as_deref().is_none_or(|last| table.key_of(row) <= last);
+    let mut copies: BTreeMap<Row, Row> = (copy.rows.into_iter().filter(is_compared))
+        .map(|row| (table.key_of(&row).to_vec(), row))
+        .collect();
+    let mut comparison = Comparison::default();
+    for row in original.rows.into_iter().filter(is_compared) {
+        match copies.remove(table.key_of(&row)) {
+            Some(copy) if copy == row => comparison.identical += 1,
+            // The last column is the version.
+            Some(copy) if copy.last() >= row.last() => {
+                comparison.to_delete.push(copy);
+                comparison.to_write.push(row);
+            }
+            _ => comparison.lagging.push(row),
+        }
+    }
+    comparison.to_delete.extend(copies.into_values());
+    comparison.last_key = last_key;
+    comparison
 }
 
 impl Transaction {
-    async fn noted(&self, range: SlotRange) -> Result<Noted, StoreError> {
-        let text = format!(
-            "SELECT table_code, row_key, slot FROM tim_change WHERE slot >= ? AND slot < ? LIMIT {}",
-            NOTED_MAX + 1
-        );
-        let rows = self
-            .rows(summary("SELECT", CHANGE.name), &text, range.values())
-            .await?;
-        rows.iter()
-            .map(|row| {
-                let slot = i64::from(row.try_get_by_index::<i32>(2)?);
-                Ok((row.try_get_by_index(0)?, row.try_get_by_index(1)?, slot))
-            })
-            .collect::<Result<_, _>>()
-            .map_err(|error| self.database.error(error))
-    }
-
-    async fn sum(&self, range: SlotRange, noted: &Noted) -> Result<Summed, StoreError> {
-        let mut checksum = digest::Context::new(&digest::SHA256);
-        let mut rows = 0;
-        for table in MOVING {
-            let mut behind = Behind(None);
-            loop {
-                let piece = self.read_piece(table, range, &behind).await?;
-                let Some(last) = piece.rows.last() else {
-                    break;
-                };
-                behind = Behind(Some(last[..table.key_columns].to_vec()));
-                for row in &piece.rows {
-                    if !noted.contains(&(table.code, table.row_key(row), row[0].as_number())) {
-                        rows += 1;
-                        checksum.update(&canonical(table, row));
-                    }
-                }
-            }
+    /// Returns those of `rows` that no drain is going to copy.
+    async fn without_change_record(
+        &self,
+        table: &'static Table,
+        mut rows: Vec<Row>,
+    ) -> Result<Vec<Row>, StoreError> {
+        if rows.is_empty() {
+            return Ok(rows);
         }
-        Ok(Summed {
-            rows,
-            checksum: checksum.finish().as_ref().to_vec(),
-        })
+        let record_key = |row: &Row| {
+            let code = Cell::Number(table.code.into());
+            vec![row[0].clone(), code, Cell::Bytes(table.row_key(row))]
+        };
+        let keys: Vec<Row> = rows.iter().map(record_key).collect();
+        let records = self.rows_by_key(&CHANGE, &keys).await?;
+        let recorded: BTreeSet<&[Cell]> = records.iter().map(|record| CHANGE.key_of(record)).collect();
+        rows.retain(|row| !recorded.contains(record_key(row).as_slice()));
+        Ok(rows)
     }
-}
-
-/// A row in a form that does not depend on the engine: table, then every cell with its kind and length.
-fn canonical(table: &Table, row: &Row) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(256);
-    bytes.extend_from_slice(&table.code.to_be_bytes());
-    for cell in row {
-        match cell {
-            Cell::Number(number) => {
-                bytes.push(1);
-                bytes.extend_from_slice(&number.to_be_bytes());
-            }
-            Cell::Bytes(value) => {
-                bytes.push(2);
-                bytes.extend_from_slice(&(value.len() as u64).to_be_bytes());
-                bytes.extend_from_slice(value);
-            }
-            Cell::Nothing => bytes.push(3),
-        }
-    }
-    bytes
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::schema::TRIMMED;
     use proptest::prelude::*;
+
+    fn row(slot: i64, value: i64, version: i64) -> Row {
+        let [slot, value, version] = [slot, value, version].map(Cell::Number);
+        vec![slot, Cell::bytes(&[0; 16]), value, version]
+    }
+
+    #[test]
+    fn comparison_classifies_rows_up_to_the_end_of_the_shorter_piece() {
+        let original = Piece {
+            rows: [1, 2, 3, 4, 5, 7].map(|slot| row(slot, 0, 2)).to_vec(),
+            last: true,
+        };
+        let copy = Piece {
+            rows: vec![
+                row(1, 0, 2),
+                row(2, 0, 1),
+                row(4, 9, 2),
+                row(5, 0, 3),
+                row(6, 0, 2),
+            ],
+            last: false,
+        };
+        let found = compare(&TRIMMED, original, copy);
+        assert_eq!(found.identical, 1);
+        assert_eq!(found.lagging, [row(2, 0, 2), row(3, 0, 2)]);
+        assert_eq!(found.to_write, [row(4, 0, 2), row(5, 0, 2)]);
+        assert_eq!(found.to_delete, [row(4, 9, 2), row(5, 0, 3), row(6, 0, 2)]);
+        assert_eq!(found.last_key.unwrap()[0], Cell::Number(6));
+    }
 
     proptest! {
         #[test]
-        fn sub_ranges_cover_the_range_without_gap(from in 0_u32..1_000, slots in 1_u32..100_000) {
-            let range = SlotRange { from: Slot(from), until: Slot(from + slots) };
-            let parts = sub_ranges(range);
-            prop_assert_eq!(parts[0].from, range.from);
-            prop_assert_eq!(parts[parts.len() - 1].until, range.until);
-            prop_assert!(parts.windows(2).all(|pair| pair[0].until == pair[1].from));
-            prop_assert!(parts.iter().all(|part| part.from < part.until));
-            prop_assert!(parts.len() <= SUB_RANGES as usize);
+        fn cursor_is_rejected_or_round_trips(table in 0_u8..16, key in prop::collection::vec(any::<u8>(), 0..48)) {
+            let bytes = [&[table], key.as_slice()].concat();
+            if let Some(cursor) = Cursor::decode(&bytes) {
+                prop_assert_eq!(cursor.encode(), bytes);
+            }
         }
     }
 }

@@ -8,12 +8,18 @@ mod coordinated;
 mod counts;
 #[path = "repartition/disturbed.rs"]
 mod disturbed;
+#[path = "repartition/failures.rs"]
+mod failures;
 #[path = "repartition/fixture.rs"]
 mod fixture;
+#[path = "repartition/merge.rs"]
+mod merge;
 #[path = "repartition/over_earlier_moves.rs"]
 mod over_earlier_moves;
 #[path = "repartition/recovery.rs"]
 mod recovery;
+#[path = "repartition/rollback.rs"]
+mod rollback;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -157,7 +163,10 @@ async fn every_step_twice_and_none_of_a_lower_term(source: Engine, target: Engin
     )
     .await;
     twice(Step::DrainChanges, Done::Drained { left: 0 }).await;
-    twice(Step::Verify, Done::Verified { equal: true }).await;
+    let first = Step::Verify { after: Vec::new() };
+    let verified = store.run_step(&split.plan, Term(5), &first).await.unwrap();
+    assert!(matches!(verified, Done::Verified { equal: true, .. }));
+    twice(first, verified).await;
     twice(Step::Close { attempt: 1 }, Done::Ok).await;
     twice(Step::Reopen { attempt: 1 }, Done::Ok).await;
     // The `close` of an attempt that was given up comes too late.

@@ -91,8 +91,15 @@ async fn unknown_schema_is_refused_at_every_stage_and_unrelated_tables_are_not(e
     )
     .await;
 
-    assert_each_addition_refused(&split, &store, source, Step::Verify, 4).await;
-    assert_each_addition_refused(&split, &store, target, Step::Verify, 1).await;
+    let mut last_piece = Step::Verify { after: Vec::new() };
+    while let Done::Verified {
+        next: Some(after), ..
+    } = split.step(&store, last_piece.clone()).await
+    {
+        last_piece = Step::Verify { after };
+    }
+    assert_each_addition_refused(&split, &store, source, last_piece.clone(), 4).await;
+    assert_each_addition_refused(&split, &store, target, last_piece, 1).await;
     split.step(&store, Step::Close { attempt: 1 }).await;
     // Any change record prevents the move anyway.
     assert_each_addition_refused(&split, &store, source, Step::Move { attempt: 1 }, 3).await;

@@ -5,39 +5,127 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tim_core::id::Term;
-use tim_core::repartition::{Config, Coordinator, Effect, Event, Phase, Progress};
+use tim_core::control::{Command, ControlState, Response, Start, StartOptions};
+use tim_core::id::{Epoch, Term};
+use tim_core::map::{HomePlacement, PartitionMap};
+use tim_core::repartition::{
+    Config, Coordinator, Direction, Effect, Event, Kind, OperationId, Phase, Plan, Progress, Settings,
+    StepError,
+};
 use tim_core::time::Moment;
 use tim_store::{Store, step_result};
 
-use crate::support::{Engine, Pair, database_name};
+use crate::support::{Engine, Pair, database_name, whole};
 
 use super::fixture::*;
 use crate::support::on_every_engine;
 
 on_every_engine!(a_coordinator_that_is_replaced_again_and_again_gets_there);
 
-/// What the control group keeps of a repartition, and the coordinators that come and go.
+/// The control group's state, and the coordinators that come and go.
 pub(super) struct Coordination {
     pub(super) store: Store,
-    pub(super) progress: Progress,
+    pub(super) state: ControlState,
     pub(super) term: u64,
-    pub(super) begun: std::time::Instant,
+    begun: std::time::Instant,
 }
 
 impl Coordination {
+    /// Starts with every slot in d0.
+    pub(super) fn new(store: &Store) -> Self {
+        Self {
+            store: store.clone(),
+            state: ControlState {
+                map: Some(whole("d0")),
+                ..ControlState::default()
+            },
+            term: 0,
+            begun: std::time::Instant::now(),
+        }
+    }
+
     fn now(&self) -> Moment {
         Moment(self.begun.elapsed().as_millis() as u64)
     }
 
-    /// Leads for so many steps, and then is gone; true when the repartition is over.
+    fn apply(&mut self, command: Command) {
+        assert_eq!(self.state.apply(command), Response::Done);
+    }
+
+    pub(super) fn map(&self) -> &PartitionMap {
+        self.state.map.as_ref().unwrap()
+    }
+
+    /// The progress of the repartition that was started last.
+    pub(super) fn progress(&self) -> &Progress {
+        let last = self.state.repartitions.values().max_by_key(|held| held.started);
+        &last.unwrap().progress
+    }
+
+    /// Starts a repartition of the upper half.
+    pub(super) fn start(&mut self, kind: Kind, target: &str, rollback_window_seconds: u32) {
+        let (map, homes) = (self.map(), HomePlacement::PerConversation);
+        let range = map.range_of(HALF);
+        let plan = Plan {
+            operation: OperationId(format!("operation-{}", map.version())),
+            from: HALF,
+            until: map.end_of(HALF),
+            source: range.database.clone(),
+            source_epoch: range.epoch,
+            target: database_name(target),
+            target_epoch: Epoch(map.version() + 1),
+            homes,
+            kind,
+            direction: match rollback_window_seconds {
+                0 => Direction::OneWay,
+                _ => Direction::Reversible { source_homes: homes },
+            },
+        };
+        let settings = Settings {
+            rollback_window_seconds,
+            ..Settings::default()
+        };
+        self.apply(Command::Start(Start {
+            plan,
+            options: StartOptions::default(),
+            settings,
+        }));
+    }
+
+    /// Rolls back, or else closes the rollback window.
+    pub(super) fn end_window(&mut self, rollback: bool) {
+        let settings = Settings {
+            rollback,
+            rollback_window_seconds: if rollback { 3_600 } else { 0 },
+            ..Settings::default()
+        };
+        let operation = self.progress().plan.operation.clone();
+        self.apply(Command::Update { operation, settings });
+    }
+
+    /// Leads to the end or to an open rollback window, and returns that phase.
+    pub(super) async fn run(&mut self) -> Phase {
+        assert!(self.lead(100_000).await, "{:?}", self.progress());
+        self.progress().phase.clone()
+    }
+
+    /// Leads for so many steps, and then is gone. True when the repartition is over or waits in its rollback window.
     pub(super) async fn lead(&mut self, steps: usize) -> bool {
         self.term += 1;
         let term = Term(self.term);
-        let mut coordinator = Coordinator::new(Config::default());
+        let mut coordinator = Coordinator::new(Config {
+            duty_percent: 100,
+            cutover_retry_ms: 10,
+            ..Config::default()
+        });
+        let running = self.state.running().unwrap().clone();
+        let (operation, settings) = (running.progress.plan.operation.clone(), running.settings);
+        let stays_switched = !settings.rollback && settings.rollback_window_seconds > 0;
         let mut waiting = VecDeque::from([Event::Lead {
             term,
-            progress: self.progress.clone(),
+            progress: running.progress,
+            settings,
+            unix_ms: 1,
         }]);
         let mut done = 0;
         loop {
@@ -56,22 +144,29 @@ impl Coordination {
             for effect in effects {
                 match effect {
                     Effect::Persist(progress) => {
-                        self.progress = progress;
+                        self.apply(Command::Report { term, progress });
+                        if stays_switched && self.progress().phase == Phase::Switched {
+                            return true;
+                        }
                         waiting.push_back(Event::Persisted);
                     }
-                    Effect::Publish(_) => waiting.push_back(Event::Published),
+                    Effect::Publish(change) => {
+                        self.apply(Command::publish(operation.clone(), change));
+                        waiting.push_back(Event::Published);
+                    }
                     Effect::Stop => return true,
-                    Effect::Run { step, term } => {
-                        let result = self.store.run_step(&self.progress.plan, term, &step).await;
+                    Effect::Run { term, plan, step } => {
+                        let result = step_result(self.store.run_step(&plan, term, &step).await);
+                        assert!(
+                            !matches!(result, Err(StepError::Never(_))),
+                            "{step:?}: {result:?}"
+                        );
                         done += 1;
                         if done == steps {
                             // Dead before the answer is told to anybody.
                             return false;
                         }
-                        waiting.push_back(Event::StepDone {
-                            step,
-                            result: step_result(result),
-                        });
+                        waiting.push_back(Event::StepDone { step, result });
                     }
                 }
             }
@@ -98,18 +193,14 @@ async fn a_coordinator_that_is_replaced_again_and_again_gets_there(engine: Engin
             done.clone(),
         )));
     }
-    let mut coordination = Coordination {
-        store: store.clone(),
-        progress: Progress::new(split.plan.clone()),
-        term: 0,
-        begun: std::time::Instant::now(),
-    };
+    let mut coordination = Coordination::new(&store);
+    coordination.start(Kind::Split, "d1", 0);
     // Each one gets a step further than the one before, so every step is the last of some coordinator.
     let mut steps = 1;
     while !coordination.lead(steps).await {
         steps += 1;
     }
-    assert_eq!(coordination.progress.phase, Phase::Completed);
+    assert_eq!(coordination.progress().phase, Phase::Completed);
     done.store(true, Ordering::SeqCst);
     for (pair, writer) in writing.iter().zip(writers) {
         check_written(&store, pair, &writer.await.unwrap()).await;

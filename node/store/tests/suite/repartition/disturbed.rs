@@ -247,7 +247,7 @@ async fn a_target_that_holds_something_is_refused(engine: Engine) {
     target.create_fences(&whole("d1")).await.unwrap();
     let refused = store.run_step(&split.plan, Term(1), &Step::PrepareTarget).await;
     assert!(
-        matches!(refused, Err(StoreError::StepRefused { .. })),
+        matches!(refused, Err(StoreError::TargetNotEmpty { .. })),
         "{refused:?}"
     );
     split.target.sql("DELETE FROM tim_fence").await;
@@ -330,8 +330,11 @@ async fn a_new_coordinator_goes_on_where_the_old_one_ended(engine: Engine) {
     let stale = store.run_step(&split.plan, Term(1), &Step::CopyChunk).await;
     assert!(matches!(stale, Err(StoreError::StaleTerm { .. })), "{stale:?}");
     // A new coordinator may begin with any step.
+    let first = Step::Verify { after: Vec::new() };
+    term += 1;
+    let verified = store.run_step(&split.plan, Term(term), &first).await.unwrap();
+    assert!(matches!(verified, Done::Verified { equal: true, .. }));
     for (step, expected) in [
-        (Step::Verify, Done::Verified { equal: true }),
         (Step::DrainChanges, Done::Drained { left: 0 }),
         (
             Step::CopyChunk,
@@ -342,7 +345,7 @@ async fn a_new_coordinator_goes_on_where_the_old_one_ended(engine: Engine) {
         ),
         (Step::MarkSource, Done::Ok),
         (Step::PrepareTarget, Done::Ok),
-        (Step::Verify, Done::Verified { equal: true }),
+        (first, verified),
     ] {
         term += 1;
         let done = store.run_step(&split.plan, Term(term), &step).await;
@@ -367,5 +370,12 @@ async fn large_rows_are_copied_in_small_pieces(engine: Engine) {
     split.step(&store, Step::MarkSource).await;
     let pieces = split.copied_pieces(&store).await;
     assert!(pieces.iter().all(|rows| *rows <= 6), "{pieces:?}");
-    assert!(split.is_equal(&store).await);
+    let pieces = verify(&store, &split.plan).await.unwrap().unwrap();
+    assert!(pieces.iter().all(|rows| *rows <= 6), "{pieces:?}");
+    for version in 12..18 {
+        let batch = pair.batch(version, vec![pair.message(&large)]);
+        database.append(&[batch], NOW_NS).await.unwrap();
+    }
+    let drained = split.step(&store, Step::DrainChanges).await;
+    assert!(matches!(drained, Done::Drained { left: 3..=6 }), "{drained:?}");
 }

@@ -8,16 +8,16 @@ use tim_core::conversation::{
     ConversationOutcome, Entry, FenceRefusal, RoomOperation, Standing, Submission, Verdict,
 };
 use tim_core::id::{Epoch, Seq, Slot, Term};
-use tim_core::map::HomePlacement;
+use tim_core::map::{HomePlacement, PartitionMap, Range};
 use tim_core::placement::{self, SLOT_COUNT};
-use tim_core::repartition::{Done, OperationId, Plan, Step};
+use tim_core::repartition::{Direction, Done, Kind, OperationId, Plan, Step};
 use tim_store::{
-    Account, Block, CursorAdvance, Database, EntriesAfter, Fence, ListEntry, Listed, ListedConversation,
-    Recipient, Store,
+    Account, Block, CursorAdvance, Database, EntriesAfter, Fence, FenceState, ListEntry, Listed,
+    ListedConversation, Recipient, Store, StoreError,
 };
 
 use crate::room::Room;
-use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, database_name, node_with, whole};
+use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, database_name, node_with, stored, whole};
 
 /// Where the slots are split.
 pub(crate) const HALF: Slot = Slot(SLOT_COUNT / 2);
@@ -46,12 +46,9 @@ pub(crate) struct Split {
 }
 
 impl Split {
-    /// What a comparison of source and target finds.
+    /// Verifies the whole range; false at the first difference, which is then repaired.
     pub(crate) async fn is_equal(&self, store: &Store) -> bool {
-        match self.step(store, Step::Verify).await {
-            Done::Verified { equal } => equal,
-            other => panic!("a comparison ended as {other:?}"),
-        }
+        verify(store, &self.plan).await.unwrap().is_some()
     }
 
     pub(crate) async fn new(source: Engine, target: Engine) -> Self {
@@ -64,6 +61,8 @@ impl Split {
             target: database_name("d1"),
             target_epoch: Epoch(2),
             homes: HomePlacement::PerConversation,
+            kind: Kind::Split,
+            direction: Direction::OneWay,
         };
         Self {
             source: Fresh::new(source).await,
@@ -129,14 +128,19 @@ impl Split {
         self.drain_all(store).await;
     }
 
-    /// The cut-over and everything behind it.
-    pub(crate) async fn finish(&self, store: &Store) {
+    /// The cutover, without opening the target.
+    pub(super) async fn decide(&self, store: &Store) {
         assert_eq!(self.step(store, Step::Close { attempt: 1 }).await, Done::Ok);
         self.drain_all(store).await;
         assert_eq!(
             self.step(store, Step::Move { attempt: 1 }).await,
             Done::Moved(true)
         );
+    }
+
+    /// The cut-over and everything behind it.
+    pub(crate) async fn finish(&self, store: &Store) {
+        self.decide(store).await;
         assert_eq!(self.step(store, Step::OpenTarget).await, Done::Ok);
         while self.step(store, Step::CleanSource).await != (Done::Cleaned { finished: true }) {}
     }
@@ -147,13 +151,75 @@ pub(super) async fn fences(store: &Store, database: &str) -> Vec<Fence> {
     database.fences().await.unwrap()
 }
 
-/// Where a conversation is after the split, and under which epoch.
-pub(super) fn place(store: &Store, pair: &Pair, moved: bool) -> (Database, Epoch) {
-    if moved && placement::slot(&pair.id.0) >= HALF {
-        (store.database(&database_name("d1")).unwrap(), Epoch(2))
-    } else {
-        (store.database(&database_name("d0")).unwrap(), EPOCH)
+/// Returns the number of identical rows in each piece, or `None` at the first difference.
+pub(super) async fn verify(store: &Store, plan: &Plan) -> Result<Option<Vec<u64>>, StoreError> {
+    let (mut cursor, mut pieces) = (Some(Vec::new()), Vec::new());
+    while let Some(after) = cursor {
+        let done = store.run_step(plan, Term(1), &Step::Verify { after }).await?;
+        let Done::Verified { equal, rows, next } = done else {
+            panic!("{done:?}")
+        };
+        if !equal {
+            return Ok(None);
+        }
+        pieces.push(rows);
+        cursor = next;
     }
+    Ok(Some(pieces))
+}
+
+/// Counts the rows of the upper half in all tables that move, and its change records.
+pub(super) async fn upper_rows(fresh: &Fresh) -> u64 {
+    let counts: Vec<String> = (MOVED_TABLES.into_iter().chain(["change"]))
+        .map(|table| format!("(SELECT COUNT(*) FROM tim_{table} WHERE slot >= {})", HALF.0))
+        .collect();
+    let text = format!("SELECT {}", counts.join(" + "));
+    fresh.sql(&text).await.parse().unwrap()
+}
+
+/// Reads the map from the fences as a node does, completing a decided cutover if there is one.
+pub(super) async fn map_of_fences(store: &Store) -> PartitionMap {
+    loop {
+        let mut all = Vec::new();
+        for name in store.databases() {
+            let read = fences(store, name.as_str()).await;
+            all.extend(read.into_iter().map(|fence| (name.clone(), fence)));
+        }
+        all.sort_by_key(|(_, fence)| fence.from);
+        let serving: Vec<_> = all.iter().filter(|(_, fence)| fence.is_serving()).collect();
+        let end = (serving.iter()).try_fold(Slot(0), |next, (_, fence)| {
+            (fence.from == next).then_some(fence.to)
+        });
+        if end == Some(Slot(SLOT_COUNT)) {
+            let ranges = serving.iter().map(|(name, fence)| Range {
+                from: fence.from,
+                database: name.clone(),
+                epoch: fence.epoch,
+                homes: HomePlacement::PerConversation,
+            });
+            let version = serving.iter().map(|(_, fence)| fence.epoch.0).max().unwrap();
+            return PartitionMap::new(ranges.collect(), version).unwrap();
+        }
+        let moved = all
+            .iter()
+            .filter(|(_, fence)| matches!(fence.state, FenceState::Moved(_)));
+        if let Some((source, fence)) = moved.max_by_key(|(_, fence)| fence.epoch) {
+            store.finish_move(source, fence.from).await.unwrap();
+        }
+    }
+}
+
+fn split_map() -> PartitionMap {
+    let homes = HomePlacement::PerConversation;
+    whole("d0")
+        .split(HALF, database_name("d1"), homes, Epoch(2))
+        .unwrap()
+}
+
+/// Returns the database and epoch of an id.
+fn place(store: &Store, map: &PartitionMap, id: &[u8]) -> (Database, Epoch) {
+    let range = map.range_of_id(id);
+    (store.database(&range.database).unwrap(), range.epoch)
 }
 
 pub(super) fn pairs(count: usize) -> Vec<Pair> {
@@ -225,9 +291,14 @@ pub(super) async fn fill(store: &Store, pairs: &[Pair]) {
     }
 }
 
+/// Checks the rows of [`fill`] after the split.
 pub(super) async fn check_filled(store: &Store, pairs: &[Pair]) {
+    check_filled_in(store, &split_map(), pairs).await;
+}
+
+pub(super) async fn check_filled_in(store: &Store, map: &PartitionMap, pairs: &[Pair]) {
     for (number, pair) in pairs.iter().enumerate() {
-        let (database, epoch) = place(store, pair, true);
+        let (database, epoch) = place(store, map, &pair.id.0);
         let query = EntriesAfter {
             conversation: pair.id,
             epoch,
@@ -240,16 +311,8 @@ pub(super) async fn check_filled(store: &Store, pairs: &[Pair]) {
             2 + number % 5,
             "pair {number}"
         );
-        let by_slot = |slot: Slot| {
-            if slot >= HALF {
-                ("d1", Epoch(2))
-            } else {
-                ("d0", EPOCH)
-            }
-        };
         let room = Room::named(&format!("room-{number}"));
-        let (name, epoch) = by_slot(placement::slot(&room.conversation.0));
-        let database = store.database(&database_name(name)).unwrap();
+        let (database, epoch) = place(store, map, &room.conversation.0);
         let asked = [(room.conversation, epoch)];
         let states = database.open_conversations(&asked).await.unwrap();
         let state = states.into_iter().next().unwrap().unwrap();
@@ -259,8 +322,7 @@ pub(super) async fn check_filled(store: &Store, pairs: &[Pair]) {
             .await
             .unwrap();
         assert_eq!(members.len(), 2, "room {number}");
-        let (name, epoch) = by_slot(placement::slot(pair.one.as_bytes()));
-        let database = store.database(&database_name(name)).unwrap();
+        let (database, epoch) = place(store, map, pair.one.as_bytes());
         let found = database.find_account(epoch, &pair.one).await.unwrap().unwrap();
         assert_eq!(found.profile, [7]);
         let blocked = database.blocked_until(epoch, &pair.one, 0).await.unwrap();
@@ -271,8 +333,7 @@ pub(super) async fn check_filled(store: &Store, pairs: &[Pair]) {
             .unwrap();
         assert_eq!(lists[0].as_ref().unwrap().len(), 1);
         let token = format!("token-{number}");
-        let (name, epoch) = by_slot(placement::slot(token.as_bytes()));
-        let database = store.database(&database_name(name)).unwrap();
+        let (database, epoch) = place(store, map, token.as_bytes());
         let found = database.find_token(epoch, token.as_bytes(), 0).await.unwrap();
         assert_eq!(found.as_deref(), Some(pair.one.as_bytes()));
         assert!(database.take_token(epoch, token.as_bytes(), 0).await.unwrap());
@@ -282,11 +343,11 @@ pub(super) async fn check_filled(store: &Store, pairs: &[Pair]) {
 /// One sender per pair; follows the fences as a node does, and knows what was acknowledged.
 pub(super) async fn write_until_done(store: Store, pair: Pair, done: Arc<AtomicBool>) -> Vec<u32> {
     let mut acknowledged = Vec::new();
-    let mut moved = false;
+    let mut map = whole("d0");
     let mut waiting: Option<Submission> = None;
     let mut number = 0_u32;
     while !done.load(Ordering::SeqCst) || waiting.is_some() {
-        let (database, epoch) = place(&store, &pair, moved);
+        let (database, epoch) = place(&store, &map, &pair.id.0);
         let submission = waiting
             .take()
             .unwrap_or_else(|| pair.message(&number.to_be_bytes()));
@@ -305,16 +366,13 @@ pub(super) async fn write_until_done(store: Store, pair: Pair, done: Arc<AtomicB
                 acknowledged.push(number);
                 number += 1;
             }
-            ConversationOutcome::Fenced(FenceRefusal::Moved { to, epoch }) => {
-                assert_eq!((to, epoch), (database_name("d1"), Epoch(2)));
-                moved = true;
-                store
-                    .finish_move(&database_name("d0"), placement::slot(&pair.id.0))
-                    .await
-                    .unwrap();
-                waiting = Some(submission);
-            }
-            ConversationOutcome::Fenced(_) => {
+            ConversationOutcome::Fenced(refusal) => {
+                if let FenceRefusal::Moved { to, epoch: newer } = &refusal {
+                    assert!(to != database.name() && *newer > epoch, "{refusal:?}");
+                }
+                if refusal != FenceRefusal::Closing {
+                    map = map_of_fences(&store).await;
+                }
                 tokio::task::yield_now().await;
                 waiting = Some(submission);
             }
@@ -326,7 +384,11 @@ pub(super) async fn write_until_done(store: Store, pair: Pair, done: Arc<AtomicB
 
 /// What was acknowledged is there, at the new place, in the order sent, once.
 pub(super) async fn check_written(store: &Store, pair: &Pair, acknowledged: &[u32]) {
-    let (database, epoch) = place(store, pair, true);
+    check_written_in(store, &split_map(), pair, acknowledged).await;
+}
+
+pub(super) async fn check_written_in(store: &Store, map: &PartitionMap, pair: &Pair, acknowledged: &[u32]) {
+    let (database, epoch) = place(store, map, &pair.id.0);
     let mut entries: Vec<Entry> = Vec::new();
     loop {
         let after = entries.last().map_or(Seq(0), |entry| entry.seq);
@@ -368,4 +430,22 @@ pub(super) fn moving_pair() -> Pair {
         .into_iter()
         .find(|pair| placement::slot(&pair.id.0) >= HALF)
         .unwrap()
+}
+
+/// Sends one message at `epoch`, or returns the fence's refusal.
+pub(super) async fn send_at(database: &Database, epoch: Epoch, pair: &Pair) -> Result<(), FenceRefusal> {
+    let state = database
+        .open_conversations(&[(pair.id, epoch)])
+        .await
+        .unwrap()
+        .remove(0)?;
+    let mut batch = pair.batch(state.version.0, vec![pair.message(b"text")]);
+    batch.epoch = epoch;
+    match database.append(&[batch], NOW_NS).await.unwrap().remove(0) {
+        ConversationOutcome::Fenced(refusal) => Err(refusal),
+        outcome => {
+            assert_eq!(stored(&outcome).len(), 1);
+            Ok(())
+        }
+    }
 }

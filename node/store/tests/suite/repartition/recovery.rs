@@ -2,14 +2,17 @@
 
 use tim_core::control::{ControlState, StartOptions};
 use tim_core::id::Term;
-use tim_core::repartition::{Ending, OperationId, Phase, Plan, Progress, Step};
+use tim_core::repartition::{Ending, Kind, OperationId, Phase, Plan, Progress, Step};
 use tim_store::{Store, StoreError};
 
 use super::coordinated::Coordination;
 use super::fixture::*;
-use crate::support::{Engine, on_every_engine, whole};
+use crate::support::{Engine, database_name, on_every_engine, whole, within_limit};
 
-on_every_engine!(old_coordinator_is_fenced_off);
+on_every_engine!(
+    old_coordinator_is_fenced_off,
+    full_rollback_and_merge_survive_losing_the_control_state
+);
 
 const NEW_TERM: Term = Term(1_000);
 
@@ -41,14 +44,9 @@ async fn cut_over(split: &Split, store: &Store) {
 
 /// Runs a coordinator of the new group to the end, and returns the final phase.
 async fn resume(store: &Store, state: &ControlState) -> Phase {
-    let mut coordination = Coordination {
-        store: store.clone(),
-        progress: state.running().unwrap().progress.clone(),
-        term: NEW_TERM.0,
-        begun: std::time::Instant::now(),
-    };
-    assert!(coordination.lead(200).await, "{:?}", coordination.progress);
-    coordination.progress.phase
+    let mut coordination = Coordination::new(store);
+    (coordination.state, coordination.term) = (state.clone(), NEW_TERM.0);
+    coordination.run().await
 }
 
 async fn old_coordinator_is_fenced_off(engine: Engine) {
@@ -143,4 +141,112 @@ async fn later_split_replaces_a_stale_one_and_the_map_never_goes_back() {
         ..ControlState::default()
     };
     assert_eq!(store.reconcile(ahead, whole("d0")).await.unwrap().map, newer);
+}
+
+/// Replaces the control state by what the fences alone yield.
+async fn lose_state(coordination: &mut Coordination) {
+    let store = &coordination.store;
+    let map = map_of_fences(store).await;
+    coordination.term = store.highest_term(&map).await.unwrap().0 + 1;
+    store.raise_terms(&map, Term(coordination.term)).await.unwrap();
+    coordination.state = store.reconcile(ControlState::default(), map).await.unwrap();
+}
+
+/// Loses the state after one step, then after two, and so on. The administrator repeats the request in the window.
+async fn run_losing_state(coordination: &mut Coordination, rollback: bool) -> Phase {
+    let started = coordination.progress().plan.clone();
+    for steps in 1.. {
+        if coordination.lead(steps).await && coordination.progress().phase.is_final() {
+            break;
+        }
+        lose_state(coordination).await;
+        let plan = &coordination.progress().plan;
+        assert_eq!(
+            (&plan.operation, &plan.source, &plan.target, plan.target_epoch),
+            (
+                &started.operation,
+                &started.source,
+                &started.target,
+                started.target_epoch
+            )
+        );
+        assert_eq!(
+            (plan.from, plan.until, plan.kind),
+            (started.from, started.until, started.kind)
+        );
+        if coordination.progress().can_roll_back() {
+            coordination.end_window(rollback);
+        }
+    }
+    coordination.progress().phase.clone()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rollback_and_merge_survive_losing_the_control_state() {
+    within_limit(full_rollback_and_merge_survive_losing_the_control_state(
+        Engine::Sqlite,
+    ))
+    .await;
+}
+
+async fn full_rollback_and_merge_survive_losing_the_control_state(engine: Engine) {
+    let split = Split::new(engine, engine).await;
+    let (store, filled) = (split.node().await, pairs(4));
+    fill(&store, &filled).await;
+    let mut coordination = Coordination::new(&store);
+
+    coordination.start(Kind::Split, "d1", 60);
+    assert_eq!(coordination.run().await, Phase::Switched);
+    assert_eq!(run_losing_state(&mut coordination, true).await, Phase::RolledBack);
+    assert_eq!(
+        (coordination.map().ranges().len(), upper_rows(&split.target).await),
+        (1, 0)
+    );
+
+    coordination.start(Kind::Split, "d1", 0);
+    assert_eq!(coordination.run().await, Phase::Completed);
+    coordination.start(Kind::Merge, "d0", 60);
+    // Recovered while copying, it is still a merge with a rollback window.
+    assert!(!coordination.lead(4).await);
+    lose_state(&mut coordination).await;
+    assert_eq!(coordination.run().await, Phase::Switched);
+    assert_eq!(run_losing_state(&mut coordination, false).await, Phase::Completed);
+    assert_eq!(
+        (coordination.map().ranges().len(), upper_rows(&split.target).await),
+        (1, 0)
+    );
+
+    store.remove(&database_name("d1"));
+    lose_state(&mut coordination).await;
+    assert_eq!(
+        coordination.state.running(),
+        None,
+        "a removed database needs no cleanup"
+    );
+    check_filled_in(&store, coordination.map(), &filled).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stale_record_ends_as_the_fences_show() {
+    for (rollback, end) in [(true, Phase::RolledBack), (false, Phase::Completed)] {
+        let split = Split::new(Engine::Sqlite, Engine::Sqlite).await;
+        let store = split.node().await;
+        let mut coordination = Coordination::new(&store);
+        coordination.start(Kind::Split, "d1", 60);
+        let before_copy = coordination.state.clone();
+        coordination.run().await;
+        let in_window = coordination.state.clone();
+        coordination.end_window(rollback);
+        coordination.run().await;
+        for stale in [before_copy, in_window] {
+            let map = map_of_fences(&store).await;
+            coordination.state = store.reconcile(stale, map.clone()).await.unwrap();
+            if coordination.progress().can_roll_back() {
+                // It comes too late, and must not revive the cleaned source.
+                coordination.end_window(true);
+            }
+            assert_eq!(coordination.run().await, end);
+            assert_eq!((coordination.map(), &map_of_fences(&store).await), (&map, &map));
+        }
+    }
 }

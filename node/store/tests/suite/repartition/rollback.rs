@@ -1,0 +1,258 @@
+//! The rollback window: the reverse copy, the rollback, and closing the window.
+
+use tim_core::conversation::{FenceRefusal, SentMessages};
+use tim_core::id::{AccountId, Epoch, Term};
+use tim_core::map::HomePlacement;
+use tim_core::placement;
+use tim_core::repartition::{Direction, Done, Step};
+use tim_store::{Database, DeletedId, Deletion, FenceState, Recipient, Removal, Store, StoreError};
+
+use super::fixture::*;
+use crate::support::{EPOCH, Engine, NOW_NS, Pair, database_name, on_every_engine};
+
+on_every_engine!(
+    rollback_returns_every_write_and_deletion,
+    closed_window_refuses_a_rollback_and_allows_cleanup,
+    retained_rows_are_not_processed,
+);
+
+const SWITCHED: Epoch = Epoch(2);
+const RETURNED: Epoch = Epoch(3);
+
+/// A reversible split whose upper half has rows in most tables.
+struct Window {
+    split: Split,
+    store: Store,
+    source: Database,
+    target: Database,
+    pairs: Vec<Pair>,
+}
+
+impl Window {
+    async fn filled(engine: Engine) -> Self {
+        let mut split = Split::new(engine, engine).await;
+        split.plan.direction = Direction::Reversible {
+            source_homes: HomePlacement::PerConversation,
+        };
+        let (store, pairs) = (split.node().await, pairs(8));
+        fill(&store, &pairs).await;
+        let [source, target] = ["d0", "d1"].map(|name| store.database(&database_name(name)).unwrap());
+        Self {
+            split,
+            store,
+            source,
+            target,
+            pairs,
+        }
+    }
+
+    /// Cuts over. A node opens the target, not the coordinator.
+    async fn open(&self) {
+        self.split.copied(&self.store).await;
+        self.split.decide(&self.store).await;
+        self.assert_refused_forward(Step::CleanSource).await;
+        assert!(self.store.finish_move(self.source.name(), HALF).await.unwrap());
+    }
+
+    async fn try_reverse(&self, term: u64, step: Step) -> Result<Done, StoreError> {
+        let plan = self.split.plan.reversed();
+        self.store.run_step(&plan, Term(term), &step).await
+    }
+
+    async fn reverse(&self, step: Step) -> Done {
+        self.try_reverse(1, step).await.unwrap()
+    }
+
+    async fn assert_refused_forward(&self, step: Step) {
+        let result = self.store.run_step(&self.split.plan, Term(1), &step).await;
+        assert!(
+            matches!(result, Err(StoreError::StepRefused { .. })),
+            "{step:?}: {result:?}"
+        );
+    }
+
+    fn moved_pair(&self) -> &Pair {
+        let moves = |pair: &&Pair| placement::slot(&pair.id.0) >= HALF;
+        self.pairs.iter().find(moves).unwrap()
+    }
+
+    fn moved_account(&self) -> AccountId {
+        let mut accounts = self.pairs.iter().map(|pair| pair.one.clone());
+        accounts
+            .find(|id| placement::slot(id.as_bytes()) >= HALF)
+            .unwrap()
+    }
+
+    fn deletion(&self) -> Deletion {
+        Deletion {
+            account: self.moved_account(),
+            begun_ms: 1,
+            sent: SentMessages::Erased,
+        }
+    }
+}
+
+async fn waiting_events(database: &Database) -> u64 {
+    database
+        .count_waiting_events(Recipient::Webhook, 100)
+        .await
+        .unwrap()
+}
+
+async fn rollback_returns_every_write_and_deletion(engine: Engine) {
+    let window = Window::filled(engine).await;
+    let (source, target, store) = (&window.source, &window.target, &window.store);
+    let (pair, deletion) = (window.moved_pair(), window.deletion());
+    window.open().await;
+    let unsent = waiting_events(source).await;
+
+    send_at(target, SWITCHED, pair).await.unwrap();
+    let events = target.waiting_events(Recipient::Webhook, 100).await.unwrap();
+    assert!(!events.is_empty());
+    target.remove_events(&events).await.unwrap();
+    let mut tokens = (0..8).map(|number| format!("token-{number}").into_bytes());
+    let token = tokens.find(|token| placement::slot(token) >= HALF).unwrap();
+    assert!(target.take_token(SWITCHED, &token, 0).await.unwrap());
+    target
+        .begin_deletion(SWITCHED, &deletion, false)
+        .await
+        .unwrap()
+        .unwrap();
+    let removal = target.finish_deletion(SWITCHED, &deletion.account, DeletedId::Taken);
+    assert_eq!(removal.await.unwrap(), Removal::Copying);
+    assert_eq!(target.sweep_expired(NOW_NS).await.unwrap(), 0);
+    window.assert_refused_forward(Step::CleanSource).await;
+
+    // Any node ends a stalled rollback, and the coordinator's late steps change nothing.
+    window.reverse(Step::Close { attempt: 2 }).await;
+    assert_eq!(send_at(target, SWITCHED, pair).await, Err(FenceRefusal::Closing));
+    assert!(target.reopen_closing(HALF, 2).await.unwrap());
+    send_at(target, SWITCHED, pair).await.unwrap();
+    assert_eq!(
+        window.reverse(Step::DrainChanges).await,
+        Done::Drained { left: 0 }
+    );
+    assert_eq!(
+        window.reverse(Step::Move { attempt: 2 }).await,
+        Done::Moved(false)
+    );
+
+    send_at(target, SWITCHED, pair).await.unwrap();
+    window.reverse(Step::Close { attempt: 3 }).await;
+    assert_eq!(
+        window.reverse(Step::Move { attempt: 3 }).await,
+        Done::Moved(false)
+    );
+    window.reverse(Step::DrainChanges).await;
+    let copied_back = verify(store, &window.split.plan.reversed())
+        .await
+        .unwrap()
+        .unwrap();
+    assert_eq!(
+        copied_back.iter().sum::<u64>(),
+        upper_rows(&window.split.target).await
+    );
+    assert_eq!(window.reverse(Step::Move { attempt: 3 }).await, Done::Moved(true));
+
+    // Both fences now say `moved`, and only the newer one opens anything.
+    assert_eq!(window.reverse(Step::UnmarkSource).await, Done::Moved(true));
+    window.assert_refused_forward(Step::CleanSource).await;
+    assert!(!store.finish_move(source.name(), HALF).await.unwrap());
+    assert!(store.finish_move(target.name(), HALF).await.unwrap());
+    for step in [
+        Step::CleanSource,
+        Step::OpenTarget,
+        Step::MarkSource,
+        Step::DrainChanges,
+    ] {
+        window.assert_refused_forward(step).await;
+    }
+    assert_eq!(
+        window.reverse(Step::CleanSource).await,
+        Done::Cleaned { finished: true }
+    );
+    assert_eq!(upper_rows(&window.split.target).await, 0);
+
+    assert_eq!(send_at(source, EPOCH, pair).await, Err(FenceRefusal::Stale));
+    send_at(source, RETURNED, pair).await.unwrap();
+    assert_eq!(waiting_events(source).await, unsent, "sent events stay sent");
+    assert!(!source.take_token(RETURNED, &token, 0).await.unwrap());
+    let removal = source.finish_deletion(RETURNED, &deletion.account, DeletedId::Taken);
+    assert_eq!(removal.await.unwrap(), Removal::Done);
+    assert_eq!(
+        source.find_account(RETURNED, &deletion.account).await.unwrap(),
+        None
+    );
+}
+
+async fn closed_window_refuses_a_rollback_and_allows_cleanup(engine: Engine) {
+    let window = Window::filled(engine).await;
+    let (store, pair) = (&window.store, window.moved_pair());
+    window.open().await;
+    send_at(&window.target, SWITCHED, pair).await.unwrap();
+    window.try_reverse(2, Step::Close { attempt: 2 }).await.unwrap();
+    for step in [Step::DrainChanges, Step::Move { attempt: 2 }, Step::UnmarkSource] {
+        let stale = window.try_reverse(1, step).await;
+        assert!(matches!(stale, Err(StoreError::StaleTerm { .. })), "{stale:?}");
+    }
+
+    // The window closes even without the old source.
+    let (without_source, _) = crate::support::node_with(
+        crate::support::CLUSTER,
+        crate::support::KEY,
+        "d1",
+        &window.split.target.dsn,
+    );
+    let reversed = window.split.plan.reversed();
+    let closed = without_source
+        .run_step(&reversed, Term(2), &Step::UnmarkSource)
+        .await;
+    assert_eq!(closed.unwrap(), Done::Ok);
+    assert!(store.finish_move(window.source.name(), HALF).await.unwrap());
+    send_at(&window.target, SWITCHED, pair).await.unwrap();
+    assert_eq!(
+        window.split.target.sql("SELECT COUNT(*) FROM tim_change").await,
+        "0"
+    );
+    for (step, expected) in [
+        (Step::DrainChanges, Done::WindowClosed),
+        (Step::Close { attempt: 3 }, Done::WindowClosed),
+        (Step::Move { attempt: 2 }, Done::Moved(false)),
+    ] {
+        assert_eq!(window.try_reverse(2, step).await.unwrap(), expected);
+    }
+    window.try_reverse(2, Step::MarkSource).await.unwrap_err();
+
+    let cleaned = window.split.step(store, Step::CleanSource).await;
+    assert_eq!(cleaned, Done::Cleaned { finished: true });
+    assert_eq!(upper_rows(&window.split.source).await, 0);
+    let moved = fences(store, "d0").await.remove(1);
+    assert_eq!(
+        (moved.state, moved.copying),
+        (FenceState::Moved(database_name("d1")), false)
+    );
+}
+
+async fn retained_rows_are_not_processed(engine: Engine) {
+    let window = Window::filled(engine).await;
+    let (source, target, deletion) = (&window.source, &window.target, window.deletion());
+    source
+        .begin_deletion(EPOCH, &deletion, false)
+        .await
+        .unwrap()
+        .unwrap();
+    let messages = async |database: &Database| {
+        let count = database.message_count(std::time::Duration::from_secs(60)).await;
+        count.unwrap().unwrap_or(0)
+    };
+    let before = (waiting_events(source).await, messages(source).await);
+    window.open().await;
+
+    let events = waiting_events(source).await + waiting_events(target).await;
+    assert_eq!((events, messages(source).await + messages(target).await), before);
+    assert_eq!(source.deletions().await.unwrap(), []);
+    assert_eq!(target.deletions().await.unwrap(), [deletion]);
+    let retained = upper_rows(&window.split.source).await;
+    assert!(source.sweep_expired(i64::MAX).await.unwrap() > 0);
+    assert_eq!(upper_rows(&window.split.source).await, retained);
+}
