@@ -29,7 +29,7 @@ use tim_core::placement;
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
-use crate::fence::{Access, FenceState};
+use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::read;
 use crate::schema::{ACCOUNT, ACCOUNT_DELETION, CONVERSATION};
@@ -238,30 +238,16 @@ impl Transaction {
     }
 
     async fn deletions(&self) -> Result<Vec<Deletion>, StoreError> {
-        // Rows of a range that is elsewhere, or on its way here, are told by the database that has it.
-        let fences = self.all_fences().await?;
-        let is_here = |slot: i32| {
-            let covers = |from: i32, to: i32| from <= slot && slot < to;
-            let fence = fences
-                .iter()
-                .find(|fence| covers(fence.from.0 as i32, fence.to.0 as i32));
-            fence.is_some_and(|fence| matches!(fence.state, FenceState::Open | FenceState::Closing(_)))
-        };
+        let mut values = Vec::new();
+        let served = self.and_served(&mut values).await?;
         let text = format!(
-            "SELECT slot, account, begun_ms, sealed FROM tim_account_deletion \
+            "SELECT slot, account, begun_ms, sealed FROM tim_account_deletion WHERE 1 = 1{served} \
              ORDER BY slot, account LIMIT {MAX_LISTED_DELETIONS}"
         );
         let rows = self
-            .rows(summary("SELECT", ACCOUNT_DELETION.name), &text, Vec::new())
+            .rows(summary("SELECT", ACCOUNT_DELETION.name), &text, values)
             .await?;
-        let mut listed = Vec::with_capacity(rows.len());
-        for row in &rows {
-            let slot = row.try_get_by_index::<i32>(0);
-            if is_here(slot.map_err(|error| self.database.error(error))?) {
-                listed.push(self.database.deletion(row, 1)?);
-            }
-        }
-        Ok(listed)
+        rows.iter().map(|row| self.database.deletion(row, 1)).collect()
     }
 
     /// What a SELECT of rows that are about to be written ends with.

@@ -8,7 +8,7 @@ use sea_orm::DbErr;
 
 use crate::dsn::Engine;
 use crate::error::{DriverError, StoreError};
-use crate::fence::Access;
+use crate::fence::{Access, STATE_CLOSING, STATE_OPEN};
 use crate::read::number;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -60,7 +60,8 @@ impl Database {
         }
         let text = format!(
             "SELECT COUNT(*), COALESCE(SUM(head), 0) \
-             FROM (SELECT head FROM tim_conversation LIMIT {})",
+             FROM (SELECT head FROM tim_conversation WHERE EXISTS (SELECT 1 FROM tim_fence \
+             WHERE from_slot <= slot AND slot < to_slot AND state IN ({STATE_OPEN}, {STATE_CLOSING})) LIMIT {})",
             COUNTED_CONVERSATIONS_MAX + 1
         );
         let row = self.figures(timeout, "tim_conversation", &text, 2).await?;

@@ -12,11 +12,11 @@ use sea_orm::{QueryResult, Value};
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::{Entry, EntryKind, Operation, Room, RoomMove, RoomOperation, Submission};
 use tim_core::id::{AccountId, ConversationId, RoomId, Slot};
-use tim_core::placement::{self, SLOT_COUNT};
+use tim_core::placement;
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
-use crate::fence::{Access, Fence, FenceState};
+use crate::fence::{Access, FenceState};
 use crate::keys::RowKey;
 use crate::read;
 use crate::schema::OUTBOX;
@@ -265,13 +265,15 @@ impl Database {
     pub async fn count_waiting_events(&self, to: Recipient, at_most: u32) -> Result<u64, StoreError> {
         self.transact(Access::Read, &move |transaction| {
             Box::pin(async move {
+                let mut values = vec![to.code().into()];
+                let served = transaction.and_served(&mut values).await?;
                 let text = format!(
-                    "SELECT COUNT(*) FROM (SELECT made_ns FROM tim_outbox WHERE target = ? AND sent = 0 \
+                    "SELECT COUNT(*) FROM (SELECT made_ns FROM tim_outbox WHERE target = ? AND sent = 0{served} \
                      ORDER BY made_ns, event LIMIT {}) AS waiting",
                     u64::from(at_most) + 1
                 );
                 let rows = transaction
-                    .rows(summary("SELECT", OUTBOX.name), &text, vec![to.code().into()])
+                    .rows(summary("SELECT", OUTBOX.name), &text, values)
                     .await?;
                 let count = rows.first().map(|row| row.try_get_by_index::<i64>(0));
                 let count = count
@@ -319,19 +321,6 @@ impl Database {
     }
 }
 
-/// The ranges that are in use here, neighbours together: what waits in others is told by the database that has them.
-fn ranges_here(fences: &[Fence]) -> Vec<(Slot, Slot)> {
-    let mut here: Vec<(Slot, Slot)> = Vec::new();
-    let is_open = |fence: &&Fence| matches!(fence.state, FenceState::Open | FenceState::Closing(_));
-    for fence in fences.iter().filter(is_open) {
-        match here.last_mut() {
-            Some((_, to)) if *to == fence.from => *to = fence.to,
-            _ => here.push((fence.from, fence.to)),
-        }
-    }
-    here
-}
-
 impl Transaction {
     /// The oldest rows that are for somebody, behind another one of them.
     async fn events_of(
@@ -340,10 +329,6 @@ impl Transaction {
         after: Option<(i64, [u8; 16])>,
         limit: u32,
     ) -> Result<Vec<Event>, StoreError> {
-        let ranges = ranges_here(&self.all_fences().await?);
-        if ranges.is_empty() {
-            return Ok(Vec::new());
-        }
         let mut values: Vec<Value> = vec![target.into()];
         let mut text =
             String::from("SELECT slot, event, made_ns, sealed FROM tim_outbox WHERE target = ? AND sent = 0");
@@ -352,13 +337,7 @@ impl Transaction {
             values.extend([at_ns.into(), at_ns.into(), id.to_vec().into()]);
         }
         // Before the limit is counted, else old rows of a range that moves would hide all others.
-        if ranges != [(Slot(0), Slot(SLOT_COUNT))] {
-            let condition = vec!["slot >= ? AND slot < ?"; ranges.len()].join(" OR ");
-            let _ = write!(text, " AND ({condition})");
-            for (from, to) in ranges {
-                values.extend([(from.0 as i32).into(), (to.0 as i32).into()]);
-            }
-        }
+        text.push_str(&self.and_served(&mut values).await?);
         let limit = limit.min(MAX_EVENTS_READ);
         let _ = write!(text, " ORDER BY made_ns, event LIMIT {limit}");
         let rows = self.rows(summary("SELECT", OUTBOX.name), &text, values).await?;
