@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
 use tim_core::placement::SLOT_COUNT;
-use tim_core::repartition::{OperationId, Plan, Step};
 use tim_store::{Fence, FenceState, Store, StoreError};
 
 /// Fences are read again at most this often.
@@ -60,6 +59,19 @@ fn assemble(fences: &[(DatabaseName, HomePlacement, Fence)]) -> Result<Partition
     }
     let version = ranges.iter().map(|range| range.epoch.0).max().unwrap_or(1);
     PartitionMap::new(ranges, version).map_err(|_| Slot(0))
+}
+
+/// Returns the database that gave up `slot` most recently, and its fence. Earlier moves leave `moved` fences too, which
+/// may point to a database that has left the cluster.
+fn newest_moved(
+    fences: &[(DatabaseName, HomePlacement, Fence)],
+    slot: Slot,
+) -> Option<(&DatabaseName, &Fence)> {
+    fences
+        .iter()
+        .filter(|(_, _, fence)| matches!(fence.state, FenceState::Moved(_)) && fence.covers(slot))
+        .map(|(database, _, fence)| (database, fence))
+        .max_by_key(|(_, fence)| fence.epoch)
 }
 
 /// Whether `candidate` knows something newer than `present`.
@@ -110,13 +122,13 @@ impl Seen {
         fallback: &PartitionMap,
         guess: bool,
     ) -> Option<(DatabaseName, HomePlacement, Fence)> {
-        let moved = self.fences.iter().find_map(|(_, _, fence)| match &fence.state {
-            FenceState::Moved(target) if fence.covers(hole) && self.is_silent(target) => {
+        let range = fallback.range_of(hole);
+        let moved = newest_moved(&self.fences, hole).and_then(|(_, fence)| match &fence.state {
+            FenceState::Moved(target) if fence.epoch >= range.epoch && self.is_silent(target) => {
                 Some((target.clone(), fence.epoch, fence.to))
             }
             _ => None,
         });
-        let range = fallback.range_of(hole);
         let (database, epoch, to) = match moved {
             Some(moved) => moved,
             None if self.is_silent(&range.database) => {
@@ -184,18 +196,30 @@ async fn read_fences(store: &Store, names: &[DatabaseName]) -> Seen {
 ///
 /// Several nodes may do this at once: a database gets fences only while it has none, and only as long as the fences of
 /// all databases together leave slots out, so a database that is added later stays empty until ranges are moved to it.
-pub async fn founding_map(
+pub(super) async fn founding_map(
     store: &Store,
     partitioning: &tim_config::Partitioning,
     names: &[DatabaseName],
 ) -> Result<PartitionMap, StoreError> {
-    let seen = read_fences(store, names).await;
+    let mut seen = read_fences(store, names).await;
+    // All nodes may have stopped between the two commits of a cutover.
+    if let Err(hole) = assemble(&seen.fences)
+        && let Some((source, _)) = newest_moved(&seen.fences, hole)
+    {
+        store.finish_move(source, hole).await?;
+        seen = read_fences(store, names).await;
+    }
     if let Ok(map) = assemble(&seen.fences) {
         return Ok(map);
     }
     // What is missing may be in a database that does not answer: to found it again elsewhere would split the cluster.
     if let Some(error) = seen.error {
         return Err(error);
+    }
+    // Nor is a cluster founded again because the database that holds the missing slots has left the configuration.
+    let mut founded = seen.fences.iter().any(|(_, _, fence)| fence.epoch > Epoch(1));
+    for name in &seen.answered {
+        founded |= store.database(name)?.has_joined_founded_cluster().await?;
     }
     let names: Vec<String> = names.iter().map(ToString::to_string).collect();
     let mut ranges = Vec::new();
@@ -210,7 +234,7 @@ pub async fn founding_map(
             database,
         });
     }
-    if let Ok(first) = PartitionMap::new(ranges, 1) {
+    if !founded && let Ok(first) = PartitionMap::new(ranges, 1) {
         for name in first.databases() {
             store.database(name)?.create_fences(&first).await?;
         }
@@ -313,42 +337,15 @@ impl Databases {
 
     /// Once the source says "moved", any node may open the target: its coordinator may be dead.
     async fn open_target_of(&self, fences: &[(DatabaseName, HomePlacement, Fence)], slot: Slot) {
-        let moved = fences.iter().find_map(|(source, _, fence)| match &fence.state {
-            FenceState::Moved(target) if fence.covers(slot) => Some((source, target, fence)),
-            _ => None,
-        });
-        if let Some((source, target, fence)) = moved
-            && let Err(error) = open_target(&self.store, source, target, fence).await
-        {
-            tracing::debug!(%error, "a moved range could not be opened yet");
+        let Some((source, _)) = newest_moved(fences, slot) else {
+            return;
+        };
+        match self.store.finish_move(source, slot).await {
+            Ok(true) => self.need_map.notify_one(),
+            Ok(false) => {}
+            Err(error) => tracing::debug!(%error, "a moved range could not be opened yet"),
         }
     }
-}
-
-/// Opens the target of a range whose source says "moved": any node may, since its coordinator may be dead.
-async fn open_target(
-    store: &Store,
-    source: &DatabaseName,
-    target: &DatabaseName,
-    fence: &Fence,
-) -> Result<(), StoreError> {
-    let Some(moving) = &fence.moving else {
-        return Ok(());
-    };
-    let plan = Plan {
-        operation: OperationId(moving.operation.clone()),
-        from: fence.from,
-        until: fence.to,
-        source: source.clone(),
-        source_epoch: fence.epoch,
-        target: target.clone(),
-        target_epoch: fence.epoch,
-        homes: store.database(target)?.home_placement(),
-    };
-    store
-        .run_step(&plan, fence.term, &Step::OpenTarget)
-        .await
-        .map(drop)
 }
 
 /// Reads the fences whenever one has refused, and tells the engine what is new, until the process ends.
@@ -461,6 +458,71 @@ mod tests {
             Err(Slot(1_000)),
             "d1 answers and does not have it"
         );
+    }
+
+    #[test]
+    fn only_the_newest_moved_fence_explains_a_gap() {
+        let [d0, d1, d2, removed] =
+            ["d0", "d1", "d2", "removed"].map(|name| DatabaseName::new(name).unwrap());
+        let before = assemble(&[of("d2", fence(0, SLOT_COUNT, 4, FenceState::Open))]).unwrap();
+        // The range went d0 -> removed -> d1 -> d2 and is being rolled back to d1.
+        let mut seen = Seen {
+            fences: vec![
+                of("d0", fence(0, SLOT_COUNT, 2, FenceState::Moved(removed))),
+                of("d1", fence(0, SLOT_COUNT, 4, FenceState::Moved(d2.clone()))),
+                of("d2", fence(0, SLOT_COUNT, 5, FenceState::Moved(d1.clone()))),
+            ],
+            answered: vec![d0, d1, d2.clone()],
+            error: None,
+        };
+        assert_eq!(seen.map(&before, false), Err(Slot(0)));
+        assert_eq!(newest_moved(&seen.fences, Slot(0)).unwrap().0, &d2);
+        // With only d0 responding, its old fence must not replace what the node knows.
+        seen.fences.truncate(1);
+        seen.answered.truncate(1);
+        assert_eq!(seen.map(&before, false), Ok(before));
+    }
+
+    #[tokio::test]
+    async fn starting_node_completes_a_decided_cutover() {
+        use tim_core::repartition::{Direction, Kind, OperationId, Plan, Step};
+        let directory = tempfile::tempdir().unwrap();
+        let store = Store::new(tim_store::StoreConfig {
+            cluster: "test".to_owned(),
+            keys: tim_store::StorageKeys::single([1; 32].into()).unwrap(),
+        });
+        let names = ["d0", "d1", "d2"].map(|name| DatabaseName::new(name).unwrap());
+        for name in &names {
+            let dsn = format!("sqlite:{}/{name}.db", directory.path().display());
+            let database = store.add(name.clone(), &dsn, tim_store::Limits::default());
+            database.unwrap().prepare().await.unwrap();
+        }
+        let partitioning = tim_config::Partitioning::default();
+        founding_map(&store, &partitioning, &names[..1]).await.unwrap();
+        let plan = Plan {
+            operation: OperationId("move".to_owned()),
+            from: Slot(0),
+            until: Slot(SLOT_COUNT),
+            source: names[0].clone(),
+            source_epoch: Epoch(1),
+            target: names[1].clone(),
+            target_epoch: Epoch(2),
+            homes: HomePlacement::PerDatabase,
+            kind: Kind::Move,
+            direction: Direction::OneWay,
+        };
+        let attempt = 1;
+        for step in [
+            Step::PrepareTarget,
+            Step::MarkSource,
+            Step::Close { attempt },
+            Step::Move { attempt },
+        ] {
+            store.run_step(&plan, Term(1), &step).await.unwrap();
+        }
+        let map = founding_map(&store, &partitioning, &names).await.unwrap();
+        assert_eq!(map.databases(), [&names[1]]);
+        assert_eq!(store.database(&names[2]).unwrap().fences().await.unwrap(), []);
     }
 
     #[test]
