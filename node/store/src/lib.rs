@@ -65,7 +65,7 @@ pub use foreign::{Foreign, ForeignError, ForeignValue, Reads, StatementError};
 pub use history::HistoryQuery;
 pub use keys::StorageKeys;
 pub use load::{EntriesAfter, Position, PositionQuery};
-pub use migration::Bootstrap;
+pub use migration::{Bootstrap, BootstrapReplica, BootstrapReplicas};
 pub use outbox::{Announce, Event, Happened, MAX_EVENTS_READ, Recipient, RoomNews};
 pub use repartition::step_result;
 pub use retention::{Keep, Retention, WalkCursor, Walked};

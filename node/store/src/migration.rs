@@ -13,6 +13,7 @@
 
 mod account_rule;
 mod bind;
+mod bootstrap;
 pub mod online;
 mod steps;
 #[cfg(test)]
@@ -28,7 +29,7 @@ use crate::fence::{Access, Fence};
 use crate::store::Database;
 use crate::transaction::{Backoff, Transaction, summary};
 
-pub use bind::Bootstrap;
+pub use bootstrap::{Bootstrap, BootstrapReplica, BootstrapReplicas};
 
 /// Number of the newest schema: that of the steps to it.
 pub const SCHEMA_VERSION: i64 = steps::STEPS.len() as i64;
@@ -186,7 +187,7 @@ impl Transaction {
         Ok(())
     }
 
-    async fn has_table(&self, table: &str) -> Result<bool, StoreError> {
+    pub(crate) async fn has_table(&self, table: &str) -> Result<bool, StoreError> {
         let text = match self.engine() {
             Engine::Sqlite => "SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?",
             Engine::Postgres => {

@@ -1,7 +1,10 @@
 //! Whose a database is, and getting it ready while others do the same.
 
 use tim_core::id::NodeName;
-use tim_store::{Announce, Bootstrap, Retry, StorageKeys, Store, StoreConfig, StoreError};
+use tim_store::{
+    Announce, Bootstrap, BootstrapReplica, BootstrapReplicas, Database, Retry, StorageKeys, Store,
+    StoreConfig, StoreError,
+};
 
 use crate::support::{
     CLUSTER, Engine, Fresh, KEY, Pair, append_one, database_name, node_with, on_every_engine, stored, whole,
@@ -17,6 +20,7 @@ on_every_engine!(
     accounts_with_ids_by_another_rule_are_refused,
     a_schema_that_needs_a_newer_node_is_refused,
     one_node_alone_may_found_the_control_group,
+    bootstrap_record_outlives_its_first_database,
 );
 
 async fn many_nodes_prepare_at_once(engine: Engine) {
@@ -161,4 +165,57 @@ async fn one_node_alone_may_found_the_control_group(engine: Engine) {
     assert!(holders.iter().all(|holder| *holder == holders[0]), "{holders:?}");
     assert!(claims.iter().any(|(_, claim)| *claim == holders[0]));
     assert_eq!(claims[0].0.bootstrap().await.unwrap().as_ref(), Some(&holders[0]));
+}
+
+fn replicas(databases: &[&Database]) -> BootstrapReplicas {
+    let replica = |database: &&Database| BootstrapReplica {
+        database: (*database).clone(),
+        required: true,
+    };
+    BootstrapReplicas {
+        replicas: databases.iter().map(replica).collect(),
+        founded: true,
+    }
+}
+
+async fn bootstrap_record_outlives_its_first_database(engine: Engine) {
+    let (one, other) = (Fresh::new(engine).await, Fresh::new(engine).await);
+    let (first, second) = (one.node().await, other.node().await);
+    let group = |raft_id| Bootstrap {
+        node: NodeName::new("chat-0").unwrap(),
+        raft_id,
+    };
+    let (both, only_second) = (replicas(&[&first, &second]), replicas(&[&second]));
+    first.claim_bootstrap(&group(1)).await.unwrap();
+    assert!(!first.has_joined_founded_cluster().await.unwrap());
+    assert_eq!(both.read().await.unwrap(), Some(group(1)));
+    assert_eq!(only_second.read().await.unwrap(), Some(group(1)));
+
+    // Release 0.1.0 replaces the group in the first database alone.
+    one.sql("UPDATE tim_bootstrap SET raft_id = 2 WHERE id = 1").await;
+    assert_eq!(both.read().await.unwrap(), Some(group(2)));
+
+    // The first database is removed, misses a recovery, and returns.
+    assert_eq!(
+        only_second.claim(Some(1), &group(9)).await.unwrap(),
+        Some(group(2))
+    );
+    assert_eq!(
+        only_second.claim(Some(2), &group(3)).await.unwrap(),
+        Some(group(3))
+    );
+    assert_eq!(both.read().await.unwrap(), Some(group(3)));
+    assert_eq!(first.bootstrap().await.unwrap(), Some(group(3)));
+
+    let claims: Vec<_> = (10..14).map(group).collect();
+    let claimed = futures::future::join_all(claims.iter().map(|claim| both.claim(Some(3), claim))).await;
+    let winner = both.read().await.unwrap();
+    assert!(claims.iter().any(|claim| Some(claim) == winner.as_ref()));
+    assert!(claimed.into_iter().all(|holder| holder.unwrap() == winner));
+
+    other.sql("DROP TABLE tim_bootstrap").await;
+    assert!(both.read().await.is_err());
+    let mut tolerant = both.clone();
+    tolerant.replicas[1].required = false;
+    assert_eq!(tolerant.read().await.unwrap(), winner);
 }

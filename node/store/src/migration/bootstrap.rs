@@ -1,0 +1,268 @@
+//! The bootstrap record, which names the cluster's control group. Every database holds a copy, so any can be removed.
+//!
+//! Row 1 of `tim_bootstrap` names the group. Row 2 keeps the record's generation in `raft_id`. The highest generation wins,
+//! and among equals the first database. Release 0.1.0 uses only row 1 of the first database, so its writes win too.
+
+use futures::future::join_all;
+use tim_core::id::NodeName;
+
+use crate::dsn::Engine;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+const TABLE: &str = "tim_bootstrap";
+const GROUP_ROW: i16 = 1;
+const GENERATION_ROW: i16 = 2;
+/// Rounds of reading and copying before concurrent writers count as contention.
+const MAX_ROUNDS: u32 = 4;
+
+/// Who may found the control group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Bootstrap {
+    /// The node that claimed it first.
+    pub node: NodeName,
+    /// The Raft id of its volume at that time.
+    pub raft_id: u64,
+}
+
+/// One database's copy of the record.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Record {
+    holder: Bootstrap,
+    /// 0 until the record is replicated. Rises with each recovery.
+    generation: u64,
+}
+
+/// One database that holds a copy of the bootstrap record.
+#[derive(Debug, Clone)]
+pub struct BootstrapReplica {
+    /// The database.
+    pub database: Database,
+    /// Whether it must respond. The others are read and written if they do.
+    pub required: bool,
+}
+
+/// The copies of the bootstrap record.
+#[derive(Debug, Clone)]
+pub struct BootstrapReplicas {
+    /// In the order of the configuration. All databases that hold a range must be required.
+    pub replicas: Vec<BootstrapReplica>,
+    /// Whether the fences cover all slots. Until then the record stays in one database.
+    pub founded: bool,
+}
+
+type Copies<'a> = Vec<(&'a BootstrapReplica, Option<Record>)>;
+
+impl BootstrapReplicas {
+    /// Returns the newest record, after copying it to the databases that lack it.
+    ///
+    /// # Errors
+    /// Any of a required database.
+    pub async fn read(&self) -> Result<Option<Bootstrap>, StoreError> {
+        Ok(newest(&self.replicate().await?).map(|record| record.holder))
+    }
+
+    /// Replaces the record by `claim` if it names the group `expected`, or is absent for `None`. Returns the record
+    /// afterwards, whoever wrote it.
+    ///
+    /// # Errors
+    /// Any of a required database. The claim may have succeeded; [`Self::read`] shows that.
+    pub async fn claim(
+        &self,
+        expected: Option<u64>,
+        claim: &Bootstrap,
+    ) -> Result<Option<Bootstrap>, StoreError> {
+        let copies = self.replicate().await?;
+        let current = newest(&copies);
+        if current.as_ref().map(|record| record.holder.raft_id) != expected {
+            return Ok(current.map(|record| record.holder));
+        }
+        let wanted = Record {
+            holder: claim.clone(),
+            generation: current.as_ref().map_or(0, |record| record.generation + 1),
+        };
+        if let Some((first, held)) = copies.iter().find(|(_, held)| *held == current) {
+            first.database.swap_bootstrap(held.as_ref(), &wanted).await?;
+        }
+        self.read().await
+    }
+
+    /// Returns the copies once all required ones agree.
+    async fn replicate(&self) -> Result<Copies<'_>, StoreError> {
+        let mut round = 0;
+        loop {
+            let copies = self.copies().await?;
+            let unreplicated = |record: &Record| record.generation == 0 && !self.founded;
+            let Some(mut wanted) = newest(&copies).filter(|record| !unreplicated(record)) else {
+                return Ok(copies);
+            };
+            wanted.generation = wanted.generation.max(1);
+            let outdated: Vec<_> = copies
+                .iter()
+                .filter(|(replica, held)| held.as_ref() != Some(&wanted) && (replica.required || round == 0))
+                .collect();
+            match outdated.first() {
+                None => return Ok(copies),
+                Some((replica, _)) if round == MAX_ROUNDS => {
+                    return Err(StoreError::Contention {
+                        database: replica.database.name().clone(),
+                        attempts: MAX_ROUNDS,
+                    });
+                }
+                Some(_) => round += 1,
+            }
+            for (replica, held) in outdated {
+                replica.tolerate(replica.database.swap_bootstrap(held.as_ref(), &wanted).await)?;
+            }
+        }
+    }
+
+    async fn copies(&self) -> Result<Copies<'_>, StoreError> {
+        let reads = self
+            .replicas
+            .iter()
+            .map(|replica| replica.database.bootstrap_record());
+        let mut copies = Vec::new();
+        for (replica, read) in self.replicas.iter().zip(join_all(reads).await) {
+            copies.extend(replica.tolerate(read)?.map(|held| (replica, held)));
+        }
+        Ok(copies)
+    }
+}
+
+impl BootstrapReplica {
+    /// Turns the error of a database that is not required into `None`.
+    fn tolerate<T>(&self, result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+        match result {
+            Err(error) if !self.required => {
+                tracing::debug!(%error, "skipping a copy of the bootstrap record");
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
+    }
+}
+
+fn newest(copies: &Copies<'_>) -> Option<Record> {
+    // Of equal items `max_by_key` returns the last, so the order is reversed.
+    let records = copies.iter().rev().filter_map(|(_, held)| held.as_ref());
+    records.max_by_key(|record| record.generation).cloned()
+}
+
+impl Database {
+    /// Claims the right to found the control group in this database alone; returns who has it.
+    ///
+    /// # Errors
+    /// Any of the database. After [`StoreError::CommitInDoubt`] asking again tells.
+    pub async fn claim_bootstrap(&self, claim: &Bootstrap) -> Result<Bootstrap, StoreError> {
+        let record = Record {
+            holder: claim.clone(),
+            generation: 0,
+        };
+        self.swap_bootstrap(None, &record).await?;
+        self.bootstrap().await?.ok_or_else(|| self.damaged(TABLE))
+    }
+
+    /// Returns this database's copy of the bootstrap record.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn bootstrap(&self) -> Result<Option<Bootstrap>, StoreError> {
+        Ok(self.bootstrap_record().await?.map(|record| record.holder))
+    }
+
+    /// Returns whether the database has been part of a cluster whose fences covered all slots.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn has_joined_founded_cluster(&self) -> Result<bool, StoreError> {
+        let record = self.bootstrap_record().await?;
+        Ok(record.is_some_and(|record| record.generation > 0))
+    }
+
+    async fn bootstrap_record(&self) -> Result<Option<Record>, StoreError> {
+        self.transact(Access::Read, &|transaction| {
+            Box::pin(async move {
+                let record = transaction.bootstrap_record().await?;
+                Ok((transaction, record))
+            })
+        })
+        .await
+    }
+
+    /// Writes `wanted` if the copy still is `expected`.
+    async fn swap_bootstrap(&self, expected: Option<&Record>, wanted: &Record) -> Result<(), StoreError> {
+        self.transact(Access::Write, &|transaction| {
+            Box::pin(async move {
+                let Bootstrap { node, raft_id } = &wanted.holder;
+                transaction
+                    .insert_bootstrap_row(GROUP_ROW, node, *raft_id)
+                    .await?;
+                // Locks the row before it is read.
+                let lock = "UPDATE tim_bootstrap SET raft_id = raft_id WHERE id = 1";
+                transaction
+                    .run(summary("UPDATE", TABLE), lock, Vec::new())
+                    .await?;
+                let inserted = Record {
+                    generation: 0,
+                    ..wanted.clone()
+                };
+                if transaction.bootstrap_record().await?.as_ref() == expected.or(Some(&inserted)) {
+                    transaction
+                        .update_bootstrap_row(GROUP_ROW, node, *raft_id)
+                        .await?;
+                    if wanted.generation > 0 {
+                        let (row, generation) = (GENERATION_ROW, wanted.generation);
+                        transaction.insert_bootstrap_row(row, node, generation).await?;
+                        transaction.update_bootstrap_row(row, node, generation).await?;
+                    }
+                }
+                Ok((transaction, ()))
+            })
+        })
+        .await
+    }
+}
+
+impl Transaction {
+    async fn bootstrap_record(&self) -> Result<Option<Record>, StoreError> {
+        let text = "SELECT node, raft_id FROM tim_bootstrap WHERE id IN (1, 2) ORDER BY id";
+        let rows = self.rows(summary("SELECT", TABLE), text, Vec::new()).await?;
+        let Some(group) = rows.first() else {
+            return Ok(None);
+        };
+        let read = || -> Option<Record> {
+            let holder = Bootstrap {
+                node: NodeName::new(group.try_get_by_index::<String>(0).ok()?).ok()?,
+                raft_id: group.try_get_by_index::<i64>(1).ok()?.cast_unsigned(),
+            };
+            let generation = rows.get(1).map_or(Ok(0), |row| row.try_get_by_index::<i64>(1));
+            let generation = u64::try_from(generation.ok()?).ok()?;
+            Some(Record { holder, generation })
+        };
+        read().map(Some).ok_or_else(|| self.database.damaged(TABLE))
+    }
+
+    /// Leaves an existing row unchanged.
+    async fn insert_bootstrap_row(&self, id: i16, node: &NodeName, value: u64) -> Result<(), StoreError> {
+        let text = match self.engine() {
+            // Unlike INSERT IGNORE, this locks an existing row exclusively, so that two writers cannot deadlock.
+            Engine::MySql => {
+                "INSERT INTO tim_bootstrap (id, node, raft_id) VALUES (?, ?, ?) ON DUPLICATE KEY UPDATE id = id"
+            }
+            Engine::Sqlite | Engine::Postgres => {
+                "INSERT INTO tim_bootstrap (id, node, raft_id) VALUES (?, ?, ?) ON CONFLICT DO NOTHING"
+            }
+        };
+        let values = vec![id.into(), node.as_str().into(), value.cast_signed().into()];
+        self.run(summary("INSERT", TABLE), text, values).await.map(drop)
+    }
+
+    async fn update_bootstrap_row(&self, id: i16, node: &NodeName, value: u64) -> Result<(), StoreError> {
+        let text = "UPDATE tim_bootstrap SET node = ?, raft_id = ? WHERE id = ?";
+        let values = vec![node.as_str().into(), value.cast_signed().into(), id.into()];
+        self.run(summary("UPDATE", TABLE), text, values).await.map(drop)
+    }
+}
