@@ -1,37 +1,29 @@
 //! What the control group asks of the databases: which group is the cluster's, and the map it begins with.
 
+use std::sync::Arc;
 use tim_cluster::control::{Founder, FounderError};
-use tim_config::NodeConfig;
 use tim_core::control::ControlState;
-use tim_core::id::{DatabaseName, NodeName, Term};
+use tim_core::id::{NodeName, Term};
 use tim_core::map::PartitionMap;
-use tim_node_runtime::databases::founding_map;
-use tim_store::{Bootstrap, Database, Store, StoreError};
+use tim_node_runtime::databases::Databases;
+use tim_store::{Bootstrap, StoreError};
 
-/// The first database, and the fences of all.
+/// Reads and writes the bootstrap record and the fences.
 #[derive(Debug)]
 pub(crate) struct DatabaseFounder {
-    pub(crate) store: Store,
+    pub(crate) databases: Arc<Databases>,
     pub(crate) node: NodeName,
-    pub(crate) config: NodeConfig,
 }
 
 fn failed(error: StoreError) -> FounderError {
     FounderError(error.to_string())
 }
 
-impl DatabaseFounder {
-    fn first(&self) -> Result<Database, FounderError> {
-        let name = self.config.storage.databases.first().cloned().unwrap_or_default();
-        let name = DatabaseName::new(name).map_err(|error| FounderError(error.to_string()))?;
-        self.store.database(&name).map_err(failed)
-    }
-}
-
 #[async_trait::async_trait]
 impl Founder for DatabaseFounder {
     async fn group(&self) -> Result<Option<u64>, FounderError> {
-        let held = self.first()?.bootstrap().await.map_err(failed)?;
+        let replicas = self.databases.bootstrap().map_err(failed)?;
+        let held = replicas.read().await.map_err(failed)?;
         Ok(held.map(|bootstrap| bootstrap.raft_id))
     }
 
@@ -40,38 +32,37 @@ impl Founder for DatabaseFounder {
             node: self.node.clone(),
             raft_id: group,
         };
-        let first = self.first()?;
-        let held = match expected {
-            None => Some(first.claim_bootstrap(&claim).await.map_err(failed)?),
-            Some(expected) => first.replace_bootstrap(expected, &claim).await.map_err(failed)?,
+        let replicas = match expected {
+            Some(_) => self.databases.bootstrap(),
+            None => self.databases.complete_bootstrap(),
         };
+        let held = replicas
+            .map_err(failed)?
+            .claim(expected, &claim)
+            .await
+            .map_err(failed)?;
         held.map(|bootstrap| bootstrap.raft_id)
             .ok_or_else(|| FounderError("the control group's bootstrap row is missing".to_owned()))
     }
 
     async fn map(&self) -> Result<PartitionMap, FounderError> {
-        let names: Vec<DatabaseName> = self
-            .config
-            .storage
-            .databases
-            .iter()
-            .filter_map(|name| DatabaseName::new(name).ok())
-            .collect();
-        founding_map(&self.store, &self.config.partitioning, &names)
-            .await
-            .map_err(failed)
+        self.databases.founding_map().await.map_err(failed)
     }
 
     async fn term(&self) -> Result<Term, FounderError> {
         let map = self.map().await?;
-        self.store.highest_term(&map).await.map_err(failed)
+        self.databases.store().highest_term(&map).await.map_err(failed)
     }
 
     async fn restore(&self, state: ControlState, term: Term) -> Result<ControlState, FounderError> {
         let map = self.map().await?;
-        self.store.raise_terms(&map, term).await.map_err(failed)?;
+        self.databases
+            .store()
+            .raise_terms(&map, term)
+            .await
+            .map_err(failed)?;
         // An old coordinator may have completed a cut-over until now.
         let map = self.map().await?;
-        self.store.reconcile(state, map).await.map_err(failed)
+        self.databases.store().reconcile(state, map).await.map_err(failed)
     }
 }

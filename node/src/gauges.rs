@@ -1,7 +1,8 @@
 //! Metrics that are read when somebody asks for them.
 
 use crate::node::Node;
-use crate::status::{phase_word, resident_bytes};
+use crate::repartition::Status;
+use crate::status::resident_bytes;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use tim_core::feature::FeatureLevel;
@@ -125,6 +126,7 @@ fn epochs(node: &Node) -> Readings {
 
 fn walks(node: &Node) -> Readings {
     let ended = node.walks.ended().into_iter();
+    let ended = ended.filter(|(name, _)| node.databases.is_open(name));
     let reading = ended.map(|(name, at)| {
         let database = attribute(&names::DATABASE_NAME, name.as_str().to_owned());
         (at, vec![database])
@@ -168,46 +170,20 @@ fn formats(node: &Arc<Node>) {
     );
 }
 
-fn running(node: &Node, read: impl Fn(&tim_core::repartition::Progress) -> u64) -> u64 {
-    let view = node.control.view();
-    let view = view.borrow();
-    view.state.running().map_or(0, |held| read(&held.progress))
-}
-
 fn repartition(node: &Arc<Node>) {
-    observe_u64(
-        &names::REPARTITION_ROWS_COPIED,
-        one(node, |node| {
-            let held = node.control.view().borrow().state.running().cloned();
-            held.map_or(0, |held| crate::status::repartition(node, &held).rows_copied)
-        }),
-    );
-    observe_u64(
-        &names::REPARTITION_VERIFY_MISMATCHES,
-        one(node, |node| {
-            running(node, |progress| u64::from(progress.mismatches))
-        }),
-    );
-    observe_u64(
-        &names::REPARTITION_PHASE_METRIC,
-        one(node, |node| {
-            running(node, |progress| phase_word(&progress.phase).1)
-        }),
-    );
-    observe_u64(
-        &names::REPARTITION_LAG,
-        one(node, |node| {
-            node.repartition
-                .any()
-                .map_or(0, |running| running.changes_pending)
-        }),
-    );
-    let pause = Arc::downgrade(node);
-    observe_f64(&names::REPARTITION_WRITE_PAUSE, move || {
-        let millis = Weak::upgrade(&pause)
-            .and_then(|node| node.repartition.any())
-            .map_or(0, |running| running.write_pause_ms);
-        let seconds = millis as f64 / 1_000.0;
-        vec![(seconds, Vec::new())]
+    let running = |metric, read: fn(Status) -> u64| {
+        let value = move |node: &Node| Status::running(&node.control, &node.repartition).map_or(0, read);
+        observe_u64(metric, one(node, value));
+    };
+    running(&names::REPARTITION_PHASE_METRIC, |status| status.phase_number);
+    running(&names::REPARTITION_ROWS_COPIED, |status| status.rows_copied);
+    running(&names::REPARTITION_ROWS_ESTIMATED, |status| status.rows_estimated);
+    running(&names::REPARTITION_ETA, |status| status.eta_seconds.unwrap_or(0));
+    running(&names::REPARTITION_LAG, |status| status.changes_pending);
+    running(&names::REPARTITION_VERIFY_MISMATCHES, |status| {
+        status.mismatches.into()
+    });
+    seconds(node, &names::REPARTITION_WRITE_PAUSE, |node| {
+        node.repartition.write_pause_ms() as f64 / 1_000.0
     });
 }

@@ -1,6 +1,6 @@
 //! Runs the online migrations of every database in the background, once the node serves.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::id::DatabaseName;
@@ -8,7 +8,7 @@ use tim_node_runtime::Runtime;
 use tim_store::Store;
 use tim_store::migration::online::{Event, Pace, STEPS};
 use tim_telemetry::{attribute, counter, gauge, names};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 
 /// Wait after a failure other than a timeout, such as an outage, a full disk or a missing privilege.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
@@ -20,12 +20,18 @@ pub(crate) async fn run(runtime: Arc<Runtime>) {
         .wait_for(|members| members.view().contains(&runtime.name))
         .await;
     let mut opened = runtime.databases.opened();
-    let (mut begun, mut tasks) = (BTreeSet::new(), JoinSet::new());
+    let (mut begun, mut tasks) = (BTreeMap::<DatabaseName, AbortHandle>::new(), JoinSet::new());
     loop {
-        for name in opened.borrow_and_update().iter() {
-            if begun.insert(name.clone()) {
-                tasks.spawn(migrate(runtime.databases.store().clone(), name.clone()));
-            }
+        let open = opened.borrow_and_update().clone();
+        for (_, task) in begun.extract_if(.., |name, _| !open.contains(name)) {
+            task.abort();
+        }
+        while tasks.try_join_next().is_some() {}
+        for name in open {
+            let store = runtime.databases.store().clone();
+            begun
+                .entry(name.clone())
+                .or_insert_with(|| tasks.spawn(migrate(store, name)));
         }
         if opened.changed().await.is_err() {
             return;

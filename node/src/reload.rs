@@ -1,4 +1,4 @@
-//! What of the configuration is taken up while the node runs: databases that are added to `storage.databases`.
+//! Applies changes to `storage.databases` while the node runs: opens added databases and closes removed ones.
 //!
 //! Everything else is read once, at the start. Files with secrets are followed by those who use them: keys and
 //! certificates by the trust, DSNs by each database's keeper.
@@ -8,7 +8,13 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::{Report, storage::DATABASE_IN_USE};
+use tim_config::NodeConfig;
+use tim_core::id::DatabaseName;
 use tim_node_runtime::board::{Effect, Place};
+
+/// Longest wait for the bootstrap record to be copied.
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Where the configuration comes from.
 #[derive(Debug, Clone)]
@@ -24,28 +30,90 @@ impl ConfigSource {
     }
 }
 
-/// Looks at the files as often as at those of the trust, until the process ends. A configuration that cannot be used is
-/// told, and changes nothing.
+/// Polls the files every `trust.reload_interval_millis` until the process ends. An invalid configuration is reported and
+/// the previous one stays in effect.
 pub(crate) async fn follow(node: Arc<Node>, source: ConfigSource) {
     let interval = Duration::from_millis(node.config.trust.reload_interval_millis);
+    let mut config = Box::new(node.config.clone());
     // Not what was read at the start: it may have changed since.
     let mut seen = Vec::new();
+    let mut invalid = None;
+    let mut replicated_to = Vec::new();
     loop {
         tokio::time::sleep(interval).await;
         let texts = source.texts();
-        if texts == seen {
-            continue;
+        if texts != seen {
+            seen = texts;
+            let loaded = tim_config::load(&source.files, &source.environment);
+            invalid = loaded.as_ref().err().map(|error| error.report().clone());
+            config = loaded.map_or(config, Box::new);
         }
-        seen = texts;
-        match tim_config::load(&source.files, &source.environment) {
-            Ok(config) => {
-                node.board.clear(&Place::Configuration);
-                node.databases.declare(&config.storage);
+        node.databases.configure(&config);
+        // A new database gets its copy at once, long before it can be the only one left.
+        let open = node.databases.migrated();
+        if open != replicated_to && node.databases.known_map().is_some() && replicate_bootstrap(&node).await {
+            replicated_to = open;
+        }
+        let in_use = close_removed(&node, &config).await;
+        node.databases.clear_stale_errors();
+        node.board
+            .observe(Place::Configuration, Effect::Told, invalid.clone().or(in_use));
+    }
+}
+
+/// Closes the databases that `config` no longer lists. Reports the first one that has to stay open.
+async fn close_removed(node: &Node, config: &NodeConfig) -> Option<Report> {
+    let mut removed = node.databases.declared();
+    removed.retain(|name| {
+        !config
+            .storage
+            .databases
+            .iter()
+            .any(|listed| listed == name.as_str())
+    });
+    let mut refusal = None;
+    for name in removed {
+        let in_use = match usage(node, &name) {
+            None if node.databases.known_map().is_some() && !replicate_bootstrap(node).await => Some(
+                "may hold the only copy of the bootstrap record until the other databases are reachable"
+                    .into(),
+            ),
+            usage => usage,
+        };
+        match in_use {
+            Some(reason) => {
+                let observed = format!("database {name} is not in storage.databases but {reason}");
+                refusal.get_or_insert(Report::new(&DATABASE_IN_USE, observed));
             }
-            Err(error) => {
-                let report = error.report().clone();
-                node.board.raise(Place::Configuration, Effect::Told, report);
-            }
+            None => node.databases.close(&name).await,
         }
     }
+    refusal
+}
+
+/// Describes why the cluster still needs a database.
+fn usage(node: &Node, name: &DatabaseName) -> Option<String> {
+    // The control group's state comes first: a repartition that has ended there has published its map.
+    let view = node.control.view().borrow().clone();
+    if let Some(plan) = view.state.running().map(|running| &running.progress.plan)
+        && (plan.source == *name || plan.target == *name)
+    {
+        return Some(format!("is used by repartition {}", plan.operation.0));
+    }
+    let own = node.databases.map();
+    // Version 0 is the guess from the configuration.
+    let mut maps = view
+        .state
+        .map
+        .iter()
+        .chain(Some(&*own).filter(|map| map.version() > 0));
+    let from = maps.find_map(|map| Some(map.ranges_of(name).next()?.from))?;
+    Some(format!("still holds the range from slot {from}"))
+}
+
+/// Copies the bootstrap record to the open databases, and returns whether that succeeded.
+async fn replicate_bootstrap(node: &Node) -> bool {
+    let read = async { node.databases.bootstrap()?.read().await };
+    let result = tokio::time::timeout(REPLICATION_TIMEOUT, Box::pin(read)).await;
+    matches!(result, Ok(Ok(Some(_))))
 }

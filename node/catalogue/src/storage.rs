@@ -242,6 +242,18 @@ pub static ROW_TOO_NEW: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// A database was removed from the configuration while the cluster needs it.
+pub static DATABASE_IN_USE: Cause = Cause {
+    code: "TIM-S121",
+    name: "database_in_use",
+    reason: "DatabaseInUse",
+    what: "A database that is still in use cannot be removed.",
+    why: "It holds a slot range, or is the source or target of an unfinished repartition.",
+    meaning: "Nodes keep using it and close it once it is unused. A standalone node that restarts without it cannot serve its slots.",
+    remedy: "move its ranges with tim move and let repartitions finish, or add the database back",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &UNKNOWN_SCHEME,
@@ -264,4 +276,5 @@ pub(crate) static ALL: &[&Cause] = &[
     &OTHER_ACCOUNT_IDS,
     &READ_ONLY,
     &ROW_TOO_NEW,
+    &DATABASE_IN_USE,
 ];

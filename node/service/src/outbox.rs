@@ -97,7 +97,7 @@ pub async fn run(runtime: Arc<Runtime>, consumers: Vec<Arc<dyn Consumer>>) {
 
 /// Whether this node serves the outbox of a database.
 pub(crate) fn is_our_turn(runtime: &Runtime, database: &DatabaseName) -> bool {
-    runtime.owns(&[b"webhook\0", database.as_bytes()].concat())
+    runtime.databases.is_open(database) && runtime.owns(&[b"webhook\0", database.as_bytes()].concat())
 }
 
 /// One consumer's queue in one database.
@@ -122,7 +122,7 @@ impl Outbox {
         }
     }
 
-    /// Returns when another node owns the outbox.
+    /// Returns when another node owns the outbox, or the database has been closed.
     async fn deliver(&self) {
         let mut schedule = Schedule::new(self.consumer.limits().batch_max.min(MAX_EVENTS_READ));
         let (mut waiting, mut counted, mut errors) = (Waiting::default(), Instant::now(), 0);

@@ -9,18 +9,17 @@ use tim_catalogue::{Report, node as causes};
 use tim_cluster::membership::MemberState;
 use tim_core::map::PartitionMap;
 use tim_node_runtime::board::{Effect, Place};
-use tim_node_runtime::{databases, engine};
+use tim_node_runtime::engine;
 
 /// A node that knows no map yet starts with those databases that are open after this time.
 const PARTIAL_AFTER: Duration = Duration::from_secs(4);
 
 /// Opens the databases, reads or founds the map, joins the others; returns when this node is in its own view.
 pub(super) async fn wait_until_ready(node: &Arc<Node>) {
-    node.databases.declare(&node.config.storage);
+    node.databases.configure(&node.config);
     node.control.run(Arc::new(DatabaseFounder {
-        store: node.databases.store().clone(),
+        databases: Arc::clone(&node.databases),
         node: node.name.clone(),
-        config: node.config.clone(),
     }));
     say(node, "waiting for databases");
     let map = tokio::select! {
@@ -50,14 +49,12 @@ fn say(node: &Node, what: &str) {
 /// The map as the fences say it: of all databases, or, after a while, of those that are open. A new cluster waits for
 /// all of them.
 async fn map_of_fences(node: &Node) -> Arc<PartitionMap> {
-    let declared = node.databases.declared();
-    let all = declared.len();
     let mut opened = node.databases.opened();
     let begun = tokio::time::Instant::now();
     loop {
-        let store = node.databases.store();
+        let all = node.databases.declared().len();
         if opened.borrow_and_update().len() >= all {
-            match databases::founding_map(store, &node.config.partitioning, &declared).await {
+            match node.databases.founding_map().await {
                 Ok(map) => return Arc::new(map),
                 Err(error) => node.board.raise(Place::Start, Effect::NotReady, error.report()),
             }

@@ -158,15 +158,25 @@ impl Store {
     /// # Errors
     /// [`StoreError::BadDsn`].
     pub fn add(&self, name: DatabaseName, dsn: &str, limits: Limits) -> Result<Database, StoreError> {
+        let database = self.detached(name, dsn, limits)?;
+        self.insert(database.clone());
+        Ok(database)
+    }
+
+    /// Creates a handle that [`Self::database`] does not return until it is passed to [`Self::insert`].
+    ///
+    /// # Errors
+    /// [`StoreError::BadDsn`].
+    pub fn detached(&self, name: DatabaseName, dsn: &str, limits: Limits) -> Result<Database, StoreError> {
         let dsn: Dsn = dsn.parse().map_err(|source| StoreError::BadDsn {
             database: name.clone(),
             source,
         })?;
-        let database = Database {
+        Ok(Database {
             inner: Arc::new(Inner {
                 connections: Connections::new(&dsn.target, limits),
                 limits,
-                name: name.clone(),
+                name,
                 dsn,
                 shared: self.shared.clone(),
                 layout: RwLock::default(),
@@ -175,11 +185,14 @@ impl Store {
                 #[cfg(feature = "explain")]
                 plans: crate::explain::Plans::default(),
             }),
-        };
+        })
+    }
+
+    /// Adds a database, or replaces the one of the same name.
+    pub fn insert(&self, database: Database) {
         if let Ok(mut databases) = self.databases.write() {
-            databases.insert(name, database.clone());
+            databases.insert(database.name().clone(), database);
         }
-        Ok(database)
     }
 
     /// Takes a database out again, so that nobody uses it; whoever has a handle goes on with it.

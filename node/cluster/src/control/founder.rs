@@ -5,12 +5,12 @@ use tim_core::control::ControlState;
 use tim_core::id::Term;
 use tim_core::map::PartitionMap;
 
-/// The first database does not answer, or says something that cannot be. Nothing was decided; it is asked again.
+/// A database does not answer, or says something that cannot be. Nothing was decided; it is asked again.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct FounderError(pub String);
 
-/// The unique row in the first database, and the fences. The node gives this; calls are repeated until they succeed.
+/// The bootstrap row, of which every database holds a copy, and the fences. The node gives this; calls are repeated until they succeed.
 #[async_trait]
 pub trait Founder: Send + Sync + 'static {
     /// The group that the row names; `None` while there is no row.

@@ -1,4 +1,4 @@
-//! Which databases the configuration names, and one keeper for each: also for those that are named while the node runs.
+//! The databases that this node uses: those in its configuration, and those that were removed from it but are not closed yet.
 
 use super::Databases;
 use super::keeper::{Keeper, keep};
@@ -10,25 +10,26 @@ use tim_config::Storage;
 use tim_core::id::DatabaseName;
 use tim_store::Limits;
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 
-/// The databases by what the configuration says of them, and how far they are.
+/// The declared databases and their state.
 #[derive(Debug, Default)]
 pub(super) struct Declared {
-    names: RwLock<Vec<DatabaseName>>,
+    /// Each database with the task that keeps it open, in the order in which they were declared.
+    tasks: RwLock<Vec<(DatabaseName, JoinHandle<()>)>>,
     opened: watch::Sender<BTreeSet<DatabaseName>>,
 }
 
 impl Databases {
-    /// Takes up every database that is named and was not before. One that is not named any more stays open: it may
-    /// hold data, and nobody writes to it who is not told to by the map.
+    /// Starts to open every database of `storage` that is new. The others stay open until [`Self::close`].
     pub fn declare(self: &Arc<Self>, storage: &Storage) {
-        let mut names = self.declared.names.write();
+        let mut tasks = self.declared.tasks.write();
         for name in &storage.databases {
             // Checked when the configuration was read.
             let Ok(name) = DatabaseName::new(name) else {
                 continue;
             };
-            if names.contains(&name) {
+            if tasks.iter().any(|(known, _)| *known == name) {
                 continue;
             }
             let keeper = Keeper {
@@ -42,26 +43,64 @@ impl Databases {
                 },
                 databases: Arc::clone(self),
             };
-            names.push(name);
-            tokio::spawn(keep(keeper));
+            tasks.push((name, tokio::spawn(keep(keeper))));
         }
-        self.board.set_parts(names.len());
+        self.board.set_parts(tasks.len());
     }
 
-    /// All databases that are or were named.
+    /// Stops using a database and closes its connections. Its content is left as it is.
+    pub async fn close(&self, name: &DatabaseName) {
+        let task = {
+            let mut tasks = self.declared.tasks.write();
+            let Some(index) = tasks.iter().position(|(known, _)| known == name) else {
+                return;
+            };
+            self.board.set_parts(tasks.len() - 1);
+            tasks.remove(index).1
+        };
+        task.abort();
+        // Until it has ended, the task could add the database again.
+        let _ = task.await;
+        self.declared
+            .opened
+            .send_if_modified(|opened| opened.remove(name));
+        let database = self.store.database(name);
+        self.store.remove(name);
+        self.troubles.retain(|database| database != name);
+        if let Ok(database) = database {
+            // Closing waits for running statements.
+            tokio::spawn(async move { database.close().await });
+        }
+        tracing::info!(database = %name, "database closed; its content is unchanged");
+    }
+
+    /// Clears the errors of databases that are neither declared nor in the map. No probe would clear them.
+    pub fn clear_stale_errors(&self) {
+        let (declared, map) = (self.declared(), self.map());
+        self.troubles
+            .retain(|name| declared.contains(name) || map.ranges_of(name).next().is_some());
+    }
+
+    /// Returns the databases that have been declared and not closed.
     pub fn declared(&self) -> Vec<DatabaseName> {
-        self.declared.names.read().clone()
+        let tasks = self.declared.tasks.read();
+        tasks.iter().map(|(name, _)| name.clone()).collect()
     }
 
-    /// Those that have been opened and migrated since the node started, and every change.
+    /// Watches the declared databases that have been opened and migrated.
     pub fn opened(&self) -> watch::Receiver<BTreeSet<DatabaseName>> {
         self.declared.opened.subscribe()
+    }
+
+    /// Returns whether a declared database has been opened and migrated.
+    pub fn is_open(&self, name: &DatabaseName) -> bool {
+        self.declared.opened.borrow().contains(name)
     }
 
     /// Those that work in the background may look into. One that was just named has no tables yet, or is somebody else's.
     pub fn migrated(&self) -> Vec<DatabaseName> {
         let mut names = self.store.databases();
-        names.retain(|name| self.declared.opened.borrow().contains(name));
+        names.retain(|name| self.is_open(name));
         names
     }
 

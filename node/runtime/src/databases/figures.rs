@@ -61,7 +61,7 @@ pub(super) async fn learn_schema(databases: &Databases, name: &DatabaseName) {
     }
 }
 
-/// Asks an open database again and again for as long as the node runs.
+/// Asks an open database again and again until it is closed.
 pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
     let known = &databases.figures;
     if let Ok(database) = databases.store.database(&name) {

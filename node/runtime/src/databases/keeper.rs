@@ -48,18 +48,24 @@ impl Keeper {
         Ok(text.trim().to_owned())
     }
 
-    /// Opens the database once. `used` is the DSN that the store has.
-    async fn open(&self, used: &mut Option<String>) -> Result<Database, Finding> {
+    /// Opens the database once. `used` is the DSN that the store has. A database that `was_refused` stays hidden from
+    /// requests until it has passed the checks.
+    async fn open(&self, used: &mut Option<String>, was_refused: bool) -> Result<Database, Finding> {
         let dsn = self.read_dsn().map_err(|report| (report, Evidence::Certain))?;
         let store = self.databases.store();
         let database = if used.as_ref() == Some(&dsn) {
             store.database(&self.name)
         } else {
-            store.add(self.name.clone(), &dsn, self.limits)
+            store.detached(self.name.clone(), &dsn, self.limits)
         };
         let database = database.map_err(|error| (error.report(), Evidence::Certain))?;
-        *used = Some(dsn);
+        if !was_refused {
+            store.insert(database.clone());
+            *used = Some(dsn.clone());
+        }
         let Err(error) = database.prepare().await else {
+            store.insert(database.clone());
+            *used = Some(dsn);
             return Ok(database);
         };
         self.remove_if_foreign(&error, used);
@@ -78,12 +84,13 @@ impl Keeper {
         }
     }
 
-    async fn open_until_ready(&self, used: &mut Option<String>) -> Database {
+    async fn open_until_ready(&self, used: &mut Option<String>, mut was_refused: bool) -> Database {
         loop {
-            match Box::pin(self.open(used)).await {
+            match Box::pin(self.open(used, was_refused)).await {
                 Ok(database) => return database,
                 Err((report, evidence)) => self.databases.told(&self.name, report, evidence),
             }
+            was_refused = used.is_none();
             tokio::time::sleep(self.retry_interval).await;
         }
     }
@@ -141,20 +148,24 @@ impl Keeper {
     }
 }
 
-/// Opens a database and keeps it open until the process ends.
+/// Opens a database and keeps it open until the task is aborted.
 pub(super) async fn keep(keeper: Keeper) {
     let mut used = None;
-    let mut database = keeper.open_until_ready(&mut used).await;
+    let mut database = keeper.open_until_ready(&mut used, false).await;
     // Before it counts as open: whoever hears that it is also hears which schema it has.
     figures::learn_schema(&keeper.databases, &keeper.name).await;
     keeper.databases.is_open_now(&keeper.name);
-    tokio::spawn(figures::follow(
-        Arc::clone(&keeper.databases),
-        keeper.name.clone(),
-    ));
-    loop {
-        keeper.monitor(&database, &mut used).await;
-        database = keeper.open_until_ready(&mut used).await;
-        tracing::info!(database = %keeper.name, "database reopened");
+    let figures = figures::follow(Arc::clone(&keeper.databases), keeper.name.clone());
+    let health = async {
+        loop {
+            keeper.monitor(&database, &mut used).await;
+            let was_refused = used.is_none();
+            database = keeper.open_until_ready(&mut used, was_refused).await;
+            tracing::info!(database = %keeper.name, "database reopened");
+        }
+    };
+    tokio::select! {
+        () = Box::pin(figures) => {}
+        () = Box::pin(health) => {}
     }
 }

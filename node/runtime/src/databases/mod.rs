@@ -14,6 +14,7 @@ mod cursors;
 mod declared;
 mod deletion;
 mod figures;
+mod founding;
 mod keeper;
 mod many;
 mod map;
@@ -28,7 +29,7 @@ mod troubles;
 mod undelivered;
 mod waiting;
 
-pub use map::{follow, founding_map};
+pub use map::follow;
 pub use roster::Acquaintance;
 pub use waiting::Waiting;
 
@@ -60,6 +61,7 @@ pub struct Databases {
     /// Rung when a fence knows of a change that this node does not.
     pub need_map: Arc<Notify>,
     declared: Declared,
+    initial_layout: parking_lot::RwLock<founding::InitialLayout>,
     board: Arc<Board>,
     troubles: Troubles,
     figures: KnownFigures,
@@ -98,6 +100,7 @@ impl Databases {
             map: ArcSwap::new(map),
             need_map: Arc::default(),
             declared: Declared::default(),
+            initial_layout: parking_lot::RwLock::default(),
             troubles: Troubles::new(Arc::clone(&board)),
             board,
             figures: KnownFigures::default(),

@@ -239,6 +239,15 @@ impl Troubles {
         }
     }
 
+    /// Clears the errors of the databases for which `keep` returns false.
+    pub(super) fn retain(&self, keep: impl Fn(&DatabaseName) -> bool) {
+        let mut troubles = self.troubles.lock();
+        for (database, _) in troubles.extract_if(|database, _| !keep(database)) {
+            self.board.clear(&Place::Database(database.as_str().to_owned()));
+        }
+        self.count.store(troubles.len(), Ordering::Relaxed);
+    }
+
     fn count_answer(&self, database: &DatabaseName, wrote: bool) {
         if let Some(counts) = self.answers.read().get(database) {
             counts[usize::from(wrote)].fetch_add(1, Ordering::Relaxed);

@@ -49,6 +49,7 @@ async fn a_database_that_is_added_is_taken_up_and_a_split_waits_for_it() {
         at: SECOND_FROM,
         target_database: "d1".to_owned(),
         write_pause_max_ms: 1_000,
+        ..Default::default()
     };
     let refused = control
         .start_repartition(request("early"))
@@ -118,6 +119,13 @@ async fn a_database_that_holds_nothing_yet_is_not_missed_in_lists() {
 async fn accounts_that_have_their_ids_by_another_rule_are_left_alone() {
     let mut cluster = Cluster::start(1, &["d0"]).await;
     cluster.register(0, "alice").await;
+    // With a stored map the node accepts clients although it refuses its database.
+    let has_map = |_, _: &str| {
+        cluster
+            .log(0)
+            .contains("partition map given to the control group")
+    };
+    cluster.until(0, "/status", "a stored map", has_map).await;
     cluster.kill(0);
     cluster.extra = "[accounts]\nids = \"names\"\n".to_owned();
     cluster.spawn(0);

@@ -1,0 +1,86 @@
+//! The state that a cluster starts from: the bootstrap record and the initial partition map.
+
+use super::Databases;
+use super::map::founding_map;
+use std::sync::Arc;
+use tim_config::{NodeConfig, Partitioning};
+use tim_core::id::DatabaseName;
+use tim_core::map::PartitionMap;
+use tim_store::{BootstrapReplica, BootstrapReplicas, StoreError};
+
+/// The configured databases and layout. They can change until the cluster has been founded.
+#[derive(Debug, Default)]
+pub(super) struct InitialLayout {
+    databases: Vec<DatabaseName>,
+    partitioning: Partitioning,
+}
+
+impl Databases {
+    /// Declares the databases of `config`, and takes its layout for a cluster that has not been founded.
+    pub fn configure(self: &Arc<Self>, config: &NodeConfig) {
+        let names = config.storage.databases.iter();
+        *self.initial_layout.write() = InitialLayout {
+            databases: names.filter_map(|name| DatabaseName::new(name).ok()).collect(),
+            partitioning: config.partitioning.clone(),
+        };
+        self.declare(&config.storage);
+    }
+
+    /// Returns the map that the fences record. In a new cluster it creates them first.
+    ///
+    /// # Errors
+    /// A database that may hold a range does not respond, or the fences leave slots out.
+    pub async fn founding_map(&self) -> Result<PartitionMap, StoreError> {
+        let (names, partitioning) = {
+            let layout = self.initial_layout.read();
+            (layout.databases.clone(), layout.partitioning.clone())
+        };
+        founding_map(&self.store, &partitioning, &names).await
+    }
+
+    /// Returns the map in use, unless all or part of it is still a guess from the configuration.
+    pub fn known_map(&self) -> Option<Arc<PartitionMap>> {
+        Some(self.map()).filter(|map| map.version() > 0 && map.ranges().iter().all(|range| range.epoch.0 > 0))
+    }
+
+    /// Returns the copies of the bootstrap record. The databases that hold a range are required; all are while the map is
+    /// unknown.
+    ///
+    /// # Errors
+    /// A required database is not open.
+    pub fn bootstrap(&self) -> Result<BootstrapReplicas, StoreError> {
+        self.bootstrap_replicas(false)
+    }
+
+    /// As [`Self::bootstrap`], with every database required. Only then is a record that is not found known to be absent.
+    ///
+    /// # Errors
+    /// A database is not open.
+    pub fn complete_bootstrap(&self) -> Result<BootstrapReplicas, StoreError> {
+        self.bootstrap_replicas(true)
+    }
+
+    fn bootstrap_replicas(&self, all_required: bool) -> Result<BootstrapReplicas, StoreError> {
+        let (map, declared) = (self.known_map(), self.declared());
+        let required = match map.as_ref().filter(|_| !all_required) {
+            Some(map) => map.databases(),
+            None => declared.iter().collect(),
+        };
+        if let Some(name) = required.iter().find(|name| !self.is_open(name)) {
+            let database = (*name).clone();
+            return Err(StoreError::UnknownDatabase { database });
+        }
+        let mut replicas = Vec::new();
+        for name in &declared {
+            let required = required.contains(&name);
+            if required || self.is_open(name) && self.trouble_at(name).is_none() {
+                let database = self.store.database(name)?;
+                replicas.push(BootstrapReplica { database, required });
+            }
+        }
+        Ok(BootstrapReplicas {
+            replicas,
+            founded: map.is_some(),
+        })
+    }
+}
