@@ -307,6 +307,7 @@ async fn an_account_goes_while_its_range_is_split() {
         at: placement::SLOT_COUNT / 2,
         target_database: "d1".to_owned(),
         write_pause_max_ms: 1_000,
+        ..Default::default()
     };
     assert_eq!(
         control

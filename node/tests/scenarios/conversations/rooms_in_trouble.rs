@@ -61,6 +61,7 @@ async fn rooms_move_with_a_split_while_people_talk() {
         at: 524_288,
         target_database: "d1".to_owned(),
         write_pause_max_ms: 1_000,
+        ..Default::default()
     };
     let mut number = 0;
     let mut started = false;

@@ -15,6 +15,15 @@ use tim_wire::structs::operation;
 use tim_wire::{Command, TimMessage};
 use tonic::transport::Channel;
 
+on_redis!(on_redis:
+    users_of_different_nodes_chat,
+);
+on_redis!(full_on_redis:
+    a_killed_node_loses_doubles_and_reorders_nothing,
+    a_drained_node_hands_over_and_may_serve_again,
+    messages_go_on_arriving_at_a_node_that_waits_for_load_balancers_to_leave_it,
+);
+
 const PAUSE: Duration = Duration::from_millis(3);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -271,6 +280,7 @@ async fn a_split_under_load_and_a_killed_coordinator_lose_nothing() {
         at: 524_288,
         target_database: "d1".to_owned(),
         write_pause_max_ms: 1_000,
+        ..Default::default()
     };
     let started = control
         .start_repartition(request.clone())
