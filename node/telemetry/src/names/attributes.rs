@@ -19,7 +19,7 @@ pub static NETWORK_PROTOCOL_NAME: Attribute = Attribute {
 /// `db.system.name`
 pub static DB_SYSTEM_NAME: Attribute = Attribute {
     name: "db.system.name",
-    description: "`sqlite`, `postgresql`, `mysql`, `mariadb`",
+    description: "`sqlite`, `postgresql`, `mysql`, `mariadb`, `redis`",
     stability: Stability::Stable,
 };
 
@@ -131,7 +131,7 @@ pub static DELIVER_OUTCOME: Attribute = Attribute {
 /// `tim.member.state`
 pub static MEMBER_STATE: Attribute = Attribute {
     name: "tim.member.state",
-    description: "`joining`, `serving`, `draining`, `suspect`",
+    description: "`joining`, `serving`, `draining`",
     stability: Stability::Development,
 };
 
@@ -236,7 +236,7 @@ pub static CLUSTER_NAME: Attribute = Attribute {
 /// `tim.reconcile.outcome`
 pub static RECONCILE_OUTCOME: Attribute = Attribute {
     name: "tim.reconcile.outcome",
-    description: "`settled`, `acted`, `failed`",
+    description: "`unchanged`, `changed`, `failed`",
     stability: Stability::Development,
 };
 

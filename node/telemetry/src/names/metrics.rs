@@ -323,6 +323,36 @@ pub static PRESENCE_LOOKUP_DURATION: Metric = Metric {
     stability: Stability::Development,
 };
 
+/// `tim.presence.redis.connected`
+pub static PRESENCE_REDIS_CONNECTED: Metric = Metric {
+    name: "tim.presence.redis.connected",
+    unit: "1",
+    kind: MetricKind::Gauge,
+    description: "1 while the node keeps presence in Redis, 0 while it falls back to the embedded store; absent without Redis",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
+/// `tim.presence.redis.duration`
+pub static PRESENCE_REDIS_DURATION: Metric = Metric {
+    name: "tim.presence.redis.duration",
+    unit: "s",
+    kind: MetricKind::Histogram,
+    description: "latency of a Redis transaction, which carries a batch of requests",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
+/// `tim.presence.redis.resets`
+pub static PRESENCE_REDIS_RESETS: Metric = Metric {
+    name: "tim.presence.redis.resets",
+    unit: "{reset}",
+    kind: MetricKind::Counter,
+    description: "times the node lost its Redis connection or found that Redis had lost data",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
 /// `tim.presence.repair.duration`
 pub static PRESENCE_REPAIR_DURATION: Metric = Metric {
     name: "tim.presence.repair.duration",
@@ -513,6 +543,36 @@ pub static REPARTITION_ROWS_COPIED: Metric = Metric {
     stability: Stability::Development,
 };
 
+/// `tim.repartition.rows_estimated`
+pub static REPARTITION_ROWS_ESTIMATED: Metric = Metric {
+    name: "tim.repartition.rows_estimated",
+    unit: "{row}",
+    kind: MetricKind::Gauge,
+    description: "estimated rows that the running repartition has to copy",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
+/// `tim.repartition.eta`
+pub static REPARTITION_ETA: Metric = Metric {
+    name: "tim.repartition.eta",
+    unit: "s",
+    kind: MetricKind::Gauge,
+    description: "estimated time until the copy is complete; 0 if unknown",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
+/// `tim.repartition.step_failures`
+pub static REPARTITION_STEP_FAILURES: Metric = Metric {
+    name: "tim.repartition.step_failures",
+    unit: "{step}",
+    kind: MetricKind::Counter,
+    description: "repartition steps that failed or timed out on this node",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
 /// `tim.repartition.lag`
 pub static REPARTITION_LAG: Metric = Metric {
     name: "tim.repartition.lag",
@@ -536,9 +596,9 @@ pub static REPARTITION_WRITE_PAUSE: Metric = Metric {
 /// `tim.repartition.verify_mismatches`
 pub static REPARTITION_VERIFY_MISMATCHES: Metric = Metric {
     name: "tim.repartition.verify_mismatches",
-    unit: "{row}",
+    unit: "{verification}",
     kind: MetricKind::Gauge,
-    description: "mismatched rows found during verification",
+    description: "failed verifications of the running repartition",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -548,7 +608,7 @@ pub static REPARTITION_PHASE_METRIC: Metric = Metric {
     name: "tim.repartition.phase",
     unit: "1",
     kind: MetricKind::Gauge,
-    description: "current repartition phase as a number; 0 when idle",
+    description: "repartition phase: 0 idle, 1 preparing, 2 copying, 3 catching up, 4 verifying, 5 cutting over, 6 cleaning, 8 cancelling, 11 ready to cut over, 12 switched, 13 rolling back, 15 paused",
     attributes: &[],
     stability: Stability::Development,
 };
@@ -657,6 +717,9 @@ pub static METRICS: &[&Metric] = &[
     &STREAM_FRAMES_DELIVERED,
     &PRESENCE_ENTRY_COUNT,
     &PRESENCE_LOOKUP_DURATION,
+    &PRESENCE_REDIS_CONNECTED,
+    &PRESENCE_REDIS_DURATION,
+    &PRESENCE_REDIS_RESETS,
     &PRESENCE_REPAIR_DURATION,
     &MEMBER_COUNT,
     &GOSSIP_REJECTED,
@@ -676,6 +739,9 @@ pub static METRICS: &[&Metric] = &[
     &STORAGE_ENTRY_SKIPPED,
     &DRAIN_SESSION_REMAINING,
     &REPARTITION_ROWS_COPIED,
+    &REPARTITION_ROWS_ESTIMATED,
+    &REPARTITION_ETA,
+    &REPARTITION_STEP_FAILURES,
     &REPARTITION_LAG,
     &REPARTITION_WRITE_PAUSE,
     &REPARTITION_VERIFY_MISMATCHES,
