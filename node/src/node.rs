@@ -31,7 +31,7 @@ pub(crate) struct Node {
     pub(crate) tls: ListenersTls,
     pub(crate) control: ControlGroup,
     pub(crate) drain: DrainControl,
-    pub(crate) repartition: crate::repartition::Figures,
+    pub(crate) repartition: crate::repartition::Recorder,
     /// When gossip under a foreign key last arrived; 0 if never.
     pub(crate) foreign_key_at_ms: AtomicU64,
 }

@@ -1,15 +1,15 @@
 //! What an operator or a supervisor calls on this node. That it is one was checked by its certificate.
 
+mod repartitions;
+
 use crate::drain::Asked;
 use crate::node::Node;
-use crate::repartition::{self, Request as SplitRequest};
 use crate::status::Status as NodeStatus;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_catalogue::{Report, node as node_causes, repartition as causes};
+use tim_catalogue::{Report, node as node_causes};
 use tim_cluster::control::{RecoverError, RemoveError};
-use tim_core::id::{AccountId, NodeName, Slot};
-use tim_core::repartition::{Config, Ending, OperationId, Phase, Progress};
+use tim_core::id::{AccountId, NodeName};
 use tim_node_runtime::clock;
 use tim_node_service::accounts::blocks;
 use tim_node_service::accounts::blocks::BlockError;
@@ -42,98 +42,7 @@ fn node_state(word: &str) -> api::NodeState {
     }
 }
 
-fn phase(phase: &Phase) -> api::RepartitionPhase {
-    match phase {
-        Phase::Preparing | Phase::Marking => api::RepartitionPhase::Preparing,
-        Phase::Copying => api::RepartitionPhase::Copying,
-        Phase::CatchingUp => api::RepartitionPhase::CatchingUp,
-        Phase::Verifying => api::RepartitionPhase::Verifying,
-        Phase::CuttingOver | Phase::Publishing => api::RepartitionPhase::CuttingOver,
-        Phase::Cleaning => api::RepartitionPhase::Cleaning,
-        Phase::Completed => api::RepartitionPhase::Succeeded,
-        Phase::Undoing(_) => api::RepartitionPhase::Cancelling,
-        Phase::Ended(Ending::Canceled) => api::RepartitionPhase::Cancelled,
-        Phase::Ended(Ending::Failed(_)) => api::RepartitionPhase::Failed,
-    }
-}
-
-/// How far a phase is, roughly, for those who show a bar.
-fn percent(phase: &Phase) -> u32 {
-    match phase {
-        Phase::Preparing => 0,
-        Phase::Marking => 5,
-        Phase::Copying => 30,
-        Phase::CatchingUp => 60,
-        Phase::Verifying => 75,
-        Phase::CuttingOver => 85,
-        Phase::Publishing => 90,
-        Phase::Cleaning => 95,
-        Phase::Completed => 100,
-        Phase::Undoing(_) | Phase::Ended(_) => 0,
-    }
-}
-
-/// Why a repartition has failed, goes back or waits; `told` is what its coordinator says.
-fn why_not_further(progress: &Progress, limits: &Config, told: Option<String>) -> Option<Report> {
-    let differs = progress.mismatches >= limits.max_mismatches;
-    match (&progress.phase, told) {
-        (Phase::Undoing(_) | Phase::Ended(_), Some(reason)) if differs => {
-            Some(Report::new(&causes::VERIFY_MISMATCH, reason))
-        }
-        (_, Some(reason)) => {
-            // A failure that has its own remedy starts with its code.
-            let coded = reason.split_once(' ');
-            let coded = coded.and_then(|(code, rest)| Some(Report::new(tim_catalogue::find(code)?, rest)));
-            Some(coded.unwrap_or_else(|| Report::new(&causes::STEP_REFUSED, reason)))
-        }
-        (Phase::CatchingUp, None) if progress.cutovers > 0 => {
-            let limit = limits.max_pause_ms;
-            let observed = format!("the last cutover would have paused writes for more than {limit} ms");
-            Some(Report::new(&causes::PAUSE_EXCEEDED, observed))
-        }
-        _ => None,
-    }
-}
-
 impl Control {
-    fn find(&self, operation: &str) -> Option<api::Repartition> {
-        let view = self.0.control.view();
-        let view = view.borrow();
-        let held = view.state.repartitions.get(&OperationId(operation.to_owned()))?;
-        Some(self.repartition(held))
-    }
-
-    fn repartition(&self, held: &tim_core::control::Repartition) -> api::Repartition {
-        let shown = crate::status::repartition(&self.0, held);
-        let progress = &held.progress;
-        let limits = repartition::limits(held);
-        let pause = u32::try_from(shown.write_pause_ms).unwrap_or(u32::MAX);
-        api::Repartition {
-            operation_id: shown.operation_id,
-            operation: api::RepartitionOperation::Split.into(),
-            phase: phase(&progress.phase).into(),
-            from: progress.plan.from.0,
-            at: progress.plan.from.0,
-            source_database: shown.source_database,
-            target_database: shown.target_database,
-            n_rows_total: shown.rows_estimated,
-            n_rows_copied: shown.rows_copied,
-            n_rows_verified: shown.rows_verified,
-            n_changes_pending: shown.changes_pending,
-            n_rows_mismatched: u64::from(progress.mismatches),
-            write_pause_ms: pause,
-            cause: why_not_further(progress, &limits, shown.waits_for).map(|report| cause(&report)),
-            started_unix_ms: held.options.started_ms,
-            finished_unix_ms: progress.statistics.finished_ms,
-            fencing_epoch: progress.plan.target_epoch.0,
-            n_cutovers: progress.cutovers,
-            write_pause_max_ms: u32::try_from(limits.max_pause_ms).unwrap_or(u32::MAX),
-            coordinator: shown.coordinator.unwrap_or_default(),
-            coordinator_term: held.term.0,
-            percent: percent(&progress.phase),
-        }
-    }
-
     fn drain_progress(&self) -> api::DrainProgress {
         let progress = self.0.drain.progress();
         api::DrainProgress {
@@ -201,7 +110,7 @@ impl Control {
             repartition: status
                 .repartition
                 .as_ref()
-                .and_then(|running| self.find(&running.operation_id)),
+                .and_then(|running| repartitions::find(&self.0, &running.operation_id)),
             resident_bytes: status.resident_bytes,
             config_hash: status.config_hash.clone(),
             protocol_version_min: status.feature_level.active,
@@ -308,31 +217,27 @@ impl NodeControl for Control {
         &self,
         request: Request<api::StartRepartitionRequest>,
     ) -> Result<Response<api::RepartitionReply>, Status> {
-        let request = request.into_inner();
-        let started = match api::RepartitionOperation::try_from(request.operation) {
-            Ok(api::RepartitionOperation::Split | api::RepartitionOperation::Unspecified) => {
-                let split = SplitRequest {
-                    operation: OperationId(request.operation_id.clone()),
-                    from: Slot(request.from),
-                    at: Slot(request.at),
-                    target: request.target_database.clone(),
-                    max_pause_ms: (request.write_pause_max_ms > 0)
-                        .then_some(u64::from(request.write_pause_max_ms)),
-                };
-                Box::pin(repartition::start(&self.0, &self.0.control, split)).await
-            }
-            Err(_) => Err(Report::new(
-                &causes::OPERATION_UNSUPPORTED,
-                format!(
-                    "operation {} is unknown to this node, which can only split",
-                    request.operation
-                ),
-            )),
-        };
-        Ok(Response::new(api::RepartitionReply {
-            repartition: self.find(&request.operation_id),
-            cause: started.err().as_ref().map(cause),
-        }))
+        Ok(Response::new(
+            repartitions::start(&self.0, request.into_inner()).await,
+        ))
+    }
+
+    async fn estimate_repartition(
+        &self,
+        request: Request<api::StartRepartitionRequest>,
+    ) -> Result<Response<api::RepartitionReply>, Status> {
+        Ok(Response::new(
+            repartitions::estimate(&self.0, request.into_inner()).await,
+        ))
+    }
+
+    async fn update_repartition(
+        &self,
+        request: Request<api::UpdateRepartitionRequest>,
+    ) -> Result<Response<api::RepartitionReply>, Status> {
+        Ok(Response::new(
+            repartitions::update(&self.0, request.into_inner()).await,
+        ))
     }
 
     async fn repartition_status(
@@ -340,7 +245,7 @@ impl NodeControl for Control {
         request: Request<api::RepartitionStatusRequest>,
     ) -> Result<Response<api::RepartitionReply>, Status> {
         Ok(Response::new(api::RepartitionReply {
-            repartition: self.find(&request.into_inner().operation_id),
+            repartition: repartitions::find(&self.0, &request.into_inner().operation_id),
             cause: None,
         }))
     }
@@ -350,29 +255,14 @@ impl NodeControl for Control {
         request: Request<api::CancelRepartitionRequest>,
     ) -> Result<Response<api::RepartitionReply>, Status> {
         let operation = request.into_inner().operation_id;
-        let cancelled = Box::pin(repartition::cancel(
-            &self.0.control,
-            OperationId(operation.clone()),
-        ))
-        .await;
-        Ok(Response::new(api::RepartitionReply {
-            repartition: self.find(&operation),
-            cause: cancelled.err().as_ref().map(cause),
-        }))
+        Ok(Response::new(repartitions::cancel(&self.0, &operation).await))
     }
 
     async fn list_repartitions(
         &self,
         _: Request<api::ListRepartitionsRequest>,
     ) -> Result<Response<api::ListRepartitionsReply>, Status> {
-        let view = self.0.control.view();
-        let view = view.borrow();
-        let repartitions = view
-            .state
-            .repartitions
-            .values()
-            .map(|held| self.repartition(held))
-            .collect();
+        let repartitions = repartitions::list(&self.0);
         Ok(Response::new(api::ListRepartitionsReply { repartitions }))
     }
 

@@ -1,12 +1,12 @@
 //! What the node is doing, as one structure: printed as JSON on `/status`, given to the operator as gRPC.
 
 use crate::node::Node;
+use crate::repartition;
 use serde::Serialize;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 use tim_cluster::membership::MemberState;
-use tim_core::repartition::{Ending, Phase};
-use tim_core::{control, drain};
+use tim_core::drain;
 use tim_node_runtime::board::{Board, Effect};
 
 /// Version of this structure: raised when a field changes its meaning or goes; fields are added without.
@@ -67,7 +67,7 @@ pub(crate) struct Status {
     /// How a drain stands, if there is one.
     pub(crate) drain: Option<Drain>,
     /// The repartition under way, if there is one.
-    pub(crate) repartition: Option<Repartition>,
+    pub(crate) repartition: Option<repartition::Status>,
 }
 
 /// A cause and what was observed.
@@ -197,51 +197,12 @@ pub(crate) struct Drain {
     pub(crate) deadline_unix_ms: i64,
 }
 
-/// A repartition.
-#[derive(Debug, Clone, Serialize, PartialEq)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct Repartition {
-    pub(crate) operation_id: String,
-    pub(crate) phase: &'static str,
-    pub(crate) from: u32,
-    pub(crate) until: u32,
-    pub(crate) source_database: String,
-    pub(crate) target_database: String,
-    pub(crate) rows_copied: u64,
-    /// 0 until the copy begins.
-    pub(crate) rows_estimated: u64,
-    pub(crate) rows_verified: u64,
-    pub(crate) changes_pending: u64,
-    pub(crate) mismatches: u32,
-    pub(crate) write_pause_ms: u64,
-    pub(crate) waits_for: Option<String>,
-    pub(crate) coordinator: Option<String>,
-    pub(crate) term: u64,
-    pub(crate) cancelling: bool,
-}
-
 /// A member's state in a word.
 pub(crate) fn state_word(state: MemberState) -> &'static str {
     match state {
         MemberState::Joining => "joining",
         MemberState::Serving => "serving",
         MemberState::Draining => "draining",
-    }
-}
-
-/// A phase in a word, and its number for the metric.
-pub(crate) fn phase_word(phase: &Phase) -> (&'static str, u64) {
-    match phase {
-        Phase::Preparing | Phase::Marking => ("preparing", 1),
-        Phase::Copying => ("copying", 2),
-        Phase::CatchingUp => ("catchingUp", 3),
-        Phase::Verifying => ("verifying", 4),
-        Phase::CuttingOver | Phase::Publishing => ("cuttingOver", 5),
-        Phase::Cleaning => ("cleaning", 6),
-        Phase::Completed => ("succeeded", 7),
-        Phase::Undoing(_) => ("cancelling", 8),
-        Phase::Ended(Ending::Canceled) => ("cancelled", 9),
-        Phase::Ended(Ending::Failed(_)) => ("failed", 10),
     }
 }
 
@@ -334,7 +295,7 @@ impl Status {
             databases: databases(node),
             certificates: certificates(node),
             drain: drain_status(node),
-            repartition: running(node),
+            repartition: repartition::Status::running(&node.control, &node.repartition),
         }
     }
 }
@@ -451,47 +412,4 @@ fn drain_status(node: &Node) -> Option<Drain> {
         done: progress.is_done(),
         deadline_unix_ms: progress.deadline_ms,
     })
-}
-
-fn running(node: &Node) -> Option<Repartition> {
-    let view = node.control.view();
-    let view = view.borrow();
-    view.state.running().map(|held| repartition(node, held))
-}
-
-/// A repartition with what this node knows of it.
-pub(crate) fn repartition(node: &Node, held: &control::Repartition) -> Repartition {
-    let status = node.control.status().borrow().clone();
-    let mut progress = held.progress.clone();
-    // The coordinator's measurements are newer than the replicated ones, but a former coordinator's are older.
-    let coordinates = status.is_leader && status.term == held.term;
-    let figures = node
-        .repartition
-        .of(&progress.plan.operation)
-        .filter(|_| coordinates);
-    if let Some(figures) = &figures {
-        figures.record(&mut progress);
-    }
-    let failed = match &progress.phase {
-        Phase::Undoing(Ending::Failed(reason)) | Phase::Ended(Ending::Failed(reason)) => Some(reason.clone()),
-        _ => None,
-    };
-    Repartition {
-        operation_id: progress.plan.operation.0.clone(),
-        phase: phase_word(&progress.phase).0,
-        from: progress.plan.from.0,
-        until: progress.plan.until.0,
-        source_database: progress.plan.source.as_str().to_owned(),
-        target_database: progress.plan.target.as_str().to_owned(),
-        rows_copied: progress.rows_copied,
-        rows_estimated: progress.statistics.rows_estimated,
-        rows_verified: progress.statistics.rows_verified,
-        changes_pending: figures.as_ref().map_or(0, |figures| figures.changes_pending),
-        mismatches: progress.mismatches,
-        write_pause_ms: progress.statistics.write_pause_ms,
-        waits_for: failed.or_else(|| figures.and_then(|figures| figures.waits_for)),
-        coordinator: status.leader.as_ref().map(|(_, name)| name.as_str().to_owned()),
-        term: held.term.0,
-        cancelling: held.cancel,
-    }
 }

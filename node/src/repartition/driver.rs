@@ -1,29 +1,33 @@
 //! While this node leads the control group: the coordinator of the repartition under way.
 
-use super::{Figures, Running, limits};
+use super::limits;
+use super::measurements::{Measurements, Recorder};
+use super::steps::Steps;
+use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-use tim_cluster::control::{ControlGroup, ControlStatus, ControlView, ProposeError};
+use std::time::Duration;
+use tim_cluster::control::{ControlGroup, ProposeError};
 use tim_core::control::{Command, Refused, Repartition};
 use tim_core::id::Term;
-use tim_core::repartition::{Coordinator, Done, Effect, Event, OperationId, Plan, Progress, Step, StepError};
+use tim_core::repartition::{Coordinator, Effect, Event, MapChange, OperationId, Progress};
 use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
-use tim_store::StoreError;
-use tim_store::repartition::{failure_reason, step_result};
-use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 /// Longest sleep of a coordinator; everything that happens wakes it.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
-/// Answers that may wait for the coordinator; it has one question at a time.
-const ANSWERS_MAX: usize = 16;
+/// Wait before a stopped coordinator restarts from the group's state.
+const BACKOFF: Duration = Duration::from_millis(100);
+/// How often changed measurements are replicated.
+const REPLICATION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What the driver works with.
 #[derive(Clone)]
 pub(crate) struct Driver {
     pub(crate) control: ControlGroup,
     pub(crate) databases: Arc<Databases>,
-    pub(crate) figures: Figures,
+    pub(crate) recorder: Recorder,
 }
 
 /// Drives whatever runs whenever this node leads, until the process ends.
@@ -31,11 +35,16 @@ pub(crate) async fn drive(driver: Driver) {
     let mut status = driver.control.status();
     let mut view = driver.control.view();
     loop {
-        let leads = status.borrow_and_update().is_leader;
-        let running = view.borrow_and_update().state.running().cloned();
-        if let (true, Some(running)) = (leads, running) {
-            let term = status.borrow().term;
-            Box::pin(driver.run(term, running, &mut status, &mut view)).await;
+        let group = Arc::clone(&status.borrow_and_update());
+        let seen = Arc::clone(&view.borrow_and_update());
+        if let Some(running) = seen.state.running().filter(|_| group.is_leader) {
+            let resumed = Measurements::resume(&seen.state, running, group.term);
+            driver.recorder.update(|measured| *measured = resumed);
+            tokio::select! {
+                () = Box::pin(driver.coordinate(group.term, running.clone())) => {}
+                () = Box::pin(driver.replicate_measurements()) => {}
+            }
+            sleep(BACKOFF).await;
             continue;
         }
         let changed = tokio::select! {
@@ -49,100 +58,116 @@ pub(crate) async fn drive(driver: Driver) {
 }
 
 impl Driver {
-    /// One repartition, until it is over or this node does not lead any more.
-    async fn run(
-        &self,
-        term: Term,
-        repartition: Repartition,
-        status: &mut watch::Receiver<Arc<ControlStatus>>,
-        view: &mut watch::Receiver<Arc<ControlView>>,
-    ) {
-        let plan = repartition.progress.plan.clone();
-        tracing::info!(tim.repartition.id = plan.operation.0, term = term.0, phase = ?repartition.progress.phase, "coordinating");
-        let (answers, mut answered) = mpsc::channel(ANSWERS_MAX);
-        let mut coordinator = Coordinator::new(limits(&repartition));
-        self.figures.update(&plan.operation, |running| {
-            *running = Running::resume(&repartition.progress);
-        });
-        let mut next = Some(Event::Lead {
+    /// Runs one repartition until it ends or this node loses the leadership. Returning aborts the running step.
+    async fn coordinate(&self, term: Term, mut known: Repartition) {
+        let operation = known.progress.plan.operation.clone();
+        tracing::info!(tim.repartition.id = operation.0, term = term.0, phase = ?known.progress.phase, "coordinating");
+        let (mut status, mut view) = (self.control.status(), self.control.view());
+        status.mark_changed();
+        view.mark_changed();
+        let config = limits(&known);
+        let max_pause = Duration::from_millis(config.max_pause_ms);
+        let steps = Arc::new(Steps::new(
+            Arc::clone(&self.databases),
+            self.recorder.clone(),
+            max_pause,
+        ));
+        let mut coordinator = Coordinator::new(config);
+        let mut tasks = JoinSet::new();
+        let mut events = VecDeque::from([Event::Lead {
             term,
-            progress: repartition.progress,
-        });
-        if repartition.cancel {
-            let _ = answers.try_send(Event::Cancel);
-        }
-        let mut cancelling = repartition.cancel;
+            progress: known.progress.clone(),
+            settings: known.settings,
+            unix_ms: clock::wall_ms(),
+        }]);
+        events.extend(known.cancel.then_some(Event::Cancel));
         loop {
-            let mut effects = Vec::new();
-            if let Some(event) = next.take() {
-                coordinator.handle(clock::now(), event, &mut effects);
-            }
-            let mut stopped = false;
-            for effect in effects {
-                stopped |= self.effect(&plan, effect, &answers);
-            }
-            if stopped {
-                return;
+            while let Some(event) = events.pop_front() {
+                for effect in self.handle(&mut coordinator, event).await {
+                    if effect == Effect::Stop {
+                        return;
+                    }
+                    let (driver, steps, operation) = (self.clone(), Arc::clone(&steps), operation.clone());
+                    tasks.spawn(
+                        async move { Box::pin(driver.perform(effect, &steps, operation, term)).await },
+                    );
+                }
             }
             let wait = coordinator.deadline().map_or(SLEEP_MAX, |deadline| {
                 Duration::from_millis(deadline.since_ms(clock::now())).min(SLEEP_MAX)
             });
-            next = tokio::select! {
-                event = answered.recv() => event,
-                () = tokio::time::sleep(wait) => Some(Event::Timer),
-                changed = status.changed() => (changed.is_err() || !leads(status, term)).then_some(Event::Deposed),
-                _ = view.changed() => {
-                    let wanted = wants_cancel(view, &plan.operation);
-                    let begins = wanted && !cancelling;
-                    cancelling |= wanted;
-                    begins.then_some(Event::Cancel)
+            tokio::select! {
+                // After a panic, which the hook has logged, the coordinator restarts from the group's state.
+                Some(done) = tasks.join_next() => events.push_back(done.unwrap_or(Event::Deposed)),
+                () = sleep(wait) => events.push_back(Event::Timer),
+                changed = status.changed() => {
+                    let group = status.borrow_and_update();
+                    if changed.is_err() || !group.is_leader || group.term != term {
+                        return;
+                    }
                 }
-            };
+                Ok(()) = view.changed() => {
+                    let Some(held) = view.borrow_and_update().state.repartitions.get(&operation).cloned() else {
+                        return;
+                    };
+                    if held.settings != known.settings {
+                        steps.reset_rate();
+                        events.push_back(Event::Settings(held.settings));
+                    }
+                    events.extend((held.cancel && !known.cancel).then_some(Event::Cancel));
+                    known = held;
+                }
+            }
         }
     }
 
-    /// Whether the coordinator has stopped.
-    fn effect(&self, plan: &Plan, effect: Effect, answers: &mpsc::Sender<Event>) -> bool {
-        let (driver, answers, plan) = (self.clone(), answers.clone(), plan.clone());
+    #[cfg_attr(
+        not(debug_assertions),
+        expect(clippy::unused_async, reason = "only the fail point waits")
+    )]
+    async fn handle(&self, coordinator: &mut Coordinator, event: Event) -> Vec<Effect> {
+        #[cfg(debug_assertions)]
+        if let Some(progress) = coordinator.progress() {
+            super::fail_point::hold(&progress.phase, &event).await;
+        }
+        let mut effects = Vec::new();
+        coordinator.handle(clock::now(), event, &mut effects);
+        if let Some(progress) = coordinator.progress() {
+            let rows = progress.statistics.rows_verified;
+            self.recorder.update(|measured| measured.rows_verified = rows);
+        }
+        effects
+    }
+
+    async fn perform(&self, effect: Effect, steps: &Steps, operation: OperationId, term: Term) -> Event {
         match effect {
-            Effect::Stop => return true,
-            Effect::Persist(progress) => {
-                tokio::spawn(async move {
-                    let event = driver.persist(progress).await;
-                    let _ = answers.send(event).await;
-                });
+            Effect::Persist(progress) => self.persist(term, progress).await,
+            Effect::Run { term, plan, step } => {
+                let result = steps.run(&plan, term, &step).await;
+                Event::StepDone { step, result }
             }
-            Effect::Run { term, step } => {
-                tokio::spawn(async move {
-                    let result = driver.step(&plan, term, &step).await;
-                    let _ = answers.send(Event::StepDone { step, result }).await;
-                });
-            }
-            Effect::Publish(plan) => {
-                tokio::spawn(async move {
-                    let event = driver.publish(&plan).await;
-                    let _ = answers.send(event).await;
-                });
-            }
+            Effect::Publish(change) => self.publish(operation, change).await,
+            Effect::Stop => Event::Deposed,
         }
-        false
     }
 
-    async fn persist(&self, mut progress: Progress) -> Event {
-        let Some(term) = self.term() else {
-            return Event::Deposed;
-        };
-        if let Some(running) = self.figures.of(&progress.plan.operation) {
-            running.record(&mut progress);
-        }
+    async fn persist(&self, term: Term, mut progress: Progress) -> Event {
+        self.recorder.get().record(&mut progress);
         if progress.phase.is_final() {
             progress.statistics.finished_ms = clock::wall_ms();
         }
+        let (operation, phase) = (progress.plan.operation.0.clone(), progress.phase.clone());
         match self.control.propose(Command::Report { term, progress }).await {
-            Ok(()) => Event::Persisted,
-            Err(ProposeError::Refused(
-                Refused::OldTerm(_) | Refused::Unknown(_) | Refused::OtherPlan | Refused::Over(_),
-            )) => Event::Deposed,
+            Ok(()) => {
+                tracing::info!(
+                    tim.repartition.id = operation,
+                    ?phase,
+                    "repartition phase recorded"
+                );
+                Event::Persisted
+            }
+            // The group knows better: another coordinator has written, or a rollback was requested in time.
+            Err(ProposeError::Refused(_)) => Event::Deposed,
             Err(error) => {
                 tracing::debug!(%error, "progress is not kept yet");
                 Event::PersistFailed
@@ -150,114 +175,31 @@ impl Driver {
         }
     }
 
-    fn term(&self) -> Option<Term> {
-        let status = self.control.status();
-        let status = status.borrow();
-        status.is_leader.then_some(status.term)
-    }
-
-    async fn copy_chunk(&self, plan: &Plan, term: Term) -> Result<Done, StoreError> {
-        let (store, operation) = (self.databases.store(), &plan.operation);
-        let done = Box::pin(store.run_step(plan, term, &Step::CopyChunk)).await?;
-        let Done::Copied { rows, finished } = done else {
-            return Ok(done);
+    async fn publish(&self, operation: OperationId, change: MapChange) -> Event {
+        let Err(error) = self.control.propose(Command::publish(operation, change)).await else {
+            return Event::Published;
         };
-        let counted = self.figures.of(operation).is_some_and(|running| running.counted);
-        // The checkpoints include the chunks of earlier coordinators and those whose commit was in doubt.
-        let total = match finished || !counted {
-            true => Some(store.copied_rows(plan).await?),
-            false => None,
-        };
-        let estimate = match counted {
-            true => None,
-            false => store
-                .estimate_rows(plan)
-                .await
-                .inspect_err(|error| tracing::warn!(%error, "cannot estimate the rows to copy"))
-                .ok(),
-        };
-        self.figures.update(operation, |running| {
-            running.counted = true;
-            running.rows_copied = total.unwrap_or(running.rows_copied + rows);
-            running.rows_estimated = estimate.unwrap_or(running.rows_estimated);
-        });
-        Ok(done)
-    }
-
-    async fn verify(&self, plan: &Plan, term: Term) -> Result<Done, StoreError> {
-        let found = self.databases.store().verify_move(plan, term).await?;
-        self.figures
-            .update(&plan.operation, |running| running.rows_verified = found.rows);
-        Ok(Done::Verified { equal: found.equal })
-    }
-
-    async fn step(&self, plan: &Plan, term: Term, step: &Step) -> Result<Done, StepError> {
-        let begun = Instant::now();
-        let result = match step {
-            Step::CopyChunk => Box::pin(self.copy_chunk(plan, term)).await,
-            Step::Verify => Box::pin(self.verify(plan, term)).await,
-            _ => Box::pin(self.databases.store().run_step(plan, term, step)).await,
-        };
-        if let Err(error) = &result {
-            tracing::warn!(
-                code = error.cause().code,
-                tim.repartition.id = plan.operation.0,
-                step = ?step,
-                "{error}"
-            );
+        tracing::debug!(%error, "the map is not published yet");
+        if let ProposeError::Refused(Refused::BadPlan(reason)) = &error {
+            let reason = format!("the partition map cannot be published: {reason}");
+            self.recorder.update(|measured| measured.fail(&reason));
         }
-        self.figures.update(&plan.operation, |running| {
-            running.waits_for = result.as_ref().err().map(failure_reason);
-            match (step, &result) {
-                (Step::DrainChanges, Ok(Done::Drained { left })) => running.changes_pending = *left,
-                (Step::Close { .. }, _) => running.closed = Some(begun),
-                (Step::Move { .. } | Step::Reopen { .. }, Ok(_)) => {
-                    if let Some(closed) = running.closed {
-                        running.write_pause_ms =
-                            u64::try_from(closed.elapsed().as_millis()).unwrap_or(u64::MAX);
-                    }
-                }
-                (Step::OpenTarget, Ok(_)) => {
-                    // Writes go on only here: the pause ends with the target's opening.
-                    if let Some(closed) = running.closed.take() {
-                        running.write_pause_ms =
-                            u64::try_from(closed.elapsed().as_millis()).unwrap_or(u64::MAX);
-                    }
-                }
-                _ => {}
-            }
-        });
-        if matches!(step, Step::OpenTarget | Step::Reopen { .. }) && result.is_ok() {
-            // Whoever was refused meanwhile waits for the new map.
-            self.databases.need_map.notify_one();
-        }
-        step_result(result)
+        Event::PersistFailed
     }
 
-    async fn publish(&self, plan: &Plan) -> Event {
-        match self
-            .control
-            .propose(Command::Publish(plan.operation.clone()))
-            .await
-        {
-            Ok(()) => Event::Published,
-            Err(error) => {
-                tracing::debug!(%error, "the map is not published yet");
-                Event::PersistFailed
+    /// Never returns.
+    async fn replicate_measurements(&self) {
+        loop {
+            sleep(REPLICATION_INTERVAL).await;
+            let measured = self.recorder.get();
+            let replicated = Measurements::replicated(&self.control.view().borrow().state);
+            if let Some(command) = measured
+                .command()
+                .filter(|_| replicated.as_ref() != Some(&measured))
+                && let Err(error) = self.control.propose(command).await
+            {
+                tracing::debug!(%error, "measurements are not replicated yet");
             }
         }
     }
-}
-
-fn leads(status: &watch::Receiver<Arc<ControlStatus>>, term: Term) -> bool {
-    let status = status.borrow();
-    status.is_leader && status.term == term
-}
-
-fn wants_cancel(view: &watch::Receiver<Arc<ControlView>>, operation: &OperationId) -> bool {
-    view.borrow()
-        .state
-        .repartitions
-        .get(operation)
-        .is_some_and(|repartition| repartition.cancel)
 }

@@ -24,9 +24,11 @@ pub(super) async fn check(
     let (versions, schema) = tokio::join!(versions, timeout(CHECK_TIMEOUT, Box::pin(store.check_move(plan))));
     versions.into_iter().collect::<Result<(), _>>()?;
     match schema {
-        Ok(Err(error @ (StoreError::UnknownSchema { .. } | StoreError::BackfillPending { .. }))) => {
-            Err(error.report())
-        }
+        Ok(Err(
+            error @ (StoreError::UnknownSchema { .. }
+            | StoreError::BackfillPending { .. }
+            | StoreError::TargetNotEmpty { .. }),
+        )) => Err(error.report()),
         // The coordinator waits out an outage, and repeats the check before it copies anything.
         _ => Ok(()),
     }

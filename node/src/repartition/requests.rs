@@ -1,34 +1,31 @@
-//! What an operator may ask: begin a repartition, cancel it. Any node takes the request and passes it to the leader.
+//! Requests to estimate, start, update and cancel a repartition. Any node takes them and passes them to the leader.
 
+use super::measurements::Measurements;
+use super::planning::Request;
 use super::preflight;
+use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as node_causes, repartition as causes};
-use tim_cluster::control::{ControlGroup, ProposeError};
-use tim_core::control::{Command, ControlState, Refused, Start, StartOptions};
-use tim_core::id::{DatabaseName, Epoch, Slot};
-use tim_core::repartition::{OperationId, Plan};
+use tim_cluster::control::{ControlGroup, ControlView, ProposeError};
+use tim_core::control::{Command, ControlState, Refused, Repartition, Start, StartOptions};
+use tim_core::id::{DatabaseName, Term};
+use tim_core::map::HomePlacement;
+use tim_core::repartition::{OperationId, Plan, Progress, Settings};
 use tim_node_runtime::{Runtime, clock};
 use tim_store::Database;
-use tokio::time::Instant;
-
-/// A split, as it is asked for.
-#[derive(Debug, Clone)]
-pub(crate) struct Request {
-    pub(crate) operation: OperationId,
-    /// First slot of the range that the caller expects to split.
-    pub(crate) from: Slot,
-    /// First slot that moves, to the end of its range.
-    pub(crate) at: Slot,
-    pub(crate) target: String,
-    /// Write pause limit of the cut-over; `None` for the default.
-    pub(crate) max_pause_ms: Option<u64>,
-}
+use tokio::time::{Instant, timeout};
 
 /// How long a request waits for what is just coming up: the map of a node that has started, a database that was added
 /// to the configuration. Shorter than callers wait for an answer.
 const START_WAIT: Duration = Duration::from_secs(4);
 /// How often it is looked whether it is there.
 const START_LOOK: Duration = Duration::from_millis(100);
+/// How long a follower waits to apply an accepted command, so that its response includes the change.
+const APPLY_WAIT: Duration = Duration::from_millis(500);
+/// Time limit for counting the rows of an estimate. Callers wait 5 s for the response.
+const ESTIMATE_TIMEOUT: Duration = Duration::from_secs(4);
+/// The copy rate that an estimate assumes until the cluster has measured one, in rows per second.
+const ASSUMED_RATE: u64 = 10_000;
 
 /// Why a request cannot begin.
 enum Refusal {
@@ -38,118 +35,230 @@ enum Refusal {
     NotYet(Report),
 }
 
+/// A repartition that has not been started.
+pub(crate) struct Estimate {
+    /// The repartition as it would start, with the estimated rows. For a database that does not exist yet, the plan's
+    /// target is a placeholder.
+    pub(crate) repartition: Repartition,
+    /// Duration of the copy.
+    pub(crate) seconds: u64,
+    /// Why it could not start now.
+    pub(crate) obstacle: Option<Report>,
+}
+
+fn view(control: &ControlGroup) -> Arc<ControlView> {
+    Arc::clone(&control.view().borrow())
+}
+
 /// Begins a repartition; asking again for the same one is fine.
 pub(crate) async fn start(runtime: &Runtime, control: &ControlGroup, request: Request) -> Result<(), Report> {
     let deadline = Instant::now() + START_WAIT;
-    let plan = loop {
-        let planned = {
-            let view = control.view();
-            let view = view.borrow();
-            if let Some(held) = view.state.repartitions.get(&request.operation) {
-                return check_repeated(&held.progress.plan, &request);
-            }
-            plan(runtime, &view.state, &request)
-        };
-        match planned {
-            Ok(plan) => break plan,
+    let start = loop {
+        let view = view(control);
+        if let Some(held) = view.state.repartitions.get(&request.id) {
+            return request.check_repeated(&held.progress.plan);
+        }
+        // The map and the target's contents are about to change, so other checks could refuse a valid request.
+        if let Some(running) = view.state.running() {
+            return Err(refusal(&Refused::Running(
+                running.progress.plan.operation.clone(),
+            )));
+        }
+        match plan(runtime, &view.state, &request) {
+            Ok(plan) => break start_of(plan, &request),
             Err(Refusal::Final(report)) => return Err(report),
             Err(Refusal::NotYet(report)) if Instant::now() >= deadline => return Err(report),
             Err(Refusal::NotYet(_)) => tokio::time::sleep(START_LOOK).await,
         }
     };
-    let mut peers: Vec<_> = runtime.members.borrow().nodes().keys().cloned().collect();
-    peers.retain(|peer| *peer != runtime.name);
-    preflight::check(runtime.databases.store(), runtime.peers.links(), &peers, &plan).await?;
-    let options = StartOptions {
-        max_pause_ms: request.max_pause_ms,
-        started_ms: clock::wall_ms(),
-    };
-    propose(control, Command::Start(Start { plan, options })).await
+    check_start(runtime, &view(control).state, &start).await?;
+    propose(control, Command::Start(start)).await?;
+    applied(control, &request.id, |_| true).await;
+    Ok(())
 }
 
-/// Refuses an operation id that is reused for a different split.
-fn check_repeated(plan: &Plan, request: &Request) -> Result<(), Report> {
-    if plan.from == request.at && plan.target.as_str() == request.target {
-        return Ok(());
+/// Validates a request and counts the rows that it would copy. An empty target is a database that does not exist yet.
+pub(crate) async fn estimate(
+    runtime: &Runtime,
+    control: &ControlGroup,
+    request: Request,
+) -> Result<Estimate, Report> {
+    let view = view(control);
+    let is_new_database = request.target() == Some("");
+    let planned = match (&view.state.map, is_new_database) {
+        (Some(map), true) => {
+            request.check_slots(map)?;
+            let placeholder = map.range_of(request.from).database.clone();
+            Ok(request.plan(map, placeholder, HomePlacement::PerDatabase))
+        }
+        _ => plan(runtime, &view.state, &request),
+    };
+    let plan = planned.map_err(|(Refusal::Final(report) | Refusal::NotYet(report))| report)?;
+    let start = start_of(plan, &request);
+    let checks = async {
+        match is_new_database {
+            true => check_level(runtime, &Command::Start(start.clone())),
+            false => check_start(runtime, &view.state, &start).await,
+        }
+    };
+    let rows = async {
+        match is_new_database || start.plan.moves_data() {
+            true => count_rows(runtime, &start.plan).await,
+            false => Ok(0),
+        }
+    };
+    let (checked, rows) = tokio::join!(Box::pin(checks), Box::pin(rows));
+    let mut progress = Progress::new(start.plan);
+    progress.statistics.rows_estimated = rows?;
+    let measured = unthrottled_rate(&view.state);
+    let rate = match start.settings.rows_per_second {
+        0 => measured.unwrap_or(ASSUMED_RATE),
+        limit => limit,
+    };
+    Ok(Estimate {
+        seconds: progress.statistics.rows_estimated.div_ceil(rate),
+        repartition: Repartition {
+            progress,
+            term: Term(0),
+            cancel: false,
+            started: 0,
+            options: StartOptions {
+                started_ms: 0,
+                ..start.options
+            },
+            settings: start.settings,
+        },
+        obstacle: checked.err(),
+    })
+}
+
+/// Returns the copy rate of the most recent repartition, unless it had a rate limit.
+fn unthrottled_rate(state: &ControlState) -> Option<u64> {
+    let measured = Measurements::replicated(state)?;
+    let held = state.repartitions.get(&OperationId(measured.operation))?;
+    (held.settings.rows_per_second == 0 && measured.rows_per_second > 0).then_some(measured.rows_per_second)
+}
+
+async fn count_rows(runtime: &Runtime, plan: &Plan) -> Result<u64, Report> {
+    let counting = runtime
+        .databases
+        .store()
+        .estimate_range(&plan.source, plan.from, plan.until);
+    let Ok(counted) = timeout(ESTIMATE_TIMEOUT, Box::pin(counting)).await else {
+        let observed = format!("counting the rows in database {} timed out", plan.source);
+        return Err(Report::new(&causes::STEP_TIMED_OUT, observed));
+    };
+    counted
+        .map(|estimate| estimate.rows)
+        .map_err(|error| error.report())
+}
+
+fn start_of(plan: Plan, request: &Request) -> Start {
+    Start {
+        plan,
+        options: StartOptions {
+            max_pause_ms: request.max_pause_ms,
+            started_ms: clock::wall_ms(),
+        },
+        settings: request.settings,
     }
-    let detail = format!(
-        "the operation id is already used by a split at slot {} to \"{}\"",
-        plan.from, plan.target
-    );
-    Err(Report::new(&causes::STEP_REFUSED, detail))
+}
+
+async fn check_start(runtime: &Runtime, state: &ControlState, start: &Start) -> Result<(), Report> {
+    state.check_start(start).map_err(|refused| refusal(&refused))?;
+    let mut peers: Vec<_> = runtime.members.borrow().nodes().keys().cloned().collect();
+    peers.retain(|peer| *peer != runtime.name);
+    preflight::check(
+        runtime.databases.store(),
+        runtime.peers.links(),
+        &peers,
+        &start.plan,
+    )
+    .await?;
+    check_level(runtime, &Command::Start(start.clone()))
+}
+
+/// Refuses a command that some node may not understand.
+fn check_level(runtime: &Runtime, command: &Command) -> Result<(), Report> {
+    let active = runtime.databases.store().features().level();
+    match command.required_feature() {
+        Some(feature) if !active.enables(feature) => {
+            let observed = format!(
+                "the request needs feature level {}; the cluster is at {active}",
+                feature.level()
+            );
+            Err(Report::new(&causes::FEATURE_LEVEL_TOO_LOW, observed))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The target, open at this node. One that is not named at all shall not be waited for without end: its name may be
 /// misspelt, or its configuration on the way.
-fn target(runtime: &Runtime, name: &str) -> Result<Database, Refusal> {
-    let invalid = |detail: String| Report::new(&causes::TARGET_INVALID, detail);
-    let target = DatabaseName::new(name)
-        .map_err(|error| Refusal::Final(invalid(format!("target database: {error}"))))?;
+fn open(runtime: &Runtime, target: &DatabaseName) -> Result<Database, Refusal> {
     let declared = runtime.databases.declared();
-    if !declared.contains(&target) {
+    if !declared.contains(target) {
         let names: Vec<String> = declared.iter().map(ToString::to_string).collect();
         let detail = format!("target database \"{target}\" is not one of {}", names.join(", "));
-        return Err(Refusal::NotYet(invalid(detail)));
+        return Err(Refusal::NotYet(Report::new(&causes::TARGET_INVALID, detail)));
     }
-    let closed = |detail: &str| {
-        let trouble = runtime.databases.trouble_at(&target);
-        let observed = trouble.map_or_else(|| detail.to_owned(), |trouble| trouble.observed().to_owned());
+    let closed = || {
+        let trouble = runtime.databases.trouble_at(target);
+        let observed = trouble.map_or_else(
+            || format!("database {target} is being opened"),
+            |trouble| trouble.observed().to_owned(),
+        );
         Refusal::NotYet(Report::new(&causes::TARGET_UNREACHABLE, observed))
     };
-    if !runtime.databases.opened().borrow().contains(&target) {
-        return Err(closed("it is being opened"));
+    if !runtime.databases.opened().borrow().contains(target) {
+        return Err(closed());
     }
-    let database = runtime.databases.store().database(&target);
-    database.map_err(|_| closed("it is being opened"))
+    runtime.databases.store().database(target).map_err(|_| closed())
 }
 
 fn plan(runtime: &Runtime, state: &ControlState, request: &Request) -> Result<Plan, Refusal> {
-    let map = state.map.as_ref().ok_or_else(|| {
-        Refusal::NotYet(Report::new(
-            &node_causes::NO_LEADER,
-            "the control group has no partition map yet",
-        ))
-    })?;
-    let slot_invalid = |detail: String| Refusal::Final(Report::new(&causes::SLOT_INVALID, detail));
-    if request.at.0 >= tim_core::placement::SLOT_COUNT {
-        let last = tim_core::placement::SLOT_COUNT - 1;
-        return Err(slot_invalid(format!(
-            "slot {} is out of range; the last slot is {last}",
-            request.at
-        )));
+    let map = state.map.as_ref();
+    let map = map.ok_or_else(|| Refusal::NotYet(refusal(&Refused::NoMap)))?;
+    request.check_slots(map).map_err(Refusal::Final)?;
+    let target = request.target_in(map).map_err(Refusal::Final)?;
+    let homes = open(runtime, &target)?.home_placement();
+    Ok(request.plan(map, target, homes))
+}
+
+/// Replaces the settings of a repartition. The cutover policy and an earlier rollback request are kept.
+pub(crate) async fn update(
+    runtime: &Runtime,
+    control: &ControlGroup,
+    operation: OperationId,
+    wanted: Settings,
+) -> Result<(), Report> {
+    applied(control, &operation, |_| true).await;
+    let held = view(control)
+        .state
+        .repartitions
+        .get(&operation)
+        .map(|held| held.settings);
+    let held = held.ok_or_else(|| refusal(&Refused::Unknown(operation.clone())))?;
+    let settings = Settings {
+        manual_cutover: held.manual_cutover,
+        rollback: wanted.rollback || held.rollback,
+        ..wanted
+    };
+    let command = Command::Update {
+        operation: operation.clone(),
+        settings,
+    };
+    // Above this level even unchanged settings are proposed, because this node may not have applied the last update yet.
+    if let Err(report) = check_level(runtime, &command) {
+        return if settings == Settings::default() && settings == held {
+            Ok(())
+        } else {
+            Err(report)
+        };
     }
-    let range = map.range_of(request.at);
-    if range.from == request.at {
-        return Err(slot_invalid(format!(
-            "a range already starts at slot {}",
-            request.at
-        )));
-    }
-    if range.from != request.from {
-        return Err(slot_invalid(format!(
-            "slot {} is in the range that starts at {}, not {}",
-            request.at, range.from, request.from
-        )));
-    }
-    if range.database.as_str() == request.target {
-        let detail = format!(
-            "slot {} is already in database \"{}\"",
-            request.at, request.target
-        );
-        return Err(Refusal::Final(Report::new(&causes::TARGET_INVALID, detail)));
-    }
-    let database = target(runtime, &request.target)?;
-    let newest = map.ranges().iter().map(|range| range.epoch.0).max().unwrap_or(0);
-    Ok(Plan {
-        operation: request.operation.clone(),
-        from: request.at,
-        until: map.end_of(request.at),
-        source: range.database.clone(),
-        source_epoch: range.epoch,
-        target: database.name().clone(),
-        target_epoch: Epoch(newest + 1),
-        homes: database.home_placement(),
-    })
+    propose(control, command).await?;
+    applied(control, &operation, |held| held.settings == settings).await;
+    Ok(())
 }
 
 /// Cancels a repartition that has not begun its cut-over.
@@ -157,20 +266,29 @@ pub(crate) async fn cancel(control: &ControlGroup, operation: OperationId) -> Re
     propose(control, Command::Cancel(operation)).await
 }
 
+/// Waits briefly until this node's copy of a repartition satisfies `wanted`.
+async fn applied(control: &ControlGroup, operation: &OperationId, wanted: impl Fn(&Repartition) -> bool) {
+    let mut view = control.view();
+    let reached = view.wait_for(|view| view.state.repartitions.get(operation).is_some_and(&wanted));
+    let _ = timeout(APPLY_WAIT, reached).await;
+}
+
 async fn propose(control: &ControlGroup, command: Command) -> Result<(), Report> {
-    match control.propose(command).await {
-        Ok(()) => Ok(()),
-        Err(error @ ProposeError::NoLeader { .. }) => {
-            Err(Report::new(&node_causes::NO_LEADER, error.to_string()))
-        }
-        Err(ProposeError::Refused(refused)) => {
-            let cause = match &refused {
-                Refused::Running(_) => &causes::ONE_AT_A_TIME,
-                Refused::TooLate | Refused::OldTerm(_) => &causes::STEP_REFUSED,
-                Refused::NoMap => &node_causes::NO_LEADER,
-                _ => &causes::SLOT_INVALID,
-            };
-            Err(Report::new(cause, refused.to_string()))
-        }
-    }
+    control.propose(command).await.map_err(|error| match &error {
+        ProposeError::NoLeader { .. } => Report::new(&node_causes::NO_LEADER, error.to_string()),
+        ProposeError::Refused(refused) => refusal(refused),
+    })
+}
+
+fn refusal(refused: &Refused) -> Report {
+    let cause = match refused {
+        Refused::Running(_) => &causes::ONE_AT_A_TIME,
+        Refused::NoMap => &node_causes::NO_LEADER,
+        Refused::BadPlan(_) | Refused::WindowTooLong => &causes::REQUEST_INVALID,
+        Refused::Unknown(_) | Refused::Over(_) => &causes::NOT_RUNNING,
+        Refused::NotReversible => &causes::NOT_REVERSIBLE,
+        Refused::NotSwitched | Refused::WindowClosed => &causes::WINDOW_CLOSED,
+        _ => &causes::STEP_REFUSED,
+    };
+    Report::new(cause, refused.to_string())
 }

@@ -28,7 +28,7 @@ use tim_node_runtime::listener::ListenersTls;
 use tim_node_runtime::peers::Peers;
 use tim_node_runtime::session::{LocalAccounts, SessionTable};
 use tim_node_runtime::supervisor::Supervisor;
-use tim_node_runtime::{Addresses, Handles, Runtime, engine, streams};
+use tim_node_runtime::{Addresses, Handles, Runtime, engine, redis_presence, streams};
 use tim_node_service::accounts::Accounts;
 use tim_node_service::webhooks::Webhooks;
 use tim_node_service::{Service, comings, webhooks};
@@ -84,6 +84,7 @@ pub(super) async fn build(
     let (trust, ring, keys) = begin_trust(&config, &name, &board, (tls, supervisor)).await;
     let advertise = advertised(&config, sockets.peer_address).await;
     let password_tags = keys.password_tags().clone();
+    let presence_keys = redis_presence::Keys::new(&config.node.cluster_id, keys.presence())?;
     let databases = databases(&config, keys, &board)?;
     let addresses = sockets.addresses(advertise);
     let gossip = gossip(&config, &name, advertise, sockets.gossip, ring, databases.store());
@@ -112,9 +113,7 @@ pub(super) async fn build(
         streams,
         members,
     }));
-    let accounts = Accounts::new(&runtime, password_tags)?;
-    accounts.users.check().await?;
-    let service = Arc::new(Service::new(Arc::clone(&runtime), accounts));
+    let service = service(&runtime, Accounts::new(&runtime, password_tags)?).await?;
     let webhooks = Arc::new(Webhooks::new(&runtime.config.webhooks));
     let (comings, coming_inputs) = comings::channel(&service, &webhooks);
     let (drain, drain_inputs) = drain::channel();
@@ -122,7 +121,7 @@ pub(super) async fn build(
         edge: Arc::new(Edge::new(Arc::clone(&service), Arc::clone(&comings))),
         config_hash: config_hash(&runtime.config),
         started: Instant::now(),
-        repartition: repartition::Figures::default(),
+        repartition: repartition::Recorder::default(),
         walks: Arc::default(),
         foreign_key_at_ms: AtomicU64::new(0),
         tls: tls.clone(),
@@ -145,9 +144,16 @@ pub(super) async fn build(
         links,
         events,
         peer: sockets.peer,
+        presence_keys: Arc::new(presence_keys),
     };
     run_tasks(&node, running, supervisor);
     Ok(node)
+}
+
+/// Fails if the statements for an external user database are invalid.
+async fn service(runtime: &Arc<Runtime>, accounts: Accounts) -> anyhow::Result<Arc<Service>> {
+    accounts.users.check().await?;
+    Ok(Arc::new(Service::new(Arc::clone(runtime), accounts)))
 }
 
 /// Notes what this life of the node is told from earlier ones by; gives the members back.

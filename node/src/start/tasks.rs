@@ -12,6 +12,7 @@ use tim_catalogue::command_line::UNEXPECTED;
 use tim_cluster::links::{Handshaker, Links, PeerServer};
 use tim_cluster::membership;
 use tim_core::map::PartitionMap;
+use tim_node_runtime::redis_presence::{self, RedisPresence};
 use tim_node_runtime::supervisor::Supervisor;
 use tim_node_runtime::{databases, engine, engine_task, streams};
 use tim_node_service::accounts::{blocks, deletion, device_limits, remembered, revocation, token_sessions};
@@ -32,6 +33,7 @@ pub(super) struct Running {
     pub(super) links: Links,
     pub(super) events: tokio::sync::mpsc::Receiver<membership::MembershipEvent>,
     pub(super) peer: TcpListener,
+    pub(super) presence_keys: Arc<redis_presence::Keys>,
 }
 
 /// Starts all of them.
@@ -49,6 +51,7 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
         devices: device_limits(&node.config.sessions),
         cursor_sets: node.session_cursors,
         need_map: Arc::clone(&node.databases.need_map),
+        redis: run_redis_presence(node, running.presence_keys, supervisor),
     };
     supervisor.run(
         "engine",
@@ -94,6 +97,7 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
     })
     .add_service(streams::service(node.streams.clone(), Arc::clone(&node.metrics)))
     .add_service(node_control::service(Arc::clone(node)))
+    .add_service(crate::overview::service(Arc::clone(node)))
     .add_service(node.control.service());
     let stop = supervisor.stop().token();
     supervisor.run_to_its_end("peers", async move {
@@ -104,12 +108,31 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
     gauges::register(node);
 }
 
+/// Starts the Redis presence store, if it is configured.
+fn run_redis_presence(
+    node: &Node,
+    keys: Arc<redis_presence::Keys>,
+    supervisor: &mut Supervisor,
+) -> Option<RedisPresence> {
+    let config = &node.config.presence.redis;
+    let (handle, inputs) = config.is_enabled().then(redis_presence::channel)?;
+    let parts = redis_presence::Parts {
+        name: node.name.clone(),
+        config: config.clone(),
+        keys,
+        engine: node.engine.clone(),
+        board: Arc::clone(&node.board),
+    };
+    supervisor.run("presence store", redis_presence::run(parts, inputs));
+    Some(handle)
+}
+
 /// Starts the tasks that act only while this node leads the control group.
 fn run_leader_tasks(node: &Node, links: Links, supervisor: &mut Supervisor) {
     let driver = Driver {
         control: node.control.clone(),
         databases: Arc::clone(&node.databases),
-        figures: node.repartition.clone(),
+        recorder: node.repartition.clone(),
     };
     supervisor.run("repartition", repartition::drive(driver));
     let coordinator = LevelCoordinator {

@@ -1,0 +1,31 @@
+//! Lets a process test crash the coordinator in a phase that lasts only milliseconds. Compiled only with debug assertions.
+
+use std::path::Path;
+use tim_core::repartition::{Done, Event, Phase};
+
+/// Never returns if `event` completes some work and the directory in `TIM_TEST_FAIL_POINTS` has a file named after
+/// `phase`. Between moving the source and opening the target, the name ends in ` moved`.
+///
+/// The file is renamed to this process's id, so that it triggers once and the test knows which process to kill.
+pub(super) async fn hold(phase: &Phase, event: &Event) {
+    let Some(directory) = std::env::var_os("TIM_TEST_FAIL_POINTS") else {
+        return;
+    };
+    let name = match event {
+        Event::StepDone {
+            result: Ok(Done::Moved(true)),
+            ..
+        } => format!("{phase:?} moved"),
+        Event::StepDone { result: Ok(_), .. } | Event::Published => format!("{phase:?}"),
+        _ => return,
+    };
+    let directory = Path::new(&directory);
+    if std::fs::rename(
+        directory.join(name),
+        directory.join(std::process::id().to_string()),
+    )
+    .is_ok()
+    {
+        std::future::pending::<()>().await;
+    }
+}

@@ -1,0 +1,263 @@
+//! A repartition's progress as any node reports it.
+
+use super::limits;
+use super::measurements::{Measurements, Recorder};
+use super::planning::kind_name;
+use super::steps::pause_exceeded;
+use serde::Serialize;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::{Report, repartition as causes};
+use tim_cluster::control::ControlGroup;
+use tim_core::control::Repartition;
+use tim_core::repartition::{Ending, Phase, Progress};
+
+/// The value of the phase metric while a repartition is paused. The alerts on a stalled phase ignore it.
+const PAUSED: u64 = 15;
+
+/// The `repartition` object of `/status`.
+#[derive(Debug, Clone, Serialize, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Status {
+    pub(crate) operation_id: String,
+    /// `split`, `move` or `merge`.
+    pub(crate) operation: &'static str,
+    pub(crate) phase: &'static str,
+    /// The value of the metric `tim.repartition.phase`.
+    #[serde(skip)]
+    pub(crate) phase_number: u64,
+    pub(crate) paused: bool,
+    pub(crate) from: u32,
+    pub(crate) until: u32,
+    pub(crate) source_database: String,
+    pub(crate) target_database: String,
+    /// Progress over all phases.
+    pub(crate) percent: u32,
+    pub(crate) rows_copied: u64,
+    /// 0 until the copy begins.
+    pub(crate) rows_estimated: u64,
+    pub(crate) rows_verified: u64,
+    /// Recent copy rate; 0 unless rows are being copied.
+    pub(crate) rows_per_second: u64,
+    /// 0 means unlimited.
+    pub(crate) rows_per_second_limit: u64,
+    /// Estimated time until the copy is complete.
+    pub(crate) eta_seconds: Option<u64>,
+    pub(crate) changes_pending: u64,
+    pub(crate) mismatches: u32,
+    pub(crate) write_pause_ms: u64,
+    pub(crate) rollback_deadline_unix_ms: Option<i64>,
+    /// Why it failed or is delayed, starting with the error code if there is one.
+    pub(crate) waits_for: Option<String>,
+    pub(crate) coordinator: Option<String>,
+    pub(crate) term: u64,
+    pub(crate) cancelling: bool,
+}
+
+impl Status {
+    /// Returns the status of the running repartition, if there is one.
+    pub(crate) fn running(control: &ControlGroup, recorder: &Recorder) -> Option<Self> {
+        let view = Arc::clone(&control.view().borrow());
+        Some(Self::of(control, recorder, view.state.running()?))
+    }
+
+    /// Returns the status of `held`. On a node other than the coordinator, measurements are up to a second old.
+    pub(crate) fn of(control: &ControlGroup, recorder: &Recorder, held: &Repartition) -> Self {
+        let group = Arc::clone(&control.status().borrow());
+        let own = Some(recorder.get()).filter(|own| group.is_leader && own.term == group.term);
+        let measured = own.or_else(|| Measurements::replicated(&control.view().borrow().state));
+        let coordinator = group.leader.as_ref().map(|(_, name)| name.as_str().to_owned());
+        Self::new(held, measured, coordinator)
+    }
+
+    fn new(held: &Repartition, measured: Option<Measurements>, coordinator: Option<String>) -> Self {
+        let (progress, plan) = (&held.progress, &held.progress.plan);
+        let statistics = &progress.statistics;
+        let measured =
+            measured.filter(|measured| measured.operation == plan.operation.0 && !progress.phase.is_final());
+        let measured = measured.unwrap_or_default();
+        // A former coordinator's row counts are still valid, but its rate and its failure are not.
+        let is_current = coordinator.is_some() && measured.term == held.term;
+        let failure = measured.failure.filter(|_| is_current);
+        let rows_copied = progress.rows_copied.max(measured.rows_copied);
+        let rows_estimated = statistics
+            .rows_estimated
+            .max(measured.rows_estimated)
+            .max(rows_copied);
+        let is_copying =
+            progress.phase == Phase::Copying && is_current && !held.is_paused() && failure.is_none();
+        let limit = held.settings.rows_per_second;
+        let expected_rate = [measured.rows_per_second, limit]
+            .into_iter()
+            .filter(|rate| *rate > 0)
+            .min();
+        let (phase, phase_number) = phase_name(&progress.phase);
+        Self {
+            operation_id: plan.operation.0.clone(),
+            operation: kind_name(plan.kind),
+            phase,
+            phase_number: if held.is_paused() { PAUSED } else { phase_number },
+            paused: held.is_paused(),
+            from: plan.from.0,
+            until: plan.until.0,
+            source_database: plan.source.as_str().to_owned(),
+            target_database: plan.target.as_str().to_owned(),
+            percent: percent(
+                &progress.phase,
+                rows_copied,
+                rows_estimated,
+                measured.rows_verified,
+            ),
+            rows_copied,
+            rows_estimated,
+            rows_verified: match progress.phase {
+                Phase::Verifying => measured.rows_verified,
+                _ => statistics.rows_verified,
+            },
+            rows_per_second: if is_copying { measured.rows_per_second } else { 0 },
+            rows_per_second_limit: limit,
+            eta_seconds: expected_rate
+                .filter(|_| is_copying && rows_estimated > 0)
+                .map(|rate| (rows_estimated - rows_copied).div_ceil(rate)),
+            changes_pending: measured.changes_pending,
+            mismatches: progress.mismatches,
+            write_pause_ms: statistics.write_pause_ms,
+            rollback_deadline_unix_ms: progress.rollback_deadline_ms(&held.settings),
+            waits_for: reason(held, failure),
+            coordinator,
+            term: held.term.0,
+            cancelling: held.cancel,
+        }
+    }
+
+    /// Returns why the repartition failed or is delayed, with its remedy.
+    pub(crate) fn cause(&self) -> Option<Report> {
+        let reason = self.waits_for.as_deref()?;
+        let coded = reason.split_once(' ');
+        let coded = coded.and_then(|(code, rest)| Some(Report::new(tim_catalogue::find(code)?, rest)));
+        Some(coded.unwrap_or_else(|| Report::new(&causes::STEP_REFUSED, reason)))
+    }
+}
+
+/// Returns the most important reason for a failure or delay. `failure` is that of the last step.
+fn reason(held: &Repartition, failure: Option<String>) -> Option<String> {
+    let Progress { phase, plan, .. } = &held.progress;
+    match phase {
+        Phase::Undoing(Ending::Failed(reason)) | Phase::Ended(Ending::Failed(reason)) => Some(reason.clone()),
+        Phase::Ended(_) if held.progress.target_abandoned => Some(format!(
+            "{} database {} may still hold a partial copy, which the next repartition into it deletes",
+            causes::TARGET_UNREACHABLE.code,
+            plan.target
+        )),
+        Phase::CatchingUp if held.progress.cutovers > 0 && failure.is_none() => {
+            Some(pause_exceeded(Duration::from_millis(limits(held).max_pause_ms)))
+        }
+        _ => failure,
+    }
+}
+
+/// Returns a phase's name in `/status` and its number in the metric.
+fn phase_name(phase: &Phase) -> (&'static str, u64) {
+    match phase {
+        Phase::Preparing | Phase::Marking => ("preparing", 1),
+        Phase::Copying => ("copying", 2),
+        Phase::CatchingUp => ("catchingUp", 3),
+        Phase::Verifying => ("verifying", 4),
+        Phase::CuttingOver | Phase::Publishing => ("cuttingOver", 5),
+        Phase::ClosingWindow | Phase::Joining | Phase::Cleaning => ("cleaning", 6),
+        Phase::Completed => ("succeeded", 7),
+        Phase::Undoing(_) => ("cancelling", 8),
+        Phase::Ended(Ending::Canceled) => ("cancelled", 9),
+        Phase::Ended(Ending::Failed(_)) => ("failed", 10),
+        Phase::ReadyToCutOver => ("readyToCutOver", 11),
+        Phase::Switched => ("switched", 12),
+        Phase::RollingBack(_) => ("rollingBack", 13),
+        Phase::RolledBack => ("rolledBack", 14),
+    }
+}
+
+/// Returns the overall progress. The copy fills 5 to 60, and the verification 60 to 85.
+fn percent(phase: &Phase, copied: u64, total: u64, verified: u64) -> u32 {
+    let share = |rows: u64, width: u64| u32::try_from(width * rows.min(total) / total.max(1)).unwrap_or(0);
+    match phase {
+        Phase::Marking => 5,
+        Phase::Copying => 5 + share(copied, 55),
+        Phase::CatchingUp => 60,
+        Phase::Verifying => 60 + share(verified, 25),
+        Phase::ReadyToCutOver | Phase::CuttingOver => 85,
+        Phase::Publishing | Phase::Switched => 90,
+        Phase::ClosingWindow | Phase::Joining | Phase::Cleaning => 95,
+        Phase::Completed => 100,
+        Phase::Preparing
+        | Phase::Undoing(_)
+        | Phase::Ended(_)
+        | Phase::RollingBack(_)
+        | Phase::RolledBack => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tim_core::control::StartOptions;
+    use tim_core::id::{DatabaseName, Epoch, Slot, Term};
+    use tim_core::map::HomePlacement;
+    use tim_core::repartition::{Direction, Kind, OperationId, Plan, Settings};
+
+    /// The status of a copy with 4,000 of 10,000 rows done at 2,000 rows per second, after `change`.
+    fn copying(change: impl FnOnce(&mut Repartition, &mut Measurements)) -> Status {
+        let plan = Plan {
+            operation: OperationId("move".to_owned()),
+            from: Slot(0),
+            until: Slot(100),
+            source: DatabaseName::new("d0").unwrap(),
+            source_epoch: Epoch(1),
+            target: DatabaseName::new("d1").unwrap(),
+            target_epoch: Epoch(2),
+            homes: HomePlacement::PerDatabase,
+            kind: Kind::Move,
+            direction: Direction::OneWay,
+        };
+        let mut held = Repartition {
+            progress: Progress {
+                phase: Phase::Copying,
+                ..Progress::new(plan)
+            },
+            term: Term(3),
+            cancel: false,
+            started: 1,
+            options: StartOptions::default(),
+            settings: Settings::default(),
+        };
+        let mut measured = Measurements {
+            operation: "move".to_owned(),
+            term: Term(3),
+            rows_copied: 4_000,
+            rows_estimated: 10_000,
+            rows_per_second: 2_000,
+            ..Measurements::default()
+        };
+        change(&mut held, &mut measured);
+        Status::new(&held, Some(measured), Some("chat-0".to_owned()))
+    }
+
+    #[test]
+    fn eta_uses_the_lower_of_rate_and_limit_and_needs_a_running_copy() {
+        let shown = |status: Status| (status.rows_copied, status.rows_per_second, status.eta_seconds);
+        assert_eq!(shown(copying(|_, _| {})), (4_000, 2_000, Some(3)));
+        let throttled = copying(|held, _| held.settings.rows_per_second = 100);
+        assert_eq!(shown(throttled), (4_000, 2_000, Some(60)));
+        let underestimated = copying(|_, measured| measured.rows_estimated = 10);
+        assert_eq!(shown(underestimated), (4_000, 2_000, Some(0)));
+        for stopped in [
+            copying(|held, _| held.settings.paused = true),
+            copying(|held, _| held.term = Term(4)),
+            copying(|held, _| held.progress.phase = Phase::CatchingUp),
+            copying(|_, measured| measured.fail("TIM-R122 copying timed out")),
+        ] {
+            assert_eq!(shown(stopped), (4_000, 0, None));
+        }
+        let other = copying(|_, measured| measured.operation = "earlier".to_owned());
+        assert_eq!(shown(other), (0, 0, None));
+    }
+}
