@@ -19,6 +19,19 @@ macro_rules! on_one_node_and_on_three {
     };
 }
 
+/// Repeats tests with Redis as the presence store, in a module whose name says whether only `--full` runs them.
+/// `test(3)` names an asynchronous function that takes the number of nodes.
+macro_rules! on_redis {
+    (@run $test:ident) => { super::$test() };
+    (@run $test:ident $nodes:literal) => {
+        tokio::runtime::Runtime::new().unwrap().block_on(super::$test($nodes))
+    };
+    ($module:ident: $($test:ident $(($nodes:literal))?),+ $(,)?) => {
+        mod $module { $(#[test]
+            fn $test() { crate::support::redis::select(|| on_redis!(@run $test $($nodes)?)); })+ }
+    };
+}
+
 mod accounts {
     //! Who may log in, how often, and how an account ends.
 
@@ -79,13 +92,19 @@ mod operation {
     //! What a cluster stands on, and how it is watched.
 
     mod certificates;
+    mod database_removal;
     mod database_servers;
     mod databases;
     mod failures;
     mod gauges;
     mod lost_commits;
+    mod network_partition;
+    mod presence_store;
     mod proxies;
+    #[cfg(debug_assertions)]
+    mod repartition_crashes;
     mod repartitions;
+    mod scale_out;
     mod shards;
     mod telemetry;
     mod three_nodes;

@@ -14,6 +14,8 @@ use tokio::task::JoinHandle;
 
 /// One pair: somebody who sends, somebody who receives.
 pub struct Pair {
+    /// The ids of sender and receiver.
+    pub accounts: (String, String),
     sent: JoinHandle<Vec<(String, i64)>>,
     received: JoinHandle<Vec<(String, i64)>>,
     progress: Arc<AtomicUsize>,
@@ -26,7 +28,8 @@ fn all_from(cluster: &Cluster, first: usize) -> Server {
     at(cluster, (0..count).map(|place| (first + place) % count))
 }
 
-fn at(cluster: &Cluster, nodes: impl IntoIterator<Item = usize>) -> Server {
+/// These nodes, in this order.
+pub fn at(cluster: &Cluster, nodes: impl IntoIterator<Item = usize>) -> Server {
     let urls = nodes.into_iter().map(|node| cluster.client_url(node));
     Server::at(urls.map(|url| url.parse::<Address>().unwrap()))
 }
@@ -62,9 +65,11 @@ impl Pair {
         Self::between(cluster, servers, number, pause).await
     }
 
-    async fn between(cluster: &Cluster, servers: [Server; 2], number: usize, pause: Duration) -> Self {
+    /// As [`Pair::begin`], with the given addresses for the sender and the receiver.
+    pub async fn between(cluster: &Cluster, servers: [Server; 2], number: usize, pause: Duration) -> Self {
         let (one, other) = (format!("sender{number}"), format!("receiver{number}"));
-        let (_, to) = cluster.friends(&one, &other).await;
+        let accounts = cluster.friends(&one, &other).await;
+        let to = accounts.1.clone();
         let [of_sender, of_receiver] = servers;
         let (sender, mut sender_events) = connect(of_sender, &one).await;
         let (receiver, mut events) = connect(of_receiver, &other).await;
@@ -79,6 +84,7 @@ impl Pair {
         let received =
             tokio::spawn(async move { receive_until(&receiver, &mut events, |text| text == LAST).await });
         Self {
+            accounts,
             sent,
             received,
             progress,
@@ -101,6 +107,33 @@ impl Pair {
 
     /// Ends the chat and checks it; how many messages it had.
     pub async fn check(self) -> usize {
+        self.finish().await.len()
+    }
+
+    /// As [`Pair::check`], and the history must hold exactly the messages that were sent. `number` is the pair's.
+    pub async fn check_stored(self, cluster: &Cluster, number: usize) {
+        let receiver = self.accounts.1.clone();
+        let sent = self.finish().await;
+        let (client, _events) = client(cluster, &format!("sender{number}"), 0).await;
+        let mut stored = BTreeMap::new();
+        loop {
+            let oldest = stored.keys().next().copied();
+            let page = client.history(&receiver, oldest, 100).await.unwrap();
+            stored.extend(page.into_iter().map(|message| (message.mid.unwrap(), message)));
+            if stored.keys().next().copied() == oldest {
+                break;
+            }
+        }
+        let chat = stored
+            .into_iter()
+            .filter(|(_, message)| message.bn_type.is_none());
+        let stored: Vec<_> = chat
+            .map(|(mid, message)| (message.data_string.unwrap(), mid))
+            .collect();
+        assert_eq!(stored, sent, "the history of pair {number}");
+    }
+
+    async fn finish(self) -> Vec<(String, i64)> {
         self.stop.store(true, Ordering::Relaxed);
         let sent = tokio::time::timeout(super::PATIENCE, self.sent)
             .await
@@ -119,7 +152,7 @@ impl Pair {
             "nothing lost, doubled or reordered"
         );
         assert_eq!(order, expected, "echo and delivery have the same number");
-        expected.len()
+        expected
     }
 }
 

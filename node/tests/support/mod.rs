@@ -23,8 +23,11 @@ pub mod operators;
 pub mod people;
 pub mod raw;
 pub mod receiver;
+pub mod redis;
 pub mod reference;
+pub mod repartition;
 pub mod socket;
+pub mod split_network;
 pub mod stream;
 pub mod talking_room;
 pub mod thrift_client;
@@ -62,6 +65,9 @@ pub struct Cluster {
     pub extra: String,
     /// Whether nodes run several engine shards, each node a different number.
     sharded: bool,
+    /// Lines of `[presence.redis]`; there is no such section without.
+    pub redis_config: String,
+    redis: Option<database::Redis>,
     /// Lines added to the section of membership.
     pub membership: &'static str,
     /// Lines added to the section of storage.
@@ -86,6 +92,11 @@ pub struct Cluster {
 
 /// Membership in which a node that stands still for a moment, as all do on a busy machine, is not taken for dead.
 const STEADY: &str = "suspicion_millis = 60000\nlate_tick_millis = 120000\n";
+
+/// The binary that [`Cluster::spawn`] runs: `TIM_TEST_NODE`, or else the one built with the tests.
+pub fn node_binary() -> PathBuf {
+    std::env::var_os("TIM_TEST_NODE").map_or_else(|| env!("CARGO_BIN_EXE_tim-node").into(), PathBuf::from)
+}
 
 /// Log lines above INFO.
 pub fn loud_lines(log: &str) -> Vec<&str> {
@@ -118,6 +129,8 @@ impl Cluster {
             directory,
             extra: String::new(),
             sharded: false,
+            redis_config: String::new(),
+            redis: None,
             membership: "",
             storage: "",
             telemetry: String::new(),
@@ -132,7 +145,7 @@ impl Cluster {
         for index in 0..count {
             cluster.add_node(index);
         }
-        cluster
+        cluster.on_selected_store()
     }
 
     fn add_node(&mut self, index: usize) {
@@ -197,7 +210,7 @@ impl Cluster {
 
     /// Starts one node's process.
     pub fn spawn(&mut self, index: usize) {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tim-node"));
+        let mut command = Command::new(node_binary());
         command
             .args(["run", "--config"])
             .arg(self.nodes[index].directory.join("node.toml"));
@@ -313,7 +326,7 @@ log_filter = "info,tim_node=debug"
             passwords = self.passwords,
             listeners = self.listeners,
         );
-        std::fs::write(node.directory.join("node.toml"), text).unwrap();
+        std::fs::write(node.directory.join("node.toml"), self.redis_section() + &text).unwrap();
     }
 
     /// Ends a node without a chance to say anything.
@@ -474,6 +487,7 @@ impl Drop for Cluster {
                 tail.iter().rev().for_each(|line| eprintln!("{line}"));
             }
         }
+        self.assert_redis_was_used();
     }
 }
 

@@ -4,16 +4,13 @@
 
 use crate::support::database::{Kind, Server};
 use crate::support::load::Pair;
-use crate::support::{Cluster, PATIENCE, operator, replace_file};
+use crate::support::repartition::{Control, await_control_group, await_feature_level, start, until};
+use crate::support::{Cluster, operator, replace_file};
 use std::time::Duration;
-use tim_proto::control::v1::node_control_client::NodeControlClient;
 use tim_proto::control::v1::{
-    CancelRepartitionRequest, RecoverControlGroupRequest, Repartition, RepartitionOperation,
-    RepartitionPhase, RepartitionStatusRequest, StartRepartitionRequest,
+    CancelRepartitionRequest, ListRepartitionsRequest, RecoverControlGroupRequest, Repartition,
+    RepartitionOperation, RepartitionPhase, StartRepartitionRequest, UpdateRepartitionRequest,
 };
-use tonic::transport::Channel;
-
-type Control = NodeControlClient<Channel>;
 
 /// A cluster with all slots in d0, an empty d1, and a control group that has a leader.
 async fn cluster(n_nodes: usize) -> Cluster {
@@ -21,19 +18,9 @@ async fn cluster(n_nodes: usize) -> Cluster {
 }
 
 async fn run(mut cluster: Cluster) -> Cluster {
-    let n_nodes = cluster.nodes.len();
-    cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
+    cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
     cluster.run_all().await;
-    for index in 0..n_nodes {
-        let has_leader = |_, body: &str| {
-            let status: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
-            let control = &status["control"];
-            control["leader"].is_string() && control["voters"].as_array().map(Vec::len) == Some(n_nodes)
-        };
-        cluster
-            .until(index, "/status", "a control group leader", has_leader)
-            .await;
-    }
+    await_control_group(&cluster).await;
     cluster
 }
 
@@ -46,32 +33,20 @@ fn split(id: &str, write_pause_max_ms: u32) -> StartRepartitionRequest {
         at: 1,
         target_database: "d1".to_owned(),
         write_pause_max_ms,
+        ..Default::default()
     }
 }
 
 /// Returns the error code, if the request is refused.
-async fn start(control: &mut Control, request: StartRepartitionRequest) -> Option<String> {
-    let reply = control.start_repartition(request).await.unwrap().into_inner();
+async fn update(control: &mut Control, request: UpdateRepartitionRequest) -> Option<String> {
+    let reply = control.update_repartition(request).await.unwrap().into_inner();
     reply.cause.map(|cause| cause.code)
 }
 
-async fn until(control: &mut Control, id: &str, wanted: impl Fn(&Repartition) -> bool) -> Repartition {
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    loop {
-        let request = RepartitionStatusRequest {
-            operation_id: id.to_owned(),
-        };
-        let found = control
-            .repartition_status(request)
-            .await
-            .unwrap()
-            .into_inner()
-            .repartition;
-        match found {
-            Some(repartition) if wanted(&repartition) => return repartition,
-            other => assert!(tokio::time::Instant::now() < deadline, "{other:?}"),
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
+fn settings(id: &str) -> UpdateRepartitionRequest {
+    UpdateRepartitionRequest {
+        operation_id: id.to_owned(),
+        ..Default::default()
     }
 }
 
@@ -124,8 +99,8 @@ async fn split_honours_its_parameters_and_reports_measurements() {
     cluster.friends("alice", "bob").await;
     let mut control = operator::connect(&cluster, 0).await;
     let unknown = StartRepartitionRequest {
-        operation: 2,
-        ..split("merge", 0)
+        operation: 99,
+        ..split("unknown", 0)
     };
     assert_eq!(start(&mut control, unknown).await.as_deref(), Some("TIM-R110"));
     let other_range = StartRepartitionRequest {
@@ -142,6 +117,7 @@ async fn split_honours_its_parameters_and_reports_measurements() {
         start(&mut control, other_range).await.as_deref(),
         Some("TIM-R108")
     );
+    until(&mut control, "endless", |found| found.n_cutovers > 1).await;
 
     let done = replace_endless_split(&mut control).await;
     assert_eq!(
@@ -229,4 +205,179 @@ async fn unknown_table_refuses_a_new_split_and_rolls_back_a_running_one() {
         cause.detail
     );
     cluster.friends("alice", "bob").await;
+}
+
+#[tokio::test]
+async fn held_feature_level_allows_only_a_plain_split() {
+    let mut cluster = Cluster::prepare(1, &["d0", "d1"]);
+    cluster.extra = "[upgrade]\nhold_feature_level = 1\n".to_owned();
+    let cluster = run(cluster).await;
+    let mut control = operator::connect(&cluster, 0).await;
+    let plain = split("split", 0);
+    for request in [
+        StartRepartitionRequest {
+            operation: RepartitionOperation::Move.into(),
+            at: 0,
+            ..plain.clone()
+        },
+        StartRepartitionRequest {
+            rows_per_second: 100,
+            ..plain.clone()
+        },
+        StartRepartitionRequest {
+            manual_cutover: true,
+            ..plain.clone()
+        },
+        StartRepartitionRequest {
+            rollback_window_seconds: 60,
+            ..plain.clone()
+        },
+    ] {
+        assert_eq!(start(&mut control, request).await.as_deref(), Some("TIM-R115"));
+    }
+    assert_eq!(start(&mut control, plain).await, None);
+    let pause = UpdateRepartitionRequest {
+        paused: true,
+        ..settings("split")
+    };
+    assert_eq!(update(&mut control, pause).await.as_deref(), Some("TIM-R115"));
+    assert_eq!(update(&mut control, settings("split")).await, None);
+    until(&mut control, "split", |found| {
+        found.phase() == RepartitionPhase::Succeeded
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn estimate_changes_nothing_and_invalid_requests_name_their_cause() {
+    let cluster = cluster(1).await;
+    cluster.friends("alice", "bob").await;
+    await_feature_level(&cluster).await;
+    let mut control = operator::connect(&cluster, 0).await;
+    let throttled = StartRepartitionRequest {
+        rows_per_second: 1,
+        ..split("split", 0)
+    };
+    for target in ["d1", ""] {
+        let request = StartRepartitionRequest {
+            target_database: target.to_owned(),
+            ..throttled.clone()
+        };
+        let reply = control.estimate_repartition(request).await.unwrap().into_inner();
+        assert_eq!(reply.cause, None);
+        let estimate = reply.repartition.unwrap();
+        assert_eq!(
+            (estimate.phase(), estimate.target_database.as_str()),
+            (RepartitionPhase::Pending, target)
+        );
+        assert!(estimate.n_rows_total > 0, "{estimate:?}");
+        assert_eq!(estimate.eta_seconds, Some(estimate.n_rows_total));
+    }
+    for invalid in [
+        StartRepartitionRequest {
+            operation: RepartitionOperation::Move.into(),
+            ..throttled.clone()
+        },
+        StartRepartitionRequest {
+            operation: RepartitionOperation::Merge.into(),
+            at: 0,
+            ..throttled.clone()
+        },
+        StartRepartitionRequest {
+            rollback_window_seconds: u32::MAX,
+            ..throttled.clone()
+        },
+        split(&"x".repeat(65), 0),
+    ] {
+        assert_eq!(start(&mut control, invalid).await.as_deref(), Some("TIM-R125"));
+    }
+    let listed = control
+        .list_repartitions(ListRepartitionsRequest {})
+        .await
+        .unwrap();
+    assert_eq!(listed.into_inner().repartitions, []);
+    assert_eq!(
+        update(&mut control, settings("split")).await.as_deref(),
+        Some("TIM-R121")
+    );
+
+    let manual = StartRepartitionRequest {
+        manual_cutover: true,
+        ..split("split", 0)
+    };
+    assert_eq!(start(&mut control, manual).await, None);
+    assert_eq!(
+        start(&mut control, split("second", 0)).await.as_deref(),
+        Some("TIM-R103")
+    );
+    let rollback = UpdateRepartitionRequest {
+        rollback: true,
+        ..settings("split")
+    };
+    assert_eq!(update(&mut control, rollback).await.as_deref(), Some("TIM-R118"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_hanging_or_unreachable_target_shows_its_cause_and_can_be_cancelled() {
+    const HANG: &str = "CREATE FUNCTION hang() RETURNS trigger LANGUAGE plpgsql \
+        AS 'BEGIN PERFORM pg_sleep(600); RETURN NEW; END'; \
+        CREATE TRIGGER hang BEFORE INSERT ON tim_message FOR EACH ROW EXECUTE FUNCTION hang()";
+    let mut server = Server::start(Kind::Postgres).unwrap();
+    let target = server.create_database().unwrap();
+    let cluster = Cluster::prepare(1, &["d0", "d1"]);
+    replace_file(&cluster.directory.path().join("dsn/d1"), &server.dsn(&target));
+    let cluster = run(cluster).await;
+    let pair = Pair::begin(&cluster, 0, Duration::from_millis(20)).await;
+    await_feature_level(&cluster).await;
+    let mut control = operator::connect(&cluster, 0).await;
+    let manual = StartRepartitionRequest {
+        manual_cutover: true,
+        ..split("split", 0)
+    };
+    assert_eq!(start(&mut control, manual).await, None);
+    until(&mut control, "split", |found| {
+        found.phase() == RepartitionPhase::ReadyToCutOver
+    })
+    .await;
+    let shows = |code: &'static str| {
+        move |found: &Repartition| found.cause.as_ref().is_some_and(|cause| cause.code == code)
+    };
+
+    server.sql_in(&target, HANG).unwrap();
+    let hanging = until(&mut control, "split", shows("TIM-R122")).await;
+    assert!(hanging.cause.unwrap().detail.contains("d1"));
+    pair.more(20).await;
+    server.crash().unwrap();
+    let unreachable = until(&mut control, "split", shows("TIM-R106")).await;
+    assert!(unreachable.cause.unwrap().detail.contains("d1"));
+    let counted = |_, body: &str| body.contains("tim_repartition_step_failures_total");
+    cluster.until(0, "/metrics", "a failed step", counted).await;
+
+    let request = CancelRepartitionRequest {
+        operation_id: "split".to_owned(),
+    };
+    assert_eq!(
+        control
+            .cancel_repartition(request)
+            .await
+            .unwrap()
+            .into_inner()
+            .cause,
+        None
+    );
+    let cancelled = until(&mut control, "split", |found| {
+        found.phase() == RepartitionPhase::Cancelled
+    })
+    .await;
+    assert!(cancelled.cause.unwrap().detail.contains("partial copy"));
+    pair.more(20).await;
+
+    server.restart().unwrap();
+    server.sql_in(&target, "DROP FUNCTION hang CASCADE").unwrap();
+    assert_eq!(start(&mut control, split("again", 0)).await, None);
+    until(&mut control, "again", |found| {
+        found.phase() == RepartitionPhase::Succeeded
+    })
+    .await;
+    pair.check_stored(&cluster, 0).await;
 }

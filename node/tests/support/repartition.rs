@@ -1,0 +1,63 @@
+//! Starts and observes repartitions through the control API.
+
+use super::{Cluster, PATIENCE};
+use std::time::Duration;
+use tim_proto::control::v1::node_control_client::NodeControlClient;
+use tim_proto::control::v1::{Repartition, RepartitionStatusRequest, StartRepartitionRequest};
+use tonic::transport::Channel;
+
+pub type Control = NodeControlClient<Channel>;
+
+async fn await_everywhere(cluster: &Cluster, what: &str, wanted: impl Fn(&serde_json::Value) -> bool) {
+    for index in 0..cluster.nodes.len() {
+        let fits = |code, body: &str| code == 200 && wanted(&serde_json::from_str(body).unwrap());
+        cluster.until(index, "/status", what, fits).await;
+    }
+}
+
+/// Waits until every node votes and knows a leader.
+pub async fn await_control_group(cluster: &Cluster) {
+    await_everywhere(cluster, "a control group leader", |status| {
+        let control = &status["control"];
+        control["leader"].is_string()
+            && control["voters"].as_array().map(Vec::len) == Some(cluster.nodes.len())
+    })
+    .await;
+}
+
+/// Waits until every node allows everything that it supports.
+pub async fn await_feature_level(cluster: &Cluster) {
+    await_everywhere(cluster, "the highest feature level", |status| {
+        status["featureLevel"]["active"] == status["featureLevel"]["supported"]
+    })
+    .await;
+}
+
+/// Returns the error code, if the request is refused.
+pub async fn start(control: &mut Control, request: StartRepartitionRequest) -> Option<String> {
+    let reply = control.start_repartition(request).await.unwrap().into_inner();
+    reply.cause.map(|cause| cause.code)
+}
+
+pub async fn find(control: &mut Control, id: &str) -> Option<Repartition> {
+    let request = RepartitionStatusRequest {
+        operation_id: id.to_owned(),
+    };
+    control
+        .repartition_status(request)
+        .await
+        .unwrap()
+        .into_inner()
+        .repartition
+}
+
+pub async fn until(control: &mut Control, id: &str, wanted: impl Fn(&Repartition) -> bool) -> Repartition {
+    let deadline = tokio::time::Instant::now() + PATIENCE;
+    loop {
+        match find(control, id).await {
+            Some(repartition) if wanted(&repartition) => return repartition,
+            other => assert!(tokio::time::Instant::now() < deadline, "{other:?}"),
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
