@@ -172,6 +172,38 @@ impl Controls {
         .await
     }
 
+    /// Validates a repartition and estimates its size, without changing anything.
+    ///
+    /// # Errors
+    /// The node did not respond in time, or is too old for this call.
+    pub async fn estimate_repartition(
+        &self,
+        node: &str,
+        address: SocketAddr,
+        request: control::StartRepartitionRequest,
+    ) -> Result<control::RepartitionReply, ControlError> {
+        self.call(node, address, CALL_MAX, |mut client| async move {
+            client.estimate_repartition(request).await
+        })
+        .await
+    }
+
+    /// Replaces the settings of a running repartition.
+    ///
+    /// # Errors
+    /// The node did not respond in time, or is too old for this call.
+    pub async fn update_repartition(
+        &self,
+        node: &str,
+        address: SocketAddr,
+        request: control::UpdateRepartitionRequest,
+    ) -> Result<control::RepartitionReply, ControlError> {
+        self.call(node, address, CALL_MAX, |mut client| async move {
+            client.update_repartition(request).await
+        })
+        .await
+    }
+
     /// Asks how a repartition is.
     ///
     /// # Errors

@@ -2,7 +2,7 @@
 
 use crate::changes::{FieldChange, between_clusters};
 use crate::file::FileError;
-use crate::objects::{Applied, ObjectError, ObjectStore};
+use crate::objects::{Applied, ObjectError, ObjectStore, last_applied};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret as StoredSecret;
 use kube::ResourceExt;
@@ -11,7 +11,7 @@ use std::time::SystemTime;
 use tim_catalogue::{Report, command_line, configuration};
 use tim_crds::cluster::Database;
 use tim_crds::document::{self, Object, Origin, Problems, Secret, Skipped};
-use tim_crds::{TimCluster, TimRepartition};
+use tim_crds::{TimCluster, TimRepartition, TimRepartitionSpec};
 
 /// On a TimCluster: databases that `tim split` has added, separated by commas. A file that does not name them does not
 /// take them away, as on an API server fields of another manager stay.
@@ -211,7 +211,9 @@ impl Loaded {
         }
         for (repartition, origin) in &self.repartitions {
             if let Some(present) = store.get::<TimRepartition>(&repartition.name_any())? {
-                origin.check_change(&present, repartition)?;
+                let mut wanted = repartition.clone();
+                keep_commanded_settings(&present, &mut wanted);
+                origin.check_change(&present, &wanted)?;
             }
         }
         Ok(())
@@ -253,7 +255,7 @@ impl Loaded {
             kept_databases = keep_split_databases(present, wanted);
         })?;
         for (repartition, _) in &self.repartitions {
-            store.apply(repartition, |_, _| {})?;
+            store.apply(repartition, keep_commanded_settings)?;
         }
         Ok(AppliedSource {
             cluster,
@@ -277,6 +279,43 @@ pub fn add_split_database(cluster: &mut TimCluster, database: Database) {
     cluster
         .annotations_mut()
         .insert(ANNOTATION_SPLIT_DATABASES.into(), names.join(","));
+}
+
+/// Removes a database that [`add_split_database`] added.
+pub fn remove_split_database(cluster: &mut TimCluster, name: &str) {
+    let mut names = split_databases(cluster);
+    names.retain(|other| other != name);
+    cluster.spec.databases.retain(|database| database.name != name);
+    let annotations = cluster.annotations_mut();
+    if names.is_empty() {
+        annotations.remove(ANNOTATION_SPLIT_DATABASES);
+    } else {
+        annotations.insert(ANNOTATION_SPLIT_DATABASES.into(), names.join(","));
+    }
+}
+
+/// Keeps the settings that `tim repartition` has changed, unless the manifest has changed them since its last apply.
+fn keep_commanded_settings(present: &TimRepartition, wanted: &mut TimRepartition) {
+    fn keep<T: PartialEq + Copy>(wanted: &mut T, applied: T, present: T) {
+        if *wanted == applied {
+            *wanted = present;
+        }
+    }
+    let applied =
+        last_applied(present).and_then(|spec| serde_json::from_value::<TimRepartitionSpec>(spec).ok());
+    let Some(applied) = applied else {
+        return;
+    };
+    let (present, wanted) = (&present.spec, &mut wanted.spec);
+    keep(&mut wanted.cancel, applied.cancel, present.cancel);
+    keep(&mut wanted.paused, applied.paused, present.paused);
+    keep(&mut wanted.throttle, applied.throttle, present.throttle);
+    keep(&mut wanted.rollback, applied.rollback, present.rollback);
+    keep(
+        &mut wanted.cutover.approved,
+        applied.cutover.approved,
+        present.cutover.approved,
+    );
 }
 
 fn keep_split_databases(present: &TimCluster, wanted: &mut TimCluster) -> Vec<String> {

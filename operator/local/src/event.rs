@@ -4,6 +4,7 @@ use crate::changes::FieldChange;
 use std::path::PathBuf;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_crds::repartition::{RepartitionPhase, TimRepartitionStatus};
 
 /// How many events may wait for a reader; more are dropped, since nodes come before words.
 pub const EVENTS_MAX: usize = 1_024;
@@ -24,6 +25,32 @@ pub enum Step {
 impl Step {
     /// All of them.
     pub const ALL: [Self; 4] = [Self::Trust, Self::Databases, Self::Nodes, Self::Leader];
+}
+
+/// The part of a repartition's status whose change is worth a line of output.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Milestone {
+    /// The phase.
+    pub phase: RepartitionPhase,
+    /// The reason without its digits, because counters change all the time.
+    reason: String,
+    /// Completed tenths of the copy.
+    pub tenths: i32,
+}
+
+impl Milestone {
+    /// The milestone that `status` has reached.
+    pub fn of(status: &TimRepartitionStatus) -> Self {
+        let reason = status.phase_reason.as_deref().unwrap_or_default();
+        Self {
+            phase: status.phase,
+            reason: reason.replace(char::is_numeric, ""),
+            tenths: status
+                .progress
+                .as_ref()
+                .map_or(0, |progress| progress.percent / 10),
+        }
+    }
 }
 
 /// Something happened.

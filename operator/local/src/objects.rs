@@ -187,6 +187,20 @@ impl ObjectStore {
         Ok(self.replace(&present, wanted)?)
     }
 
+    /// Applies a JSON merge patch (RFC 7386) under the lock.
+    ///
+    /// # Errors
+    /// [`ObjectError::Missing`] if there is no such object, and see [`ObjectError`].
+    pub fn patch<T: Stored>(&self, name: &str, patch: &Value) -> Result<T, ObjectError> {
+        let path = self.path::<T>(name);
+        self.edit(name, |object: &mut T| {
+            let mut tree = to_tree(object, &path)?;
+            merge(&mut tree, patch);
+            *object = from_tree(tree, &path)?;
+            Ok(())
+        })
+    }
+
     /// Writes a new object; one of that name is replaced.
     ///
     /// # Errors
@@ -240,6 +254,8 @@ impl ObjectStore {
 
     fn create<T: Stored>(&self, mut object: T) -> Result<T, ObjectError> {
         let name = name_of(&object)?;
+        // A status that was written while an earlier object of this name was deleted does not belong to this one.
+        remove_file(&self.status_path::<T>(&name))?;
         let metadata = object.meta_mut();
         metadata.generation = Some(1);
         metadata.resource_version = Some("1".into());
@@ -337,9 +353,25 @@ fn annotate<T: Stored>(object: &mut T, applied: &Value) {
     annotations.insert(ANNOTATION_LAST_APPLIED.into(), applied.to_string());
 }
 
-fn last_applied<T: Stored>(object: &T) -> Option<Value> {
+/// The body of the object as the manifest had it at the last apply.
+pub(crate) fn last_applied<T: Stored>(object: &T) -> Option<Value> {
     let text = object.meta().annotations.as_ref()?.get(ANNOTATION_LAST_APPLIED)?;
     serde_json::from_str(text).ok()
+}
+
+fn merge(target: &mut Value, patch: &Value) {
+    match (target, patch) {
+        (Value::Object(fields), Value::Object(changes)) => {
+            for (key, change) in changes {
+                if change.is_null() {
+                    fields.remove(key);
+                } else {
+                    merge(fields.entry(key).or_insert(Value::Null), change);
+                }
+            }
+        }
+        (target, _) => target.clone_from(patch),
+    }
 }
 
 fn to_tree<T: Stored>(object: &T, path: &Path) -> Result<Value, ObjectError> {

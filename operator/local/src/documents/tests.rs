@@ -145,6 +145,33 @@ fn a_database_made_by_a_split_survives_a_file_that_does_not_name_it() {
 }
 
 #[test]
+fn commanded_repartition_settings_survive_an_apply_until_the_manifest_changes_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = ObjectStore::new(folder.path().join("objects"));
+    let manifest = format!(
+        "{CHAT}---\napiVersion: timcluster.io/v1alpha1\nkind: TimRepartition\nmetadata: {{name: m}}\nspec:\n  \
+         clusterRef: {{name: chat}}\n  operation: {{merge: {{from: 524288}}}}\n  throttle: {{rowsPerSecond: 10}}\n"
+    );
+    let apply = |text: &str| {
+        let source = source(vec![write(folder.path(), "chat.yaml", text)]);
+        source.load().unwrap().apply(&store, &source).unwrap();
+        let spec = store.get::<TimRepartition>("m").unwrap().unwrap().spec;
+        (
+            spec.cancel,
+            spec.throttle.map(|throttle| throttle.rows_per_second),
+        )
+    };
+    assert_eq!(apply(&manifest), (false, Some(10)));
+    let patch = serde_json::json!({"spec": {"cancel": true, "throttle": null}});
+    store.patch::<TimRepartition>("m", &patch).unwrap();
+    assert_eq!(apply(&manifest), (true, None));
+    assert_eq!(
+        apply(&manifest.replace("Second: 10", "Second: 20")),
+        (true, Some(20))
+    );
+}
+
+#[test]
 fn replicas_of_the_command_line_hold_until_the_file_says_another_number() {
     let folder = tempfile::tempdir().unwrap();
     let path = write(folder.path(), "chat.yaml", CHAT);

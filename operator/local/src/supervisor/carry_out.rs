@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tim_crds::TimCluster;
+use tim_crds::{TimCluster, TimRepartition};
 use tim_plan::{Action, SecretKind};
 use tim_proto::control::v1::DrainRequest;
 
@@ -85,6 +85,9 @@ impl Supervisor {
                 let address = address.ok_or_else(|| ActionError::NotRunning(via.clone()))?;
                 Ok(self.asking()?.remove_voter(via, address, voter).await?)
             }
+            Action::CreateRepartition(step) => self.create_repartition(step),
+            Action::CancelRepartition { name } => self.cancel_repartition(name),
+            Action::DeleteRepartition { name } => Ok(self.store.delete::<TimRepartition>(name)?),
             // Kinds of objects and volumes with a size exist on Kubernetes only; no plan for a laptop holds them.
             Action::ApplyObject(_)
             | Action::RemoveObject(_)

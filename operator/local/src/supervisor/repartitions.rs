@@ -3,14 +3,14 @@
 use super::carry_out::ActionError;
 use super::{Supervisor, SupervisorError};
 use crate::control::Controls;
-use crate::event::Event;
+use crate::event::{Event, Milestone};
 use crate::objects::ObjectError;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
-use tim_crds::repartition::RepartitionPhase;
+use std::path::PathBuf;
+use std::time::{Duration, Instant, SystemTime};
 use tim_crds::{TimRepartition, labels};
 use tim_plan::control_api;
 use tim_plan::observed::{Observed, RepartitionSummary};
@@ -19,9 +19,11 @@ use tim_plan::repartition::{self as planner, Action, Known};
 /// What is remembered between two looks.
 #[derive(Debug, Default)]
 pub(super) struct Told {
-    /// Phase and reason that were told last, by name.
-    said: BTreeMap<String, (RepartitionPhase, Option<String>)>,
+    /// The milestone that was reported last, by name.
+    said: BTreeMap<String, Milestone>,
     due: Option<Instant>,
+    /// Fingerprint of the objects at the last look. A changed object is handled at once.
+    fingerprint: Vec<(PathBuf, SystemTime, u64)>,
 }
 
 impl Supervisor {
@@ -39,21 +41,43 @@ impl Supervisor {
         Ok(own.iter().filter_map(RepartitionSummary::of).collect())
     }
 
+    /// The repartitions that were created for a declarative layout, including finished ones.
+    pub(super) fn layout_steps(&self) -> Result<Vec<TimRepartition>, SupervisorError> {
+        let mut own = self.own_repartitions()?;
+        own.retain(|repartition| tim_plan::layout::step_number(repartition).is_some());
+        Ok(own)
+    }
+
+    /// Creates a step of the layout. An existing object is never overwritten.
+    pub(super) fn create_repartition(&self, step: &TimRepartition) -> Result<(), ActionError> {
+        if self.store.get::<TimRepartition>(&step.name_any())?.is_none() {
+            self.store.add(step.clone())?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn cancel_repartition(&self, name: &str) -> Result<(), ActionError> {
+        let patch = serde_json::json!({"spec": {"cancel": true}});
+        self.store.patch::<TimRepartition>(name, &patch)?;
+        Ok(())
+    }
+
     /// Brings each repartition one step further. Says whether one is under way.
     pub(super) async fn drive_repartitions(&mut self, observed: &Observed) -> Result<bool, SupervisorError> {
-        if self.repartitions.due.is_some_and(|due| Instant::now() < due) {
-            return Ok(self
-                .repartitions
-                .said
-                .values()
-                .any(|(phase, _)| !phase.is_final()));
+        let unchanged = self.repartitions.fingerprint == self.seen.repartitions;
+        if unchanged && self.repartitions.due.is_some_and(|due| Instant::now() < due) {
+            return Ok(self.repartitions.said.values().any(|said| !said.phase.is_final()));
         }
+        self.repartitions.fingerprint.clone_from(&self.seen.repartitions);
+        let own = self.own_repartitions()?;
+        let exists = |name: &String| own.iter().any(|repartition| repartition.name_any() == *name);
+        self.repartitions.said.retain(|name, _| exists(name));
         let mut busy = false;
-        for repartition in self.own_repartitions()? {
+        for repartition in own {
             let unfinished = !is_over(&repartition);
             // One that has ended is looked at until its finalizer is in order, and then left alone.
             if unfinished || !has_finalizer(&repartition) {
-                self.drive(repartition, observed).await?;
+                Box::pin(self.drive(repartition, observed)).await?;
             }
             busy |= unfinished;
         }
@@ -83,12 +107,12 @@ impl Supervisor {
             Err(error) => tracing::warn!(repartition = name, %error, "repartition step failed; retrying"),
         }
         self.store.write_status::<TimRepartition>(&name, &plan.status)?;
-        let now = (plan.status.phase, plan.status.phase_reason.clone());
+        let now = Milestone::of(&plan.status);
         if self.repartitions.said.get(&name) != Some(&now) {
             let reason = plan.status.phase_reason;
             self.say(Event::Repartition {
                 name: name.clone(),
-                phase: now.0.as_str().into(),
+                phase: now.phase.as_str().into(),
                 reason,
             });
             self.repartitions.said.insert(name, now);
@@ -117,6 +141,11 @@ impl Supervisor {
                 .collect(),
             known: self.known(&operation_id).await,
             refusal: None,
+            nodes: cluster
+                .nodes
+                .iter()
+                .filter_map(|node| Some((node.name.clone(), node.report.clone()?)))
+                .collect(),
             repartition,
         }
     }
@@ -168,6 +197,14 @@ impl Supervisor {
                     let request = control_api::start_request(start);
                     let (controls, node, address) = self.driver()?;
                     controls.start_repartition(&node, address, request).await?.cause
+                }
+                Action::Update {
+                    operation_id,
+                    settings,
+                } => {
+                    let request = control_api::update_request(operation_id, settings);
+                    let (controls, node, address) = self.driver()?;
+                    controls.update_repartition(&node, address, request).await?.cause
                 }
                 Action::Cancel { operation_id } => {
                     let (controls, node, address) = self.driver()?;
