@@ -267,6 +267,30 @@ pub static IMPORT_STOPPED: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// A command would move data that the layout would move back.
+pub static LAYOUT_IS_DECLARATIVE: Cause = Cause {
+    code: "TIM-L124",
+    name: "layout_is_declarative",
+    reason: "LayoutIsDeclarative",
+    what: "The partition map follows the layout in the manifest.",
+    why: "With partitioning.mode: Declarative, a manual split, move or merge would be undone.",
+    meaning: "Nothing was changed.",
+    remedy: "edit spec.partitioning.layout, or set spec.partitioning.mode to Manual",
+    severity: Severity::Stays,
+};
+
+/// tim database remove was refused.
+pub static DATABASE_NOT_REMOVABLE: Cause = Cause {
+    code: "TIM-L125",
+    name: "database_not_removable",
+    reason: "DatabaseNotRemovable",
+    what: "The database cannot be removed.",
+    why: "It holds a partition, takes part in a repartition, or is declared in the manifest.",
+    meaning: "Nothing was changed.",
+    remedy: "move or merge its partitions first; remove a declared database from the manifest",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &NOT_A_CLUSTER_DIRECTORY,
@@ -291,4 +315,6 @@ pub(crate) static ALL: &[&Cause] = &[
     &NAMES_COLLIDE,
     &LINES_REFUSED,
     &IMPORT_STOPPED,
+    &LAYOUT_IS_DECLARATIVE,
+    &DATABASE_NOT_REMOVABLE,
 ];

@@ -1,13 +1,19 @@
 //! The command line as clap reads it. Help begins with examples; options that every verb has are in [`Global`].
 
 mod bench;
+mod repartition;
 mod verbs;
 
 pub use bench::{BenchArguments, BenchLoad};
+pub use repartition::{
+    ConfirmedArguments, ControlArguments, CutoverChoice, DatabaseAction, DatabaseArguments, DeleteArguments,
+    MergeArguments, MoveArguments, RepartitionAction, RepartitionArguments, RepartitionStatusArguments,
+    Selection, SplitArguments, StartOptions, ThrottleArguments,
+};
 pub use verbs::{
     AccountsAction, AccountsArguments, ChatArguments, ClientLanguage, CompletionArguments, DownArguments,
     ExplainArguments, HelpArguments, LogsArguments, ManArguments, RecoverArguments, ScaleArguments,
-    SplitArguments, StatusArguments, UpArguments, UrlArguments, Verb, WaitFor,
+    StatusArguments, UpArguments, UrlArguments, Verb, WaitFor,
 };
 
 use crate::output::OutputFormat;
@@ -25,8 +31,8 @@ Examples
   tim scale chat --replicas 5    add nodes (or edit the manifest, which tim up watches)
   tim split chat --at 262144     split a partition online
 
-status, scale, split and recover also work on Kubernetes: kubectl tim status chat -n chat, or
-tim --context prod status chat.
+status, scale, split, move, merge, repartition and recover also work on Kubernetes:
+kubectl tim status chat -n chat, or tim --context prod status chat.
 Exit codes: tim help exit-codes. Error codes: tim explain TIM-N104.";
 
 /// Run and manage TimCluster, an instant-messaging server with online resharding.
@@ -116,7 +122,9 @@ mod tests {
 
     #[test]
     fn every_verb_begins_its_help_with_examples() {
-        for verb in command().get_subcommands() {
+        let root = command();
+        let nested = root.get_subcommands().flat_map(clap::Command::get_subcommands);
+        for verb in root.get_subcommands().chain(nested) {
             let help = verb
                 .get_before_help()
                 .map(ToString::to_string)

@@ -9,6 +9,7 @@ pub mod bench;
 pub mod chat;
 pub mod exit;
 pub mod failure;
+pub mod invocation;
 pub mod output;
 pub mod quantity;
 pub mod question;
@@ -148,10 +149,12 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
             let target = target::choose(global, plugin).await?;
             verbs::scale::run(terminal, target.as_ref(), global.timeout, &scale).await
         }
-        Verb::Split(split) => {
+        Verb::Split(_) | Verb::Move(_) | Verb::Merge(_) | Verb::Repartition(_) => {
             let target = target::choose(global, plugin).await?;
-            verbs::split::run(terminal, target.as_ref(), global.timeout, &split).await
+            let context = verbs::repartition::Context::new(terminal, target.as_ref(), global, plugin);
+            Box::pin(context.run(&verb)).await
         }
+        Verb::Database(database) => verbs::database::run(terminal, global, &database).await,
         Verb::Recover(recover) => {
             let target = target::choose(global, plugin).await?;
             verbs::recover::run(terminal, target.as_ref(), global.timeout, &recover).await

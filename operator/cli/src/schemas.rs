@@ -4,6 +4,7 @@ use crate::bench::BenchDocument;
 use crate::status::StatusDocument;
 use crate::verbs::accounts::AccountsDocument;
 use crate::verbs::explain::ExplainDocument;
+use crate::verbs::repartition::RepartitionDocument;
 use crate::verbs::url::UrlDocument;
 use crate::verbs::version::VersionDocument;
 use schemars::Schema;
@@ -14,6 +15,10 @@ pub fn all() -> Vec<(&'static str, Schema)> {
         ("accounts.schema.json", schemars::schema_for!(AccountsDocument)),
         ("bench.schema.json", schemars::schema_for!(BenchDocument)),
         ("explain.schema.json", schemars::schema_for!(ExplainDocument)),
+        (
+            "repartition.schema.json",
+            schemars::schema_for!(RepartitionDocument),
+        ),
         ("status.schema.json", schemars::schema_for!(StatusDocument)),
         ("url.schema.json", schemars::schema_for!(UrlDocument)),
         ("version.schema.json", schemars::schema_for!(VersionDocument)),

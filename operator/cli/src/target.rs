@@ -5,37 +5,36 @@
 mod admin_status;
 mod kubernetes;
 mod local;
+mod request;
 mod this_machine;
 
 pub use kubernetes::KubernetesTarget;
 pub use local::{LocalTarget, parent_directory, shown_path};
+pub use request::{Destination, Request};
 pub use this_machine::refuse_kubernetes;
 
-use crate::arguments::Global;
+use crate::arguments::{Global, StartOptions};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::status::Observation;
 use async_trait::async_trait;
+use kube::ResourceExt;
+use serde_json::Value;
 use std::time::Duration;
-use tim_catalogue::{command_line, repartition};
+use tim_catalogue::command_line;
 use tim_crds::TimRepartition;
+use tim_plan::observed::RepartitionSummary;
 use tim_proto::control::v1::Cause;
 
-/// A split that was asked for.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SplitRequest {
-    /// Lower bound of the range that is cut.
-    pub from: u32,
-    /// First slot that moves.
-    pub at: u32,
-    /// Last slot that moves.
-    pub to: u32,
-    /// Database that has it.
-    pub source: String,
-    /// Database that gets it.
-    pub target: String,
-    /// Whether that database is new and has to be declared.
-    pub new_database: bool,
+/// The nodes' estimate for a repartition. Empty if their control API is unreachable.
+#[derive(Debug, Clone, Default)]
+pub struct Estimate {
+    /// Rows to copy.
+    pub rows: Option<u64>,
+    /// Duration of the copy.
+    pub seconds: Option<u64>,
+    /// Why the nodes would not start it now.
+    pub obstacle: Option<Cause>,
 }
 
 /// Clusters somewhere.
@@ -53,18 +52,38 @@ pub trait Target: Send + Sync {
     fn scale_patch(&self, _cluster: &str, _replicas: i32) -> Option<String> {
         None
     }
-    /// The object that [`Target::split`] would create, for people to see beforehand; nothing where nothing is sent.
-    async fn split_object(&self, _cluster: &str, _request: &SplitRequest) -> Outcome<Option<String>> {
-        Ok(None)
-    }
     /// Sets the number of nodes.
     async fn scale(&self, cluster: &str, replicas: i32) -> Outcome<()>;
-    /// A name for a database that a split makes; nothing where it cannot make one.
+    /// Whether the clusters run on this machine.
+    fn is_local(&self) -> bool;
+    /// A name for a new target database; `None` if this target cannot create one.
     fn new_database(&self, observed: &Observation) -> Option<String>;
-    /// Makes the TimRepartition, and gives its name.
-    async fn split(&self, cluster: &str, request: &SplitRequest) -> Outcome<String>;
-    /// A TimRepartition of the cluster.
+    /// Asks the nodes for an estimate, without changing anything.
+    async fn estimate(&self, _cluster: &str, _request: &Request, _options: &StartOptions) -> Estimate {
+        Estimate::default()
+    }
+    /// The object that [`Target::start`] would create.
+    async fn manifest(
+        &self,
+        cluster: &str,
+        request: &Request,
+        options: &StartOptions,
+    ) -> Outcome<TimRepartition>;
+    /// Creates the TimRepartition, and its target database if that is new.
+    async fn start(
+        &self,
+        cluster: &str,
+        request: &Request,
+        options: &StartOptions,
+    ) -> Outcome<TimRepartition>;
+    /// All TimRepartitions of the cluster, including finished ones.
+    async fn repartitions(&self, cluster: &str) -> Outcome<Vec<TimRepartition>>;
+    /// The TimRepartition of that name.
     async fn repartition(&self, name: &str) -> Outcome<TimRepartition>;
+    /// Applies a JSON merge patch to a TimRepartition.
+    async fn patch_repartition(&self, name: &str, patch: &Value) -> Outcome<TimRepartition>;
+    /// Deletes a finished TimRepartition.
+    async fn delete_repartition(&self, name: &str) -> Outcome<()>;
     /// Asks a serving node to recover the control group. Returns the cause if it refused or failed.
     async fn recover(&self, cluster: &str, force: bool, limit: Duration) -> Outcome<Option<Cause>>;
 }
@@ -114,81 +133,20 @@ fn pick_cluster(known: &[String], name: Option<&str>) -> Outcome<String> {
     }
 }
 
-/// Works out a split: which range, from where, to where.
-///
-/// # Errors
-/// The slot or the database cannot be used; each says what can.
-pub fn plan_split(
-    observed: &Observation,
-    at: u32,
-    to: Option<&str>,
-    new_database: Option<String>,
-) -> Outcome<SplitRequest> {
-    let Some(map) = observed.newest_map() else {
-        return Err(Failure::new(
-            &repartition::SLOT_INVALID,
-            "no node has reported the partition map yet",
-        ));
-    };
-    let mut starts: Vec<_> = map.ranges.iter().collect();
-    starts.sort_by_key(|range| range.from);
-    let next = starts
-        .iter()
-        .map(|range| range.from)
-        .find(|from| *from > at)
-        .unwrap_or(tim_crds::SLOT_COUNT);
-    let Some(range) = starts.iter().rfind(|range| range.from <= at) else {
-        return Err(Failure::new(
-            &repartition::SLOT_INVALID,
-            format!("no partition contains slot {at}"),
-        ));
-    };
-    if range.from == at {
-        let observed = format!("slot {at} is already a partition boundary; choose a slot inside a partition");
-        return Err(Failure::new(&repartition::SLOT_INVALID, observed).exit(Exit::Usage));
-    }
-    let declared: Vec<&str> = observed
-        .databases
-        .iter()
-        .map(|database| database.name.as_str())
-        .collect();
-    let free: Vec<&str> = declared
-        .iter()
-        .copied()
-        .filter(|name| *name != range.database)
-        .collect();
-    let (target, new_database) = match (to, new_database) {
-        (Some(name), _) if name == range.database => {
-            let observed = format!(
-                "slot {at} is already in {name}; choose another database: {}",
-                free.join(", ")
-            );
-            return Err(Failure::new(&repartition::TARGET_INVALID, observed).exit(Exit::Usage));
-        }
-        (Some(name), _) if declared.contains(&name) => (name.to_owned(), false),
-        (Some(name), _) => {
-            let observed = format!(
-                "\"{name}\" is not in spec.databases. Known: {}",
-                declared.join(", ")
-            );
-            return Err(Failure::new(&repartition::TARGET_INVALID, observed).exit(Exit::Usage));
-        }
-        (None, Some(name)) => (name, true),
-        (None, None) => {
-            let observed = format!("--to is required. Available databases: {}", free.join(", "));
-            return Err(
-                Failure::usage(observed).remedy("select one with --to, or add another to spec.databases")
-            );
-        }
-    };
-    Ok(SplitRequest {
-        from: range.from,
-        at,
-        to: next - 1,
-        source: range.database.clone(),
-        target,
-        new_database,
-    })
+/// Sorts repartitions: the active one, the queued ones in turn, the blocked ones, then finished ones, newest first.
+pub fn order_by_turn(repartitions: &mut [TimRepartition]) {
+    repartitions.sort_by_cached_key(|object| {
+        let created = object
+            .creation_timestamp()
+            .map_or(0, |time| time.0.as_nanosecond());
+        let (rank, age) = match RepartitionSummary::of(object) {
+            Some(summary) if summary.blocked => (2, created),
+            Some(summary) if summary.started => (0, created),
+            Some(_) => (1, created),
+            None => (3, -created),
+        };
+        (rank, age, object.name_any())
+    });
 }
 
 #[cfg(test)]

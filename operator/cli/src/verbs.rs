@@ -2,14 +2,15 @@
 
 pub mod accounts;
 pub mod completion;
+pub mod database;
 pub mod down;
 pub mod explain;
 pub mod help;
 pub mod logs;
 pub mod man;
 pub mod recover;
+pub mod repartition;
 pub mod scale;
-pub mod split;
 pub mod status;
 pub mod up;
 pub mod url;

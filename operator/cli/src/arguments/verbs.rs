@@ -1,6 +1,9 @@
 //! The verbs and what each takes.
 
 use super::bench::BenchArguments;
+use super::repartition::{
+    DatabaseArguments, MergeArguments, MoveArguments, RepartitionArguments, SplitArguments,
+};
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
@@ -58,15 +61,41 @@ Examples
 Examples
   tim split chat --at 262144           move to a new SQLite database (local clusters only)
   tim split chat --at 262144 --to d2   move to a database listed in spec.databases
-  tim split chat --at 262144 --wait --yes        skip the prompt and wait for completion")]
+  tim split chat --at 262144 --wait --yes        skip the prompt and wait for completion
+  tim split chat --at 262144 --cutover manual --rollback-window 1h --rows-per-second 5000")]
     Split(SplitArguments),
+    /// Move a whole partition to another database online
+    #[command(before_help = "\
+Examples
+  tim move chat --from 524288 --to d2 --wait     move the partition that starts at slot 524288
+  tim move chat --from 524288 --to d2 --dry-run  show what would move, with an estimate")]
+    Move(MoveArguments),
+    /// Join a partition to the one below it online
+    #[command(before_help = "\
+Examples
+  tim merge chat --from 524288 --wait  move the partition to its lower neighbour's database and join them")]
+    Merge(MergeArguments),
+    /// Show or control a running split, move or merge
+    #[command(before_help = "\
+Examples
+  tim repartition status chat          show the phase, progress and estimated time left
+  tim repartition pause chat           suspend the copy; continue with resume
+  tim repartition approve chat --wait  allow a cutover that was started with --cutover manual
+  tim repartition rollback chat        switch back during the --rollback-window")]
+    Repartition(RepartitionArguments),
+    /// Remove a local database that tim split or tim move created
+    #[command(before_help = "\
+Examples
+  tim database remove chat d2          remove d2 after its last partition has moved away
+To remove any other database, delete it from spec.databases in the manifest.")]
+    Database(DatabaseArguments),
     /// Restore the control group (Raft) after it has lost its quorum
     #[command(before_help = "\
 Examples
   tim recover chat                     recover after most nodes have lost their volumes
   tim recover chat --force             also treat unreachable nodes as lost
   kubectl tim recover chat -n chat     recover a cluster on Kubernetes
-Clients stay connected. The partition map and a running split are kept.")]
+Clients stay connected. The partition map and a running repartition are kept.")]
     Recover(RecoverArguments),
     /// Chat from the terminal
     #[command(before_help = "\
@@ -216,29 +245,6 @@ pub struct ScaleArguments {
     /// Wait until all nodes are serving
     #[arg(long)]
     pub wait: bool,
-    /// Show the changes without applying them
-    #[arg(long)]
-    pub dry_run: bool,
-}
-
-/// `tim split`.
-#[derive(Debug, Clone, Args)]
-pub struct SplitArguments {
-    /// Cluster name
-    #[arg(value_name = "CLUSTER")]
-    pub cluster: String,
-    /// First slot to move; all higher slots in its partition move with it
-    #[arg(long, value_name = "SLOT", value_parser = clap::value_parser!(u32).range(1..=1_048_575))]
-    pub at: u32,
-    /// Target database (default for a local cluster: a new SQLite database)
-    #[arg(long, value_name = "DATABASE")]
-    pub to: Option<String>,
-    /// Wait until the split finishes
-    #[arg(long)]
-    pub wait: bool,
-    /// Skip the confirmation prompt
-    #[arg(long)]
-    pub yes: bool,
     /// Show the changes without applying them
     #[arg(long)]
     pub dry_run: bool,

@@ -187,6 +187,9 @@ pub struct RepartitionRow {
     pub phase: String,
     /// Copy progress in percent; -1 if unknown.
     pub percent: i32,
+    /// Estimated seconds until the copy is complete.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub eta_seconds: Option<u64>,
     /// Reason the repartition is waiting.
     pub reason: Option<String>,
 }
@@ -253,6 +256,7 @@ impl RepartitionRow {
             name: observed.name.clone(),
             phase: observed.phase.clone(),
             percent: observed.percent,
+            eta_seconds: observed.eta_seconds,
             reason: observed.reason.clone(),
         }
     }

@@ -19,11 +19,13 @@ pub struct Observation {
     pub replicas: u32,
     /// Whether the annotation `timcluster.io/pause` stops changes.
     pub paused: bool,
+    /// Whether `partitioning.mode` is Declarative.
+    pub declarative: bool,
     /// Databases that the spec declares, and how each is reached.
     pub databases: Vec<DeclaredDatabase>,
     /// The nodes, wanted or still there, by ordinal.
     pub nodes: Vec<NodeObservation>,
-    /// Repartitions that have not ended.
+    /// Repartitions that have not ended, the active one first.
     pub repartitions: Vec<RepartitionObservation>,
     /// Conditions of the object.
     pub conditions: Vec<ConditionObservation>,
@@ -31,6 +33,16 @@ pub struct Observation {
     pub controller: Controller,
     /// Image, where there is one.
     pub image: Option<String>,
+}
+
+impl Observation {
+    /// Names of the declared databases.
+    pub fn database_names(&self) -> Vec<&str> {
+        self.databases
+            .iter()
+            .map(|database| database.name.as_str())
+            .collect()
+    }
 }
 
 /// Who makes the spec true.
@@ -52,6 +64,8 @@ pub struct DeclaredDatabase {
     pub name: String,
     /// `SQLite`, `PostgreSQL`, `MySQL`, as far as known.
     pub kind: String,
+    /// Whether `tim split` or `tim move` added it, rather than the manifest.
+    pub added_by_command: bool,
 }
 
 /// A node at one moment.
@@ -88,6 +102,10 @@ pub struct RepartitionObservation {
     pub phase: String,
     /// Percent of the copy; -1 unknown.
     pub percent: i32,
+    /// Estimated seconds until the copy is complete.
+    pub eta_seconds: Option<u64>,
+    /// Its source and target, as far as known.
+    pub databases: Vec<String>,
     /// What it waits for.
     pub reason: Option<String>,
 }

@@ -235,12 +235,25 @@ fn footer(status: &StatusDocument, now: Timestamp) -> Vec<String> {
             } else {
                 String::new()
             };
-            format!("{} {}{percent}", running.name, running.phase)
+            let eta = running
+                .eta_seconds
+                .map(|seconds| format!(", ETA {}", long_duration(seconds)));
+            format!(
+                "{} {}{percent}{}",
+                running.name,
+                running.phase,
+                eta.unwrap_or_default()
+            )
         },
     );
-    let mut lines = vec![format!(
-        "Tolerates node loss: {room}.{certificates}   Repartition: {repartition}."
-    )];
+    let health = format!("Tolerates node loss: {room}.{certificates}");
+    let repartition = format!("Repartition: {repartition}.");
+    let joined = format!("{health}   {repartition}");
+    let mut lines = if crate::terminal::width(&joined) <= WIDTH_MAX {
+        vec![joined]
+    } else {
+        vec![health, repartition]
+    };
     if let Some(reason) = status
         .repartitions
         .first()

@@ -536,4 +536,4 @@ fn paused(observed: &Observation) -> Option<Judgement> {
 }
 
 #[cfg(test)]
-pub(super) mod tests;
+pub(crate) mod tests;

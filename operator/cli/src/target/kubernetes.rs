@@ -1,9 +1,9 @@
 //! The clusters of one namespace on Kubernetes.
 
 use super::admin_status::AdminStatus;
-use super::local::{condition_observation, repartition, repartition_observation};
-use super::{SplitRequest, Target};
-use crate::arguments::Global;
+use super::local::{condition_observation, repartition_observations};
+use super::{Request, Target};
+use crate::arguments::{Global, StartOptions};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome, chain};
 use crate::status::Observation;
@@ -12,11 +12,12 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Namespace, Pod};
-use kube::api::{Api, ListParams, ObjectMeta, Patch, PatchParams, PostParams};
+use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, PostParams, ValidationDirective};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config, ResourceExt};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tim_catalogue::repartition::OPERATION_UNSUPPORTED;
 use tim_catalogue::{command_line, kubernetes};
 use tim_crds::cluster::{ListenerName, NodeState as StoredState};
 use tim_crds::{TimCluster, TimRepartition, labels};
@@ -190,18 +191,28 @@ impl KubernetesTarget {
         }
     }
 
-    /// The object of a split, under the first name that is free.
-    async fn repartition_object(&self, cluster: &str, request: &SplitRequest) -> Outcome<TimRepartition> {
+    async fn all_repartitions(&self) -> Outcome<Vec<TimRepartition>> {
         let listed = self.repartitions_api().list(&ListParams::default()).await;
         let listed = listed.map_err(|error| self.failure("list TimRepartitions", &error))?;
-        let taken: Vec<String> = listed.iter().map(ResourceExt::name_any).collect();
-        let mut object = repartition(cluster, &taken, request);
-        object.metadata = ObjectMeta {
-            name: object.metadata.name,
-            namespace: Some(self.namespace.clone()),
-            ..ObjectMeta::default()
+        Ok(listed.items)
+    }
+
+    /// An older CRD drops unknown fields silently, which would start the repartition without its rollback window.
+    async fn check_fields_are_kept(&self, object: &TimRepartition) -> Outcome<()> {
+        let parameters = PostParams {
+            dry_run: true,
+            ..PostParams::default()
         };
-        Ok(object)
+        let stored = self.repartitions_api().create(&parameters, object).await;
+        let stored = stored.map_err(|error| self.failure("create a TimRepartition", &error))?;
+        if stored.spec.throttle.is_some() == object.spec.throttle.is_some()
+            && stored.spec.rollback.is_some() == object.spec.rollback.is_some()
+        {
+            return Ok(());
+        }
+        let observed = "the installed TimRepartition CRD has no throttle or rollback field";
+        Err(Failure::new(&OPERATION_UNSUPPORTED, observed)
+            .remedy("upgrade the CRDs and the operator, or omit --rows-per-second and --rollback-window"))
     }
 
     /// Reads the node's status page through the API server, so that nothing but the API server has to be reachable.
@@ -284,9 +295,7 @@ impl Target for KubernetesTarget {
 
     async fn observe(&self, cluster: &str) -> Outcome<Observation> {
         let object = self.cluster(cluster).await?;
-        let (api, parameters) = (self.repartitions_api(), ListParams::default());
-        let repartitions = api.list(&parameters);
-        let (pods, repartitions) = tokio::join!(self.pods(cluster), repartitions);
+        let (pods, repartitions) = tokio::join!(self.pods(cluster), self.repartitions(cluster));
         let names = node_names(&object, &pods);
         let nodes = join_all(
             names
@@ -295,7 +304,7 @@ impl Target for KubernetesTarget {
         )
         .await;
         // Without the right to list them the rest is still worth showing.
-        let repartitions = repartitions.map(|list| list.items).unwrap_or_default();
+        let repartitions = repartitions.unwrap_or_default();
         Ok(observation(&object, nodes, &repartitions, self.describe(cluster)))
     }
 
@@ -309,16 +318,6 @@ impl Target for KubernetesTarget {
         Some(format!(
             "kubectl -n {namespace} patch timcluster {cluster} --subresource scale --type merge -p '{patch}'"
         ))
-    }
-
-    async fn split_object(&self, cluster: &str, request: &SplitRequest) -> Outcome<Option<String>> {
-        let object = self.repartition_object(cluster, request).await?;
-        let mut value = serde_json::to_value(object).map_err(|error| Failure::unexpected(&error))?;
-        if let Some(fields) = value.as_object_mut() {
-            fields.remove("status");
-        }
-        let text = serde_yaml::to_string(&value).map_err(|error| Failure::unexpected(&error))?;
-        Ok(Some(text.trim_end().to_owned()))
     }
 
     async fn scale(&self, cluster: &str, replicas: i32) -> Outcome<()> {
@@ -338,16 +337,73 @@ impl Target for KubernetesTarget {
         None
     }
 
-    async fn split(&self, cluster: &str, request: &SplitRequest) -> Outcome<String> {
-        let object = self.repartition_object(cluster, request).await?;
+    fn is_local(&self) -> bool {
+        false
+    }
+
+    async fn manifest(
+        &self,
+        cluster: &str,
+        request: &Request,
+        options: &StartOptions,
+    ) -> Outcome<TimRepartition> {
+        let taken: Vec<String> = self
+            .all_repartitions()
+            .await?
+            .iter()
+            .map(ResourceExt::name_any)
+            .collect();
+        let mut object = request.object(cluster, &taken, options);
+        object.metadata.namespace = Some(self.namespace.clone());
+        Ok(object)
+    }
+
+    async fn start(
+        &self,
+        cluster: &str,
+        request: &Request,
+        options: &StartOptions,
+    ) -> Outcome<TimRepartition> {
+        let object = self.manifest(cluster, request, options).await?;
         let parameters = PostParams {
             field_manager: Some(labels::USER_MANAGER.into()),
             ..PostParams::default()
         };
+        if object.spec.throttle.is_some() || object.spec.rollback.is_some() {
+            self.check_fields_are_kept(&object).await?;
+        }
         let created = self.repartitions_api().create(&parameters, &object).await;
-        created
-            .map(|created| created.name_any())
-            .map_err(|error| self.failure("create a TimRepartition", &error))
+        created.map_err(|error| self.failure("create a TimRepartition", &error))
+    }
+
+    async fn repartitions(&self, cluster: &str) -> Outcome<Vec<TimRepartition>> {
+        let mut all = self.all_repartitions().await?;
+        all.retain(|repartition| repartition.spec.cluster_ref.name == cluster);
+        Ok(all)
+    }
+
+    async fn patch_repartition(&self, name: &str, patch: &serde_json::Value) -> Outcome<TimRepartition> {
+        let parameters = PatchParams {
+            field_manager: Some(labels::USER_MANAGER.into()),
+            // An older CRD would otherwise drop the field silently.
+            field_validation: Some(ValidationDirective::Strict),
+            ..PatchParams::default()
+        };
+        let patched = self
+            .repartitions_api()
+            .patch(name, &parameters, &Patch::Merge(patch))
+            .await;
+        patched.map_err(|error| self.failure("change the TimRepartition", &error))
+    }
+
+    async fn delete_repartition(&self, name: &str) -> Outcome<()> {
+        let deleted = self
+            .repartitions_api()
+            .delete(name, &DeleteParams::default())
+            .await;
+        deleted
+            .map(drop)
+            .map_err(|error| self.failure("delete the TimRepartition", &error))
     }
 
     async fn repartition(&self, name: &str) -> Outcome<TimRepartition> {
@@ -419,9 +475,6 @@ fn observation(
 ) -> Observation {
     let status = cluster.status.clone().unwrap_or_default();
     let current = status.observed_generation == cluster.metadata.generation;
-    let own = repartitions
-        .iter()
-        .filter(|repartition| repartition.spec.cluster_ref.name == cluster.name_any());
     Observation {
         cluster: cluster.name_any(),
         cluster_id: cluster.cluster_id(),
@@ -431,15 +484,16 @@ fn observation(
             .annotations()
             .get(labels::ANNOTATION_PAUSE)
             .is_some_and(|value| value == "true"),
+        declarative: !cluster.spec.partitioning.mode.is_manual(),
         databases: tim_plan::node_config::databases(cluster)
             .into_iter()
             .map(|name| DeclaredDatabase {
                 name,
-                kind: String::new(),
+                ..DeclaredDatabase::default()
             })
             .collect(),
         nodes,
-        repartitions: own.filter_map(repartition_observation).collect(),
+        repartitions: repartition_observations(repartitions),
         conditions: status.conditions.iter().map(condition_observation).collect(),
         controller: if current {
             Controller::Current

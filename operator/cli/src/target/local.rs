@@ -1,7 +1,7 @@
 //! The clusters of `.tim` in a directory of this machine.
 
-use super::{SplitRequest, Target};
-use crate::arguments::Global;
+use super::{Estimate, Request, Target, order_by_turn};
+use crate::arguments::{Global, StartOptions};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::status::Observation;
@@ -10,18 +10,22 @@ use crate::status::observation::{
     RepartitionObservation,
 };
 use async_trait::async_trait;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tim_catalogue::{command_line, node};
 use tim_crds::cluster::{Database, SecretKey};
-use tim_crds::repartition::{ClusterRef, Operation, Split, SplitTarget};
-use tim_crds::{TimCluster, TimRepartition, TimRepartitionSpec};
+use tim_crds::{TimCluster, TimRepartition};
 use tim_local::control::Controls;
 use tim_local::directory::LocalDirectory;
-use tim_local::documents::add_split_database;
+use tim_local::documents::{add_split_database, remove_split_database, split_databases};
 use tim_local::lock::SupervisorLock;
 use tim_local::objects::{ObjectError, ObjectStore};
 use tim_local::view::{self, ClusterView, NodeView};
+use tim_plan::control_api;
+use tim_plan::names::ONLY_DATABASE;
+use tim_plan::observed::RepartitionSummary;
+use tim_plan::repartition::Start;
 use tim_proto::control::v1::{Cause, NodeState};
 
 /// The clusters of one directory.
@@ -75,6 +79,41 @@ impl LocalTarget {
     /// The folder.
     pub fn directory(&self) -> &LocalDirectory {
         &self.directory
+    }
+
+    /// The SQLite file of a database that has no Secret.
+    pub fn database_file(&self, cluster: &str, database: &str) -> PathBuf {
+        self.directory
+            .cluster(cluster)
+            .data()
+            .join(format!("{database}.db"))
+    }
+
+    /// Removes a database that a command added from the spec.
+    ///
+    /// # Errors
+    /// The object cannot be read or written.
+    pub fn remove_database(&self, cluster: &str, database: &str) -> Outcome<()> {
+        let edited = self.store().edit::<TimCluster, ObjectError>(cluster, |object| {
+            remove_split_database(object, database);
+            Ok(())
+        });
+        edited.map(drop).map_err(|error| objects_failure(&error))
+    }
+
+    /// The control API of a serving node.
+    async fn serving_node(&self, cluster: &str) -> Outcome<(Controls, String, SocketAddr)> {
+        let seen = view::observe(&self.directory, cluster, NODE_ANSWER_MAX).await;
+        let seen = seen.map_err(|error| objects_failure(&error))?;
+        let serving = seen.nodes.iter().find_map(|one| {
+            let serves = one.reply.as_ref()?.state() == NodeState::Serving;
+            serves.then_some((one.name.clone(), one.record.as_ref()?.peer_address()))
+        });
+        let (name, address) =
+            serving.ok_or_else(|| Failure::new(&node::NODE_UNREACHABLE, "no node is serving"))?;
+        let controls = Controls::load(&self.directory.cluster(cluster).tls(), &seen.cluster.cluster_id());
+        let controls = controls.map_err(|error| Failure::unexpected(&error))?;
+        Ok((controls, name, address))
     }
 
     fn store(&self) -> ObjectStore {
@@ -132,19 +171,74 @@ impl Target for LocalTarget {
         edited.map(drop).map_err(|error| objects_failure(&error))
     }
 
+    fn is_local(&self) -> bool {
+        true
+    }
+
     fn new_database(&self, observed: &Observation) -> Option<String> {
-        let is_free = |name: &String| !observed.databases.iter().any(|database| database.name == *name);
+        let declared = observed.database_names();
+        // Adding the first entry to spec.databases would drop the implicit database.
+        if declared == [ONLY_DATABASE] {
+            return None;
+        }
+        // The file of a removed database is kept, and must not be mistaken for a new one.
+        let is_free = |name: &String| {
+            !declared.contains(&name.as_str()) && !self.database_file(&observed.cluster, name).exists()
+        };
         (0..).map(|number| format!("d{number}")).find(is_free)
     }
 
-    async fn split(&self, cluster: &str, request: &SplitRequest) -> Outcome<String> {
+    async fn estimate(&self, cluster: &str, request: &Request, options: &StartOptions) -> Estimate {
+        let Ok((controls, node, address)) = self.serving_node(cluster).await else {
+            return Estimate::default();
+        };
+        let spec = request.object(cluster, &[], options).spec;
+        let Some(mut start) = Start::new("estimate".into(), &spec) else {
+            return Estimate::default();
+        };
+        if request.new_database {
+            // Without a target, the nodes skip its checks.
+            start.request.target = None;
+        }
+        let reply = controls.estimate_repartition(&node, address, control_api::start_request(&start));
+        reply.await.map_or_else(
+            |_| Estimate::default(),
+            |reply| Estimate {
+                rows: reply.repartition.as_ref().map(|estimate| estimate.n_rows_total),
+                seconds: reply.repartition.and_then(|estimate| estimate.eta_seconds),
+                obstacle: reply.cause,
+            },
+        )
+    }
+
+    async fn manifest(
+        &self,
+        cluster: &str,
+        request: &Request,
+        options: &StartOptions,
+    ) -> Outcome<TimRepartition> {
+        let store = self.store();
+        let failed = |error: ObjectError| objects_failure(&error);
+        let taken = store.names::<TimRepartition>().map_err(failed)?;
+        let mut object = request.object(cluster, &taken, options);
+        let owner = store.get::<TimCluster>(cluster).map_err(failed)?;
+        object.metadata.namespace = owner.and_then(|owner| owner.metadata.namespace);
+        Ok(object)
+    }
+
+    async fn start(
+        &self,
+        cluster: &str,
+        request: &Request,
+        options: &StartOptions,
+    ) -> Outcome<TimRepartition> {
         let store = self.store();
         let failed = |error: ObjectError| objects_failure(&error);
         if request.new_database {
             let database = Database {
-                name: request.target.clone(),
+                name: request.movement.target.clone(),
                 dsn_secret_ref: SecretKey {
-                    name: format!("{cluster}-{}", request.target),
+                    name: format!("{cluster}-{}", request.movement.target),
                     key: "dsn".into(),
                 },
             };
@@ -155,14 +249,24 @@ impl Target for LocalTarget {
                 })
                 .map_err(failed)?;
         }
-        let taken = store.names::<TimRepartition>().map_err(failed)?;
-        let mut repartition = repartition(cluster, &taken, request);
-        repartition.metadata.namespace = store
-            .get::<TimCluster>(cluster)
-            .map_err(failed)?
-            .and_then(|object| object.metadata.namespace);
-        let added = store.add(repartition).map_err(failed)?;
-        Ok(added.metadata.name.unwrap_or_default())
+        let object = self.manifest(cluster, request, options).await?;
+        store.add(object).map_err(failed)
+    }
+
+    async fn repartitions(&self, cluster: &str) -> Outcome<Vec<TimRepartition>> {
+        let mut all: Vec<TimRepartition> = self.store().list().map_err(|error| objects_failure(&error))?;
+        all.retain(|repartition| repartition.spec.cluster_ref.name == cluster);
+        Ok(all)
+    }
+
+    async fn patch_repartition(&self, name: &str, patch: &serde_json::Value) -> Outcome<TimRepartition> {
+        let patched = self.store().patch(name, patch);
+        patched.map_err(|error| objects_failure(&error))
+    }
+
+    async fn delete_repartition(&self, name: &str) -> Outcome<()> {
+        let deleted = self.store().delete::<TimRepartition>(name);
+        deleted.map_err(|error| objects_failure(&error))
     }
 
     async fn repartition(&self, name: &str) -> Outcome<TimRepartition> {
@@ -179,43 +283,10 @@ impl Target for LocalTarget {
     }
 
     async fn recover(&self, cluster: &str, force: bool, limit: Duration) -> Outcome<Option<Cause>> {
-        let seen = view::observe(&self.directory, cluster, NODE_ANSWER_MAX).await;
-        let seen = seen.map_err(|error| objects_failure(&error))?;
-        let serving = seen.nodes.iter().find_map(|one| {
-            let serves = one.reply.as_ref()?.state() == NodeState::Serving;
-            serves.then_some((one.name.as_str(), one.record.as_ref()?.peer_address()))
-        });
-        let (name, address) =
-            serving.ok_or_else(|| Failure::new(&node::NODE_UNREACHABLE, "no node is serving"))?;
-        let controls = Controls::load(&self.directory.cluster(cluster).tls(), &seen.cluster.cluster_id());
-        let controls = controls.map_err(|error| Failure::unexpected(&error))?;
-        let reply = controls.recover(name, address, force, limit).await;
+        let (controls, name, address) = self.serving_node(cluster).await?;
+        let reply = controls.recover(&name, address, force, limit).await;
         reply.map_err(|error| Failure::new(&node::NODE_UNREACHABLE, error.to_string()))
     }
-}
-
-/// The object of a split, under the first name that is free.
-pub(super) fn repartition(cluster: &str, taken: &[String], request: &SplitRequest) -> TimRepartition {
-    let is_free = |name: &String| !taken.contains(name);
-    let name = (1..)
-        .map(|number| format!("{cluster}-split-{number}"))
-        .find(is_free)
-        .unwrap_or_default();
-    let split = Split {
-        from: request.from,
-        at: vec![request.at],
-        targets: vec![SplitTarget {
-            database: request.target.clone(),
-        }],
-    };
-    let spec = TimRepartitionSpec {
-        cluster_ref: ClusterRef {
-            name: cluster.to_owned(),
-        },
-        operation: Operation { split: Some(split) },
-        ..TimRepartitionSpec::default()
-    };
-    TimRepartition::new(&name, spec)
 }
 
 fn observation(seen: &ClusterView, target: String) -> Observation {
@@ -223,6 +294,7 @@ fn observation(seen: &ClusterView, target: String) -> Observation {
     let status = cluster.status.clone().unwrap_or_default();
     let generation = cluster.metadata.generation;
     let annotations = cluster.metadata.annotations.clone().unwrap_or_default();
+    let added = split_databases(cluster);
     let controller = match &seen.supervisor {
         None => Controller::Absent,
         Some(_) if status.observed_generation == generation => Controller::Current,
@@ -236,20 +308,18 @@ fn observation(seen: &ClusterView, target: String) -> Observation {
         paused: annotations
             .get(tim_crds::labels::ANNOTATION_PAUSE)
             .is_some_and(|value| value == "true"),
+        declarative: !cluster.spec.partitioning.mode.is_manual(),
         databases: seen
             .places
             .iter()
             .map(|place| DeclaredDatabase {
                 name: place.name.clone(),
                 kind: place.kind().into(),
+                added_by_command: added.contains(&place.name),
             })
             .collect(),
         nodes: seen.nodes.iter().map(node_observation).collect(),
-        repartitions: seen
-            .repartitions
-            .iter()
-            .filter_map(repartition_observation)
-            .collect(),
+        repartitions: repartition_observations(&seen.repartitions),
         conditions: status.conditions.iter().map(condition_observation).collect(),
         controller,
         image: None,
@@ -272,15 +342,24 @@ fn node_observation(node: &NodeView) -> NodeObservation {
     }
 }
 
-/// A repartition that has not ended.
-pub(super) fn repartition_observation(repartition: &TimRepartition) -> Option<RepartitionObservation> {
-    let status = repartition.status.clone().unwrap_or_default();
-    (!status.phase.is_final()).then(|| RepartitionObservation {
-        name: repartition.metadata.name.clone().unwrap_or_default(),
-        phase: status.phase.as_str().into(),
-        percent: status.progress.map_or(-1, |progress| progress.percent),
-        reason: status.phase_reason,
-    })
+/// The repartitions that have not ended, the active one first.
+pub(super) fn repartition_observations(repartitions: &[TimRepartition]) -> Vec<RepartitionObservation> {
+    let mut ordered = repartitions.to_vec();
+    order_by_turn(&mut ordered);
+    let observation = |object: TimRepartition| {
+        let summary = RepartitionSummary::of(&object)?;
+        let status = object.status.unwrap_or_default();
+        let progress = status.progress.as_ref();
+        Some(RepartitionObservation {
+            name: summary.name,
+            phase: status.phase.as_str().into(),
+            percent: progress.map_or(-1, |progress| progress.percent),
+            eta_seconds: progress.and_then(|progress| u64::try_from(progress.eta_seconds?).ok()),
+            databases: summary.targets,
+            reason: status.phase_reason,
+        })
+    };
+    ordered.into_iter().filter_map(observation).collect()
 }
 
 /// A condition of the object.

@@ -1,6 +1,6 @@
 use super::*;
 use crate::status::observation::{DeclaredDatabase, NodeObservation};
-use tim_proto::control::v1::{PartitionMap, Range, StatusReply};
+use tim_proto::control::v1::{Database, PartitionMap, Range, StatusReply};
 
 fn names(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
@@ -35,7 +35,7 @@ fn observed() -> Observation {
             .iter()
             .map(|name| DeclaredDatabase {
                 name: (*name).into(),
-                kind: String::new(),
+                ..DeclaredDatabase::default()
             })
             .collect(),
         nodes: vec![NodeObservation {
@@ -49,36 +49,83 @@ fn observed() -> Observation {
     }
 }
 
+fn declared(name: &str) -> Destination {
+    Destination::Declared(name.into())
+}
+
 #[test]
 fn a_split_takes_the_upper_part_of_the_range_that_holds_the_slot() {
-    let request = plan_split(&observed(), 262_144, Some("d2"), None).unwrap();
-    let expected = SplitRequest {
-        from: 0,
-        at: 262_144,
-        to: 524_287,
-        source: "d0".into(),
-        target: "d2".into(),
-        new_database: false,
-    };
-    assert_eq!(request, expected);
-    let last = plan_split(&observed(), 1_000_000, None, Some("d3".into())).unwrap();
+    let request = Request::split(&observed(), 262_144, declared("d2")).unwrap();
     assert_eq!(
-        (last.from, last.to, last.target.as_str(), last.new_database),
-        (524_288, 1_048_575, "d3", true)
+        (
+            request.movement.range,
+            request.movement.to_string(),
+            request.new_database
+        ),
+        (0, "split: slots 262144 … 524287 move from d0 to d2".into(), false)
+    );
+    let last = Request::split(&observed(), 1_000_000, Destination::New("d3".into())).unwrap();
+    assert_eq!(
+        (last.movement.range, last.movement.to_string(), last.new_database),
+        (
+            524_288,
+            "split: slots 1000000 … 1048575 move from d1 to d3".into(),
+            true
+        )
     );
 }
 
 #[test]
 fn what_cannot_be_split_says_what_can() {
-    let code = |at, to: Option<&str>| plan_split(&observed(), at, to, None).unwrap_err().code();
-    assert_eq!(code(524_288, Some("d2")), "TIM-R102", "the bound of a range");
-    assert_eq!(code(10, Some("d0")), "TIM-R101", "the source itself");
-    assert_eq!(code(10, Some("dd")), "TIM-R101", "not declared");
-    assert_eq!(code(10, None), "TIM-L106", "no target named and none can be made");
+    let code = |at, to| Request::split(&observed(), at, to).unwrap_err().code();
+    assert_eq!(code(524_288, declared("d2")), "TIM-R102", "the bound of a range");
+    assert_eq!(code(10, declared("d0")), "TIM-R101", "the source itself");
+    assert_eq!(code(10, declared("dd")), "TIM-R101", "not declared");
     assert_eq!(
-        plan_split(&Observation::default(), 10, Some("d2"), None)
-            .unwrap_err()
-            .code(),
-        "TIM-R102"
+        code(10, Destination::Missing),
+        "TIM-L106",
+        "no target named and none can be made"
     );
+    let unknown_map = Request::split(&Observation::default(), 10, declared("d2"));
+    assert_eq!(unknown_map.unwrap_err().code(), "TIM-R102");
+}
+
+#[test]
+fn invalid_move_or_merge_is_a_usage_error_that_lists_the_choices() {
+    let refusals = [
+        (
+            Request::move_to(&observed(), 7, declared("d2")),
+            "TIM-R116",
+            "ranges begin at 0, 524288",
+        ),
+        (
+            Request::move_to(&observed(), 0, declared("dd")),
+            "TIM-R101",
+            "Known: d0, d1, d2",
+        ),
+        (
+            Request::move_to(&observed(), 0, Destination::Missing),
+            "TIM-L106",
+            "databases: d1, d2",
+        ),
+        (Request::merge(&observed(), 0), "TIM-R117", "no range below"),
+    ];
+    for (outcome, code, text) in refusals {
+        let failure = outcome.unwrap_err();
+        assert_eq!((failure.code(), failure.exit_code()), (code, Exit::Usage));
+        assert!(failure.to_string().contains(text), "{failure}");
+    }
+}
+
+#[test]
+fn approximate_size_is_the_share_of_the_source_slots() {
+    let mut observed = observed();
+    let request = Request::split(&observed, 393_216, declared("d2")).unwrap();
+    assert_eq!(request.approximate_bytes(&observed), None);
+    observed.nodes[0].reply.as_mut().unwrap().databases = vec![Database {
+        name: "d0".into(),
+        size_bytes: Some(4_000),
+        ..Database::default()
+    }];
+    assert_eq!(request.approximate_bytes(&observed), Some(1_000));
 }

@@ -65,6 +65,14 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
             };
             Some(("tim logs", format!("{kubectl} logs {whose}")))
         }
+        Verb::Database(database) => {
+            let (cluster, name) = (&database.cluster, &database.database);
+            let edit = format!("{kubectl} edit timcluster {cluster}");
+            Some((
+                "tim database",
+                format!("{edit}, and delete {name} from spec.databases"),
+            ))
+        }
         Verb::Url(url) => {
             let service = names::client_service(&or_placeholder(&url.cluster));
             Some(("tim url", format!("{kubectl} get service {service}")))
@@ -109,6 +117,7 @@ mod tests {
         let expected = [
             ("tim down chat", "scale timcluster chat --replicas 0"),
             ("tim up chat.yaml", "apply -f chat.yaml"),
+            ("tim database remove chat d2", "edit timcluster chat"),
             ("tim logs chat-1", "logs chat-1"),
             (
                 "tim logs --cluster chat",

@@ -34,17 +34,17 @@ fn candidates(words: &[String]) -> Vec<String> {
         .split_last()
         .map_or(("", &[][..]), |(last, before)| (last.as_str(), before));
     let root = command();
-    let verb = before.iter().find_map(|word| root.find_subcommand(word));
-    let options = verb
+    let verb = before.iter().fold(&root, |command, word| {
+        command.find_subcommand(word).unwrap_or(command)
+    });
+    let options = (!std::ptr::eq(verb, &root))
+        .then_some(verb)
         .into_iter()
         .chain([&root])
         .flat_map(clap::Command::get_arguments)
         .filter(|argument| !argument.is_hide_set())
         .filter_map(|argument| argument.get_long().map(|long| format!("--{long}")));
-    let verbs = root
-        .get_subcommands()
-        .filter(|_| verb.is_none())
-        .map(|verb| verb.get_name().to_owned());
+    let verbs = verb.get_subcommands().map(|inner| inner.get_name().to_owned());
     let mut found: Vec<String> = verbs
         .chain(options)
         .filter(|word| word.starts_with(begun))
@@ -69,5 +69,7 @@ mod tests {
         assert!(of(&["status", "--wa"]).contains(&"--watch".to_owned()));
         assert!(of(&[""]).contains(&"split".to_owned()));
         assert!(of(&["status", ""]).is_empty());
+        assert_eq!(of(&["repartition", "r"]), ["resume", "rollback"]);
+        assert_eq!(of(&["repartition", "status", "chat", "--wa"]), ["--wait"]);
     }
 }

@@ -22,14 +22,21 @@ pub fn run(terminal: &Terminal, arguments: &ManArguments) -> Outcome {
         return Ok(Exit::Done);
     };
     std::fs::create_dir_all(folder).map_err(|error| Failure::unexpected(&error))?;
-    let verbs = root.get_subcommands().filter(|verb| !verb.is_hide_set());
-    let pages = verbs.map(|verb| (format!("tim-{}", verb.get_name()), verb));
-    for (name, command) in std::iter::once(("tim".to_owned(), &root)).chain(pages) {
+    for (name, command) in pages("tim", &root) {
         let path = folder.join(format!("{name}.1"));
         write(&path, command, &name).map_err(|error| Failure::unexpected(&error))?;
         terminal.result(shown_path(&path));
     }
     Ok(Exit::Done)
+}
+
+/// The command and its subcommands at every depth, each with the name of its page.
+fn pages<'a>(name: &str, command: &'a clap::Command) -> Vec<(String, &'a clap::Command)> {
+    let visible = command.get_subcommands().filter(|inner| !inner.is_hide_set());
+    let nested = visible.flat_map(|inner| pages(&format!("{name}-{}", inner.get_name()), inner));
+    std::iter::once((name.to_owned(), command))
+        .chain(nested)
+        .collect()
 }
 
 fn write(path: &Path, command: &clap::Command, name: &str) -> std::io::Result<()> {
@@ -42,6 +49,7 @@ fn page(command: &clap::Command, name: &str) -> std::io::Result<Vec<u8>> {
         .get_before_help()
         .map(ToString::to_string)
         .unwrap_or_default();
+    let has_subcommands = command.has_subcommands();
     let command = command
         .clone()
         .before_help(None::<&str>)
@@ -55,8 +63,10 @@ fn page(command: &clap::Command, name: &str) -> std::io::Result<Vec<u8>> {
     manual.render_synopsis_section(&mut page)?;
     write_examples(&mut page, &examples)?;
     manual.render_options_section(&mut page)?;
-    if name == "tim" {
+    if has_subcommands {
         manual.render_subcommands_section(&mut page)?;
+    }
+    if name == "tim" {
         manual.render_version_section(&mut page)?;
     }
     Ok(page)

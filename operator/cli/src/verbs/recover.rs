@@ -44,7 +44,9 @@ pub async fn run(
         return Ok(Exit::Done);
     }
     terminal.message(format!("{cluster}: {problem}"));
-    terminal.message("A new control group will replace it, keeping the partition map and any running split.");
+    terminal.message(
+        "A new control group will replace it, keeping the partition map and any running repartition.",
+    );
     if arguments.force {
         terminal
             .message("Unreachable voters are treated as lost, and discard their Raft state if they return.");

@@ -70,7 +70,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &UpArguments) 
     if arguments.dry_run {
         return would_do(terminal, &directory, &loaded, arguments);
     }
-    let command = if program::runs_through_cargo() {
+    let command = if crate::invocation::runs_through_cargo() {
         "cargo tim"
     } else {
         "tim"

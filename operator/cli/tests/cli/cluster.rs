@@ -6,9 +6,11 @@
     reason = "a test may stop at the first surprise"
 )]
 
+mod databases;
 mod load;
 mod people;
 mod recovery;
+mod repartitions;
 mod trouble;
 
 use crate::common::{Place, await_that, is_alive, schema};

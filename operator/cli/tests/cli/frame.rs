@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Every verb, and more ways to call it than one.
-const CALLS: [&[&str]; 34] = [
+const CALLS: [&[&str]; 41] = [
     &[],
     &["--help"],
     &["--version"],
@@ -53,6 +53,13 @@ const CALLS: [&[&str]; 34] = [
     &["up", "chat.yaml", "--dry-run"],
     &["down", "--dry-run"],
     &["split", "chat", "--at", "100", "--dry-run"],
+    &["move", "chat", "--from", "0", "--dry-run"],
+    &["merge", "--help"],
+    &["repartition"],
+    &["repartition", "--help"],
+    &["repartition", "status"],
+    &["repartition", "delete", "--help"],
+    &["database", "remove", "chat", "d1"],
     &["up", "missing.yaml"],
     &["up", "--help"],
     &["down"],
@@ -121,7 +128,7 @@ fn colour_can_be_forced_and_forbidden() {
 }
 
 /// Everything that a command writes when a terminal is in front of it.
-fn on_terminal(mut command: Command) -> String {
+pub(crate) fn on_terminal(mut command: Command) -> String {
     let terminal = nix::pty::openpty(None, None).unwrap();
     let shown = File::from(terminal.slave);
     command.stdout(shown.try_clone().unwrap()).stderr(shown);
@@ -180,7 +187,7 @@ fn results_go_to_standard_output_and_errors_to_standard_error() {
 #[test]
 fn every_failure_begins_with_a_code_that_can_be_explained() {
     let place = stopped_cluster();
-    let calls: [&[&str]; 15] = [
+    let calls: [&[&str]; 19] = [
         &["up", "missing.yaml"],
         &["up", "chat.yaml", "--port", "0"],
         &["up", "--nonsense"],
@@ -191,6 +198,10 @@ fn every_failure_begins_with_a_code_that_can_be_explained() {
         &["scale", "chat"],
         &["scale", "chat", "--replicas", "5"],
         &["split", "chat", "--at", "100", "--yes"],
+        &["merge", "chat", "--from", "100", "--rollback-window", "9999h"],
+        &["repartition", "pause", "chat"],
+        &["repartition", "aprove", "chat"],
+        &["database", "remove", "chat", "d1"],
         &["chat", "--as", "alice", "bob"],
         &["chat", "--as", "alice", "bob", "--url", "wss://127.0.0.1:9/tim"],
         &["logs", "nobody"],
@@ -408,6 +419,13 @@ fn manual_pages_are_written_for_every_verb() {
     let up = std::fs::read_to_string(place.folder.path().join("man1/tim-up.1")).unwrap();
     assert!(up.contains(".SH EXAMPLES") && up.contains("\\-\\-detach"), "{up}");
     assert!(place.folder.path().join("man1/tim.1").exists());
+    assert!(
+        place
+            .folder
+            .path()
+            .join("man1/tim-repartition-approve.1")
+            .exists()
+    );
 }
 
 #[test]

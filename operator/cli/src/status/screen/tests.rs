@@ -59,6 +59,7 @@ fn document() -> StatusDocument {
             name: "chat-split-1".into(),
             phase: "Copying".into(),
             percent: 42,
+            eta_seconds: Some(80),
             reason: Some("copying rows".into()),
         }],
         conditions: vec![ConditionRow {
@@ -162,7 +163,10 @@ fn columns_that_nobody_fills_are_left_out() {
 fn the_footer_names_certificates_and_the_running_repartition() {
     let text = shown(Detail::default()).join("\n");
     assert!(text.contains("Certificates: 61 d."), "{text}");
-    assert!(text.contains("Repartition: chat-split-1 Copying 42 %."), "{text}");
+    assert!(
+        text.contains("Repartition: chat-split-1 Copying 42 %, ETA 1m 20s."),
+        "{text}"
+    );
     assert!(text.contains("Tolerates node loss: no (needs 3 serving)."));
     assert!(text.contains("Feature level: 1 of 2 (upgrade.hold_feature_level = 1)."));
 }

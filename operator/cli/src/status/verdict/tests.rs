@@ -15,6 +15,7 @@ pub(crate) fn healthy() -> Observation {
         databases: vec![DeclaredDatabase {
             name: "d0".into(),
             kind: "SQLite".into(),
+            added_by_command: false,
         }],
         nodes: names.iter().map(|name| node(name, &names)).collect(),
         ..Observation::default()

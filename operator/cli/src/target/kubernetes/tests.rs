@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::status::{StatusDocument, Verdict};
+use crate::target::Destination;
 use crate::terminal::ColourChoice;
 use axum::Router;
 use axum::body::Bytes;
@@ -74,7 +75,16 @@ async fn answer(State(requests): State<Requests>, method: Method, uri: Uri, body
             json!({"metadata": {"name": "chat"}, "spec": {"replicas": 5}})
         }
         ("GET", "/timrepartitions") => list("TimRepartitionList", &[]),
-        ("POST", "/timrepartitions") => serde_json::from_slice(&body).unwrap(),
+        ("POST", "/timrepartitions") => {
+            // Prunes unknown fields, as the CRD of the first release does.
+            let mut object: Value = serde_json::from_slice(&body).unwrap();
+            object["spec"].as_object_mut().unwrap().remove("rollback");
+            object
+        }
+        ("PATCH", "/timrepartitions/chat-merge-1") => json!({
+            "apiVersion": "timcluster.io/v1alpha1", "kind": "TimRepartition", "metadata": {"name": "chat-merge-1"},
+            "spec": {"clusterRef": {"name": "chat"}, "operation": {"merge": {"from": 9}}, "paused": true}
+        }),
         ("GET", "/api/v1/namespaces/eu/pods") => list("PodList", &[pod("chat-0"), pod("chat-1")]),
         ("GET", "/api/v1/namespaces/eu/pods/chat-0:5082/proxy/status") => status_page("chat-0"),
         ("GET", "/api/v1/namespaces/eu/pods/chat-1:5082/proxy/status") => status_page("chat-1"),
@@ -147,13 +157,14 @@ async fn a_dry_run_shows_what_would_be_sent_and_sends_nothing() {
         r#"kubectl -n eu patch timcluster chat --subresource scale --type merge -p '{"spec":{"replicas":5}}'"#
     );
     let observed = target.observe("chat").await.unwrap();
-    let request = super::super::plan_split(&observed, 100, Some("d1"), None).unwrap();
-    let object = target.split_object("chat", &request).await.unwrap().unwrap();
-    assert!(
-        object.contains("kind: TimRepartition") && object.contains("name: chat-split-1"),
-        "{object}"
+    let request = Request::split(&observed, 100, Destination::Declared("d1".into())).unwrap();
+    let options = StartOptions::default();
+    let object = target.manifest("chat", &request, &options).await.unwrap();
+    assert_eq!(
+        (object.name_any(), object.namespace()),
+        ("chat-split-1".into(), Some("eu".into()))
     );
-    assert!(!object.contains("status:"), "{object}");
+    assert_eq!(object.status, None);
     assert!(requests.lock().iter().all(|(method, ..)| method == "GET"));
 }
 
@@ -161,15 +172,45 @@ async fn a_dry_run_shows_what_would_be_sent_and_sends_nothing() {
 async fn a_split_is_a_new_object() {
     let (target, requests) = target("eu").await;
     let observed = target.observe("chat").await.unwrap();
-    let request =
-        super::super::plan_split(&observed, 100, Some("d1"), target.new_database(&observed)).unwrap();
-    assert_eq!(target.split("chat", &request).await.unwrap(), "chat-split-1");
+    assert_eq!(target.new_database(&observed), None);
+    let request = Request::split(&observed, 100, Destination::Declared("d1".into())).unwrap();
+    let created = target.start("chat", &request, &StartOptions::default()).await;
+    assert_eq!(created.unwrap().name_any(), "chat-split-1");
     let (_, _, body) = requests.lock().last().cloned().unwrap();
     let body: Value = serde_json::from_str(&body).unwrap();
     assert_eq!(
         body["spec"]["operation"]["split"],
         json!({"from": 0, "at": [100], "targets": [{"database": "d1"}]})
     );
+}
+
+#[tokio::test]
+async fn rollback_window_is_refused_if_the_crd_would_drop_it() {
+    let (target, requests) = target("eu").await;
+    let observed = target.observe("chat").await.unwrap();
+    let request = Request::move_to(&observed, 0, Destination::Declared("d1".into())).unwrap();
+    let options = StartOptions {
+        rollback_window: Some(60),
+        ..StartOptions::default()
+    };
+    let failure = target.start("chat", &request, &options).await.unwrap_err();
+    assert_eq!(failure.code(), "TIM-R110");
+    let posts = requests
+        .lock()
+        .iter()
+        .filter(|(method, ..)| method == "POST")
+        .count();
+    assert_eq!(posts, 1, "only the server-side dry run is sent");
+}
+
+#[tokio::test]
+async fn change_sends_only_the_changed_field() {
+    let (target, requests) = target("eu").await;
+    let patch = json!({"spec": {"paused": true}});
+    let patched = target.patch_repartition("chat-merge-1", &patch).await.unwrap();
+    assert!(patched.spec.paused);
+    let (method, _, body) = requests.lock().last().cloned().unwrap();
+    assert_eq!((method, body), (Method::PATCH, patch.to_string()));
 }
 
 #[tokio::test]

@@ -91,7 +91,7 @@ fn places(seen: &ClusterView, context: &Context) -> Vec<String> {
     let mut lines = vec![
         format!("  data   {data}"),
         format!("  logs   {logs}   ({} logs -f)", context.command),
-        format!("  token  {folder}/keys/administrator.token   (admin API)"),
+        format!("  token  {folder}/keys/administrator.token   (admin API and /console)"),
     ];
     let in_files: Vec<&Place> = seen
         .places

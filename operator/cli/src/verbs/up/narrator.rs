@@ -143,7 +143,7 @@ impl Narrator {
         }
         if !applied.kept_databases.is_empty() {
             self.note(&format!(
-                "{} kept: created by tim split",
+                "{} kept: created by tim split or tim move; tim database remove removes unused ones",
                 applied.kept_databases.join(", ")
             ));
         }

@@ -1,17 +1,13 @@
 //! The program of the nodes: the one beside this one, built first when everything runs through cargo.
 
 use crate::failure::{Failure, Outcome};
+use crate::invocation::runs_through_cargo;
 use crate::terminal::Terminal;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tim_catalogue::command_line;
 
 const NAME: &str = "tim-node";
-
-/// Whether `cargo run` (`cargo tim`) started this process.
-pub(super) fn runs_through_cargo() -> bool {
-    std::env::var_os("CARGO").is_some() && std::env::var_os("CARGO_MANIFEST_DIR").is_some()
-}
 
 /// Finds the program; builds it first with the profile of this one when started through cargo.
 ///

@@ -1,0 +1,227 @@
+//! Starts a split, move or merge.
+
+use super::Context;
+use super::wait::Goal;
+use crate::arguments::{CutoverChoice, MergeArguments, MoveArguments, SplitArguments, StartOptions};
+use crate::exit::Exit;
+use crate::failure::{Failure, Outcome};
+use crate::output::{OutputFormat, write_document};
+use crate::quantity::{bytes, count, long_duration};
+use crate::question::confirm;
+use crate::status::Observation;
+use crate::target::{Destination, Estimate, Request, find_cluster};
+use tim_catalogue::command_line;
+use tim_catalogue::repartition::OPERATION_UNSUPPORTED;
+use tim_plan::repartition::{Kind, Movement, Start};
+
+impl Context<'_> {
+    pub(super) async fn split(&self, arguments: &SplitArguments) -> Outcome {
+        let observed = self.observe(&arguments.cluster).await?;
+        let destination = self.destination(&observed, arguments.to.as_deref());
+        let request = Request::split(&observed, arguments.at, destination)?;
+        self.start(&observed, &request, &arguments.options).await
+    }
+
+    pub(super) async fn move_range(&self, arguments: &MoveArguments) -> Outcome {
+        let observed = self.observe(&arguments.cluster).await?;
+        let destination = self.destination(&observed, arguments.to.as_deref());
+        let request = Request::move_to(&observed, arguments.from, destination)?;
+        self.start(&observed, &request, &arguments.options).await
+    }
+
+    pub(super) async fn merge(&self, arguments: &MergeArguments) -> Outcome {
+        let observed = self.observe(&arguments.cluster).await?;
+        let request = Request::merge(&observed, arguments.from)?;
+        self.start(&observed, &request, &arguments.options).await
+    }
+
+    async fn observe(&self, cluster: &str) -> Outcome<Observation> {
+        let cluster = find_cluster(self.target, Some(cluster)).await?;
+        self.terminal.message(self.target.describe(&cluster));
+        let observed = self.target.observe(&cluster).await?;
+        if observed.declarative {
+            let observed =
+                format!("{cluster} has partitioning.mode: Declarative, which would undo this change");
+            return Err(Failure::new(&command_line::LAYOUT_IS_DECLARATIVE, observed).exit(Exit::Refused));
+        }
+        Ok(observed)
+    }
+
+    fn destination(&self, observed: &Observation, named: Option<&str>) -> Destination {
+        match named {
+            Some(name) => Destination::Declared(name.to_owned()),
+            None => (self.target.new_database(observed)).map_or(Destination::Missing, Destination::New),
+        }
+    }
+
+    async fn start(&self, observed: &Observation, request: &Request, options: &StartOptions) -> Outcome {
+        check_options(request, options)?;
+        let cluster = &observed.cluster;
+        let summary = summary(request);
+        if !options.dry_run {
+            self.target.check_changeable(cluster).await?;
+            if self.target.is_local() {
+                check_supervisor_version(observed, request, options)?;
+            }
+        }
+        let estimate = self.target.estimate(cluster, request, options).await;
+        let details = details(observed, request, options, &estimate);
+        if options.dry_run {
+            let line = format!("{cluster}: {summary} (dry run: nothing was changed)");
+            let lines = std::iter::once(line).chain(details).collect();
+            return self.dry_run(cluster, request, options, lines).await;
+        }
+        self.terminal.message(format!("{summary}; messaging continues."));
+        for line in details {
+            self.terminal.message(line);
+        }
+        confirm(self.terminal, cluster, options.yes)?;
+        let object = self.target.start(cluster, request, options).await?;
+        self.conclude(object, summary, options.wait.then_some(Goal::Settled))
+            .await
+    }
+
+    async fn dry_run(
+        &self,
+        cluster: &str,
+        request: &Request,
+        options: &StartOptions,
+        lines: Vec<String>,
+    ) -> Outcome {
+        if self.target.is_local() && !self.format.is_document() {
+            lines.iter().for_each(|line| self.terminal.result(line));
+            return Ok(Exit::Done);
+        }
+        // The manifest alone is the result, so that it can go into a file or to kubectl.
+        lines.iter().for_each(|line| self.terminal.message(line));
+        let object = self.target.manifest(cluster, request, options).await?;
+        let mut manifest = serde_json::to_value(object).map_err(|error| Failure::unexpected(&error))?;
+        if let Some(fields) = manifest.as_object_mut() {
+            fields.remove("status");
+        }
+        if self.format == OutputFormat::Json {
+            write_document(self.terminal, self.format, &manifest)?;
+        } else {
+            let text = serde_yaml::to_string(&manifest).map_err(|error| Failure::unexpected(&error))?;
+            self.terminal.data(&text);
+        }
+        Ok(Exit::Done)
+    }
+}
+
+/// A `tim up` of the first release cannot read any repartition but a plain split. Its nodes reveal its version.
+pub(super) fn check_supervisor_version(
+    observed: &Observation,
+    request: &Request,
+    options: &StartOptions,
+) -> Outcome<()> {
+    let spec = request.object(&observed.cluster, &[], options).spec;
+    let is_plain = Start::new(String::new(), &spec).is_some_and(|start| start.is_plain_split());
+    let mut replies = observed.nodes.iter().filter_map(|node| node.reply.as_ref());
+    if is_plain || replies.any(|reply| reply.protocol_version_max > 1) {
+        return Ok(());
+    }
+    let observed = format!(
+        "{} runs an older version, which supports only a split with default options",
+        observed.cluster
+    );
+    Err(Failure::new(&OPERATION_UNSUPPORTED, observed).remedy("restart it with tim down and tim up"))
+}
+
+/// A merge within one database has no copy and no cutover, so options for those would be ignored.
+pub(super) fn check_options(request: &Request, options: &StartOptions) -> Outcome<()> {
+    let given = [
+        (options.rows_per_second > 0, "--rows-per-second"),
+        (options.cutover == CutoverChoice::Manual, "--cutover"),
+        (options.rollback_window.unwrap_or(0) > 0, "--rollback-window"),
+    ];
+    match given.iter().find(|(is_given, _)| *is_given) {
+        Some((_, option)) if !request.movement.moves_data() => {
+            let database = &request.movement.source;
+            let observed =
+                format!("{option} has no effect: both partitions are in {database}, so no data moves");
+            Err(Failure::usage(observed).remedy(format!("omit {option}")))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn summary(request: &Request) -> String {
+    let Movement {
+        source,
+        target,
+        from,
+        until,
+        ..
+    } = &request.movement;
+    let slots = format!("slots {from} … {} ({})", until - 1, count(request.slots()));
+    let new = if request.new_database { "new database " } else { "" };
+    match request.movement.kind {
+        Kind::Split | Kind::Move => format!("{slots} move from {source} to {new}{target}"),
+        Kind::Merge if request.movement.moves_data() => {
+            format!("{slots} move from {source} to {target} and join the partition below")
+        }
+        Kind::Merge => format!("{slots} join the partition below in {target}"),
+    }
+}
+
+/// The estimate and the effect of the options, one indented line each.
+pub(super) fn details(
+    observed: &Observation,
+    request: &Request,
+    options: &StartOptions,
+    estimate: &Estimate,
+) -> Vec<String> {
+    let mut rows = Vec::new();
+    if request.movement.moves_data() {
+        let source = &request.movement.source;
+        rows.push(("Estimate", size(observed, request, estimate)));
+        if options.rows_per_second > 0 {
+            rows.push((
+                "Throttle",
+                format!("{} rows/s", count(options.rows_per_second.into())),
+            ));
+        }
+        let cutover = match options.cutover {
+            CutoverChoice::Automatic => "automatic, once the copy is verified",
+            CutoverChoice::Manual => "manual, once the copy is verified and approved",
+        };
+        rows.push(("Cutover", cutover.to_owned()));
+        let rollback = match options.rollback_window.unwrap_or(0) {
+            0 => format!("none; the slots are deleted from {source} right after the cutover"),
+            seconds => format!(
+                "possible for {} after the cutover; then the slots are deleted from {source}",
+                long_duration(seconds.into())
+            ),
+        };
+        rows.push(("Rollback", rollback));
+    }
+    if let Some(first) = observed.repartitions.first() {
+        rows.push(("Queued", format!("behind {} ({})", first.name, first.phase)));
+    } else if let Some(cause) = &estimate.obstacle {
+        rows.push((
+            "Warning",
+            format!("cannot start yet: {} {}", cause.code, cause.detail),
+        ));
+    }
+    rows.iter()
+        .flat_map(|(label, text)| super::screen::field(label, text))
+        .collect()
+}
+
+fn size(observed: &Observation, request: &Request, estimate: &Estimate) -> String {
+    let share = request.approximate_bytes(observed).map(bytes);
+    match (estimate.rows, share) {
+        (Some(rows), _) => {
+            let time = estimate
+                .seconds
+                .map(|seconds| format!(", about {} to copy", long_duration(seconds.max(1))));
+            format!("{} rows{}", count(rows), time.unwrap_or_default())
+        }
+        (_, Some(share)) => format!(
+            "about {share}, from the slots' share of {}",
+            request.movement.source
+        ),
+        (_, None) => "not available".to_owned(),
+    }
+}

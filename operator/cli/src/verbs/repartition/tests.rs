@@ -1,0 +1,271 @@
+use super::*;
+use crate::arguments::{CutoverChoice, StartOptions};
+use crate::status::verdict::tests::healthy;
+use crate::target::{Destination, Estimate, Request};
+use serde_json::{Value, json};
+use tim_local::event::Milestone;
+
+fn now() -> Timestamp {
+    "2026-12-26T12:00:00Z".parse().unwrap()
+}
+
+/// A split from d0 to d2 in `phase`, with `settings` added to its spec.
+fn split(phase: Phase, settings: &Value) -> TimRepartition {
+    let mut spec = json!({
+        "clusterRef": {"name": "chat"},
+        "operation": {"split": {"from": 0, "at": [1024], "targets": [{"database": "d2"}]}},
+    });
+    spec.as_object_mut()
+        .unwrap()
+        .extend(settings.as_object().unwrap().clone());
+    let range =
+        json!({"from": 1024, "source": "d0", "target": "d2", "rowsCopied": 4200, "rowsEstimated": 10_000});
+    let object = json!({
+        "metadata": {"name": "s"}, "spec": spec,
+        "status": {"phase": phase, "operationId": "1", "ranges": [range]},
+    });
+    serde_json::from_value(object).unwrap()
+}
+
+fn window(seconds: u32) -> Value {
+    json!({"rollback": {"windowSeconds": seconds}})
+}
+
+fn manual(approved: bool) -> Value {
+    json!({"cutover": {"policy": "Manual", "approved": approved}})
+}
+
+fn rollback_requested() -> Value {
+    json!({"rollback": {"windowSeconds": 60, "requested": true}})
+}
+
+#[test]
+fn refused_change_names_its_cause_and_remedy() {
+    let none = || json!({});
+    #[rustfmt::skip]
+    let cases = [
+        (Change::Approve, Phase::Copying, none(), "TIM-R120", "--cutover manual"),
+        (Change::Pause, Phase::Completed, none(), "TIM-R121", "start another"),
+        (Change::Resume, Phase::Paused, json!({"cancel": true}), "TIM-R121", "is being undone"),
+        (Change::Finish, Phase::Switched, rollback_requested(), "TIM-R121", "is being undone"),
+        (Change::Cancel, Phase::Switched, window(60), "TIM-R123", "tim repartition rollback chat s"),
+        (Change::Pause, Phase::Cleaning, none(), "TIM-R123", "tim merge chat --from 1024"),
+        (Change::Throttle(5), Phase::Cleaning, none(), "TIM-R123", "already cut over"),
+        (Change::Rollback, Phase::Copying, none(), "TIM-R118", "tim repartition cancel chat s"),
+        (Change::Rollback, Phase::Completed, none(), "TIM-R118", "tim merge chat --from 1024"),
+        (Change::Rollback, Phase::Copying, window(60), "TIM-R119", "has not cut over yet"),
+        (Change::Finish, Phase::Copying, window(60), "TIM-R119", "has not cut over yet"),
+        (Change::Rollback, Phase::Switched, window(0), "TIM-R119", "has closed its rollback window"),
+        (Change::Rollback, Phase::Completed, window(60), "TIM-R119", "tim merge chat --from 1024"),
+    ];
+    for (change, phase, settings, code, text) in cases {
+        let failure = change
+            .check(&split(phase, &settings), &Invocation::plain())
+            .unwrap_err();
+        assert_eq!(
+            (failure.code(), failure.exit_code()),
+            (code, Exit::Refused),
+            "{failure}"
+        );
+        assert!(failure.to_string().contains(text), "{change:?}: {failure}");
+    }
+}
+
+#[test]
+fn early_and_repeated_changes_are_allowed() {
+    #[rustfmt::skip]
+    let cases = [
+        (Change::Approve, Phase::Copying, manual(false)),
+        (Change::Approve, Phase::CuttingOver, manual(true)),
+        (Change::Pause, Phase::Paused, json!({"paused": true})),
+        (Change::Cancel, Phase::Canceling, json!({"cancel": true})),
+        (Change::Rollback, Phase::RollingBack, rollback_requested()),
+        (Change::Finish, Phase::Cleaning, window(0)),
+        // The cancellation came too late.
+        (Change::Rollback, Phase::Switched, json!({"cancel": true, "rollback": {"windowSeconds": 60}})),
+    ];
+    for (change, phase, settings) in cases {
+        change
+            .check(&split(phase, &settings), &Invocation::plain())
+            .unwrap();
+    }
+}
+
+#[test]
+fn wait_ends_when_the_goal_is_reached_or_out_of_reach() {
+    let none = || json!({});
+    #[rustfmt::skip]
+    let cases = [
+        (Goal::Settled, Phase::ReadyToCutOver, manual(false), Ok(Some(Exit::Done))),
+        (Goal::Settled, Phase::ReadyToCutOver, manual(true), Ok(None)),
+        (Goal::Settled, Phase::Switched, window(60), Ok(Some(Exit::Done))),
+        (Goal::Settled, Phase::Switched, window(0), Ok(None)),
+        (Goal::Settled, Phase::Switched, rollback_requested(), Ok(None)),
+        (Goal::Settled, Phase::Paused, none(), Ok(None)),
+        (Goal::Settled, Phase::RolledBack, none(), Ok(Some(Exit::Unhealthy))),
+        (Goal::Settled, Phase::Failed, none(), Ok(Some(Exit::Unhealthy))),
+        (Goal::Paused, Phase::Switched, window(60), Err("TIM-R123")),
+        (Goal::Canceled, Phase::Completed, none(), Err("TIM-R123")),
+        (Goal::RolledBack, Phase::Cleaning, rollback_requested(), Err("TIM-R119")),
+    ];
+    for (goal, phase, settings, expected) in cases {
+        let exit = goal.exit(&split(phase, &settings), &Invocation::plain());
+        assert_eq!(
+            exit.map_err(|failure| failure.code()),
+            expected,
+            "{goal:?} {phase:?} {settings}"
+        );
+    }
+}
+
+#[test]
+fn default_selection_is_the_running_one_then_the_queue_then_the_latest() {
+    let object = |name: &str, phase, minute: i64| {
+        let mut object = split(phase, &json!({}));
+        object.metadata.name = Some(name.into());
+        let created = now() + jiff::SignedDuration::from_mins(minute);
+        object.metadata.creation_timestamp = Some(tim_crds::Time(created));
+        if phase == Phase::Pending {
+            object.status = None;
+        }
+        object
+    };
+    let mut all = vec![
+        object("old", Phase::Completed, 0),
+        object("latest", Phase::Failed, 1),
+        object("queued", Phase::Pending, 2),
+        object("running", Phase::Switched, 3),
+    ];
+    let unknown = select(all.clone(), "chat", Some("other")).unwrap_err();
+    assert!(
+        unknown
+            .to_string()
+            .contains("Known: running, queued, latest, old"),
+        "{unknown}"
+    );
+    assert_eq!(
+        select(all.clone(), "chat", Some("old")).unwrap().name_any(),
+        "old"
+    );
+    while let Some(expected) = all.last().map(ResourceExt::name_any) {
+        assert_eq!(select(all.clone(), "chat", None).unwrap().name_any(), expected);
+        all.pop();
+    }
+}
+
+fn copying(percent: i32) -> TimRepartition {
+    let mut settings = manual(false);
+    settings["throttle"] = json!({"rowsPerSecond": 5000});
+    settings["rollback"] = json!({"windowSeconds": 3600});
+    let mut object = split(Phase::Copying, &settings);
+    let status = object.status.as_mut().unwrap();
+    status.phase_reason = Some(format!("{percent}00 of 10000 rows copied from d0 to d2"));
+    let progress = json!({"percent": percent, "etaSeconds": 80, "rowsPerSecond": 4980});
+    status.progress = serde_json::from_value(progress).unwrap();
+    object
+}
+
+#[test]
+fn copy_is_shown_with_bar_rate_and_eta() {
+    let document = RepartitionDocument::of(&copying(42), &Invocation::plain());
+    let expected = "\
+s   Copying   split at slot 1024, d0 → d2
+  State     4200 of 10000 rows copied from d0 to d2
+  Copy      [########------------] 42 %, ETA 1m 20s, 4,200 of 10,000 rows, 4,980/s
+  Throttle  5,000 rows/s
+  Cutover   manual, not approved
+  Rollback  for 1h 0m after the cutover
+to follow its progress: tim repartition status chat s --wait";
+    assert_eq!(screen::lines(&document, now()).join("\n"), expected);
+    assert_eq!(
+        screen::event_line(&document, now()),
+        "s Copying 42 %, ETA 1m 20s: 4200 of 10000 rows copied from d0 to d2"
+    );
+}
+
+#[test]
+fn open_window_is_shown_with_its_deadline_and_both_ways_out() {
+    let mut object = split(Phase::Switched, &window(3600));
+    let cutover = json!({
+        "lastWritePauseMillis": 61, "switchedAt": "2026-12-26T11:59:12Z", "rollbackDeadline": "2026-12-26T12:59:12Z",
+    });
+    object.status.as_mut().unwrap().cutover = serde_json::from_value(cutover).unwrap();
+    let document = RepartitionDocument::of(&object, &Invocation::plain());
+    let expected = "\
+s   Switched   split at slot 1024, d0 → d2
+  Throttle  none
+  Cutover   at 2026-12-26T11:59:12Z, with a write pause of 61 ms
+  Rollback  open for 59m 12s, until 2026-12-26T12:59:12Z
+to switch back: tim repartition rollback chat s --wait
+to clean up the source now: tim repartition finish chat s --wait";
+    assert_eq!(screen::lines(&document, now()).join("\n"), expected);
+}
+
+#[test]
+fn one_line_per_phase_cause_and_tenth() {
+    let milestone = |object: TimRepartition| Milestone::of(&object.status.unwrap());
+    assert_eq!(milestone(copying(10)), milestone(copying(19)));
+    assert_ne!(milestone(copying(19)), milestone(copying(20)));
+    let mut blocked = copying(10);
+    blocked.status.as_mut().unwrap().phase_reason = Some("TIM-R106 d2 is unreachable".into());
+    assert_ne!(milestone(blocked), milestone(copying(10)));
+    let mut paused = copying(10);
+    paused.status.as_mut().unwrap().phase = Phase::Paused;
+    assert_ne!(milestone(paused), milestone(copying(10)));
+}
+
+#[test]
+fn confirmation_shows_the_estimate_and_the_effect_of_each_option() {
+    let observed = healthy();
+    let request = Request::move_to(&observed, 0, Destination::New("d2".into())).unwrap();
+    let options = StartOptions {
+        rows_per_second: 5_000,
+        cutover: CutoverChoice::Manual,
+        rollback_window: Some(600),
+        ..StartOptions::default()
+    };
+    let estimate = Estimate {
+        rows: Some(1_000_000),
+        seconds: Some(200),
+        obstacle: Some(tim_proto::control::v1::Cause {
+            code: "TIM-R112".into(),
+            detail: "the nodes are being updated".into(),
+        }),
+    };
+    let expected = [
+        "  Estimate  1,000,000 rows, about 3m 20s to copy",
+        "  Throttle  5,000 rows/s",
+        "  Cutover   manual, once the copy is verified and approved",
+        "  Rollback  possible for 10m 0s after the cutover; then the slots are deleted from d0",
+        "  Warning   cannot start yet: TIM-R112 the nodes are being updated",
+    ];
+    assert_eq!(start::details(&observed, &request, &options, &estimate), expected);
+
+    let mut within_one_database = request;
+    within_one_database.movement.target = "d0".into();
+    let failure = start::check_options(&within_one_database, &options).unwrap_err();
+    assert!(
+        failure.to_string().contains("--rows-per-second has no effect"),
+        "{failure}"
+    );
+    start::check_options(&within_one_database, &StartOptions::default()).unwrap();
+}
+
+#[test]
+fn older_local_cluster_accepts_only_a_plain_split() {
+    let check = |level, options: StartOptions| {
+        let mut observed = healthy();
+        for node in &mut observed.nodes {
+            node.reply.as_mut().unwrap().protocol_version_max = level;
+        }
+        let request = Request::split(&observed, 1024, Destination::New("d2".into())).unwrap();
+        start::check_supervisor_version(&observed, &request, &options).map_err(|failure| failure.code())
+    };
+    let reversible = || StartOptions {
+        rollback_window: Some(60),
+        ..StartOptions::default()
+    };
+    assert_eq!(check(1, StartOptions::default()), Ok(()));
+    assert_eq!(check(1, reversible()), Err("TIM-R110"));
+    assert_eq!(check(2, reversible()), Ok(()));
+}

@@ -1,0 +1,38 @@
+//! Edits to `spec.databases` under `tim up`.
+
+use super::{pids, place};
+use crate::common::await_that;
+
+const D1: &str = "  - name: d1\n    dsnSecretRef: {name: chat-d1, key: dsn}\n";
+const D2: &str = "  - name: d2\n    dsnSecretRef: {name: chat-d2, key: dsn}\n";
+
+#[test]
+fn databases_are_added_refused_and_removed_without_a_restart() {
+    let place = place();
+    place.edit("replicas: 3", "replicas: 1");
+    let mut up = place.start(&["up", "chat.yaml"]);
+    up.await_output("Ctrl-C stops");
+    let before = pids(&place.await_healthy(1));
+    let path = |path: &str| place.folder.path().join(".tim/chat").join(path);
+
+    place.edit("    - {from: 524288, database: d1}\n", "");
+    place.edit(D1, D2);
+    await_that("the node opens d2", || path("data/d2.db").exists());
+    up.await_output("TIM-S121");
+    let refusal = "TIM-S121 databases: \"d1\" stays in use until tim move has moved its range at slot 524288. \
+        try: tim move chat --from 524288";
+    let unwrapped = || up.output().split_whitespace().collect::<Vec<_>>().join(" ");
+    await_that(refusal, || unwrapped().contains(refusal));
+
+    place.edit(D2, D1);
+    up.await_output("resolved: TIM-S121");
+    await_that("the node closes d2", || {
+        let log = std::fs::read_to_string(path("logs/chat-0.log")).unwrap();
+        log.lines()
+            .any(|line| line.contains("database closed") && line.contains("d2"))
+    });
+    assert!(path("data/d2.db").exists() && !path("dsn/d2").exists());
+    assert_eq!(pids(&place.await_healthy(1)), before);
+    up.signal("-TERM");
+    assert_eq!(up.await_end().code(), Some(0));
+}
