@@ -22,7 +22,7 @@ use crate::home::{self, Load, RequestId};
 use crate::id::{ConversationId, DatabaseName, Epoch, MessageKey, NodeName, SessionId};
 use crate::map::PartitionMap;
 use crate::placement;
-use crate::presence::{Departure, OwnerEvent, Registration};
+use crate::presence::{Departure, OwnerEvent, Registration, StoreRequest};
 use crate::submit::{self, Outcome};
 use crate::view::View;
 
@@ -36,6 +36,9 @@ pub struct Config {
     pub home: home::Config,
     pub delivery: delivery::Config,
     pub presence: crate::presence::Config,
+    /// Whether the driver has an external presence store. It then receives this node's own
+    /// [registry requests](PeerMessage::is_registry_request) as [`Effect::Send`].
+    pub external_presence: bool,
 }
 
 /// An event for the engine.
@@ -112,6 +115,8 @@ pub enum Effect {
     Gone(Vec<Departure>),
     /// Announce that these accounts are online after all.
     Back(Vec<Registration>),
+    /// Pass a request to the external presence store, and its result to [`Shard::store_event`].
+    PresenceStore(StoreRequest),
 }
 
 /// Receives effects as they arise, so that the next transaction starts while the results of the last are processed.

@@ -2,9 +2,11 @@
 //!
 //! 4,096 shards, each held in memory by two owners. Both are primaries, each for the accounts whose hash names it
 //! ([`crate::placement::writer`]): it is written and asked for them, the other follows and stands in. [`Owner`] is
-//! a node's part as owner of shards, [`Registrar`] its part as the node of sessions.
+//! a node's part as owner of shards, [`Registrar`] its part as the node of sessions. An owner can keep its sessions in an
+//! external store instead; see [`StoreEvent`].
 
 mod devices;
+mod external;
 mod owner;
 mod registrar;
 mod shard;
@@ -19,6 +21,7 @@ use crate::id::{AccountId, DeviceClass, Generation, NodeName, SessionId, ShardId
 use crate::view::View;
 
 pub use devices::{DeviceLimit, DeviceLimits, TooManyDevices};
+pub use external::{StoreEvent, StoreKind, StoreRequest, Written};
 pub use owner::Owner;
 pub use registrar::Registrar;
 pub use shard::Shard;
@@ -151,6 +154,8 @@ pub enum OwnerEvent {
     },
     /// Whoever is to know that these accounts have gone ([`OwnerEffect::Gone`]) has been told.
     Told(Vec<AccountId>),
+    /// The external store responded or changed.
+    Store(StoreEvent),
     /// Another set of nodes serves.
     ViewChanged(Arc<View>),
     /// The node found itself late or declared dead: everything is forgotten but who has gone.
@@ -213,6 +218,17 @@ pub enum OwnerEffect {
     Gone(Vec<Departure>),
     /// Sessions of accounts that were told to be gone, and are there: tell that.
     Back(Vec<Registration>),
+    /// Respond to a lookup that the external store has served.
+    LookupAnswer {
+        /// The requesting node.
+        to: NodeName,
+        /// The request's number.
+        request: u64,
+        /// One result per account.
+        lookups: Vec<Lookup>,
+    },
+    /// Pass a request to the external store.
+    Store(StoreRequest),
 }
 
 /// What happens to a node as the node of sessions.

@@ -68,6 +68,15 @@ impl PeerMessage {
         }
     }
 
+    /// Whether this message reads or writes sessions in the receiver's presence store.
+    #[must_use]
+    pub fn is_registry_request(&self) -> bool {
+        matches!(
+            self,
+            Self::Lookup(..) | Self::Register(..) | Self::Unregister(_) | Self::Heartbeat { .. }
+        )
+    }
+
     /// The index of the shard, out of `count`, that handles this message.
     #[must_use]
     pub fn shard(&self, count: usize) -> usize {

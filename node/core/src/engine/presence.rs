@@ -4,7 +4,7 @@ use std::sync::{PoisonError, RwLockReadGuard};
 
 use super::{Effect, PeerMessage, Shard, Sink};
 use crate::id::NodeName;
-use crate::presence::{Owner, OwnerEffect, OwnerEvent, RegistrarEffect, RegistrarEvent};
+use crate::presence::{Owner, OwnerEffect, OwnerEvent, RegistrarEffect, RegistrarEvent, StoreEvent};
 use crate::time::{Moment, earliest};
 
 impl Shard {
@@ -17,6 +17,18 @@ impl Shard {
     #[must_use]
     pub fn has_registrar(&self) -> bool {
         self.registrar.is_some()
+    }
+
+    /// Handles an event of the external presence store on shard 0. Returns the response if it completes a request.
+    pub fn store_event(
+        &mut self,
+        now: Moment,
+        event: StoreEvent,
+        sink: &mut impl Sink,
+    ) -> Option<PeerMessage> {
+        let response = self.owner_event(now, OwnerEvent::Store(event), sink);
+        self.drain(now, sink);
+        response.map(|(_, response)| response)
     }
 
     pub(super) fn presence_deadline(&self) -> Option<Moment> {
@@ -82,7 +94,8 @@ impl Shard {
         sink: &mut impl Sink,
     ) -> Option<(NodeName, PeerMessage)> {
         use OwnerEffect::{
-            AskSnapshot, Back, Gone, HeartbeatAnswer, Registered, Replicate, SendSnapshot, Yield,
+            AskSnapshot, Back, Gone, HeartbeatAnswer, LookupAnswer, Registered, Replicate, SendSnapshot,
+            Store, Yield,
         };
         self.registrar.as_ref()?;
         let mut effects = Vec::new();
@@ -98,6 +111,10 @@ impl Shard {
                 HeartbeatAnswer { to, request, missing } => {
                     response = Some((to, PeerMessage::HeartbeatAnswer(request, missing)))
                 }
+                LookupAnswer { to, request, lookups } => {
+                    response = Some((to, PeerMessage::LookupAnswer(request, lookups)))
+                }
+                Store(request) => sink.effect(Effect::PresenceStore(request)),
                 Replicate { to, changes } => self.send(to, PeerMessage::Replicate(changes), sink),
                 AskSnapshot { to, shards } => self.send(to, PeerMessage::AskSnapshot(shards), sink),
                 SendSnapshot { to, snapshots } => self.send(to, PeerMessage::Snapshots(snapshots), sink),

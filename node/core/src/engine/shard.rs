@@ -52,6 +52,7 @@ pub struct Shard {
     /// Only on shard 0.
     pub(super) registrar: Option<Registrar>,
     pub(super) shared: Arc<Shared>,
+    external_presence: bool,
     last_tenure: u64,
     /// Messages from this node to itself.
     loopback: VecDeque<(NodeName, PeerMessage)>,
@@ -96,6 +97,7 @@ impl Shard {
             delivery: Delivery::new(config.delivery, view.clone()),
             registrar: (index == 0).then(|| Registrar::new(config.presence, name.clone(), view.clone(), now)),
             shared: shared.clone(),
+            external_presence: config.external_presence,
             last_tenure: seed,
             loopback: VecDeque::new(),
             lane_effects: Vec::new(),
@@ -201,14 +203,14 @@ impl Shard {
     }
 
     pub(super) fn send(&mut self, to: NodeName, message: PeerMessage, sink: &mut impl Sink) {
-        if to == self.name {
+        if to == self.name && !(self.external_presence && message.is_registry_request()) {
             self.loopback.push_back((to, message));
         } else {
             sink.effect(Effect::Send(to, message));
         }
     }
 
-    fn drain(&mut self, now: Moment, sink: &mut impl Sink) {
+    pub(super) fn drain(&mut self, now: Moment, sink: &mut impl Sink) {
         while let Some((from, message)) = self.loopback.pop_front() {
             if let Some((to, response)) = self.receive(now, from, message, sink) {
                 self.send(to, response, sink);

@@ -2,16 +2,17 @@
 
 mod change;
 mod departures;
+mod external;
 mod renewals;
 mod warm;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::id::{AccountId, NodeName, SessionId, ShardId};
+use crate::id::{AccountId, NodeName, SessionId, ShardId, ViewHash};
 use crate::placement::{self, AccountPlace};
 use crate::presence::{
-    Config, Lookup, OwnerEffect, OwnerEvent, Registration, Replication, SessionEntry, Shard,
+    Config, Lookup, OwnerEffect, OwnerEvent, Registration, Replication, SessionEntry, Shard, StoreKind,
 };
 use crate::time::{Moment, earliest};
 use crate::view::View;
@@ -24,14 +25,20 @@ pub struct Owner {
     config: Config,
     name: NodeName,
     view: Arc<View>,
+    store: StoreKind,
+    /// With an external store, shards hold no entries and only record whether they are complete.
     shards: BTreeMap<ShardId, Shard>,
     renewals: Renewals,
     /// Where accounts have so many entries that somebody may have to yield.
     crowded: BTreeSet<AccountPlace>,
+    /// Accounts in the external store that exceeded a device limit since the last sweep.
+    over_limit: BTreeSet<AccountId>,
     /// There may be entries whose node is not in the view: else a sweep need not read them all.
     strangers: bool,
     /// Nodes that named all their sessions under the present view, all of which are here.
     heard: BTreeSet<NodeName>,
+    /// With an external store: nodes whose whole list is present, but was sent under another view than this node's.
+    heard_early: BTreeMap<NodeName, ViewHash>,
     /// Nodes of whose running list something was missing here.
     missed: BTreeSet<NodeName>,
     /// Sessions that ended while a snapshot was under way: it must not bring them back.
@@ -50,11 +57,14 @@ impl Owner {
             config,
             name,
             view: Arc::new(View::default()),
+            store: StoreKind::Embedded,
             shards: BTreeMap::new(),
             renewals: Renewals::new(config.expiry_ms()),
             crowded: BTreeSet::new(),
+            over_limit: BTreeSet::new(),
             strangers: false,
             heard: BTreeSet::new(),
+            heard_early: BTreeMap::new(),
             missed: BTreeSet::new(),
             removed: BTreeSet::new(),
             behind: BTreeSet::new(),
@@ -100,15 +110,18 @@ impl Owner {
             OwnerEvent::SnapshotArrived { from, snapshots } => self.snapshot_arrived(now, &from, snapshots),
             OwnerEvent::Told(accounts) => self.told(now, &accounts, effects),
             OwnerEvent::ViewChanged(view) => self.change_view(now, view, effects),
-            OwnerEvent::GiveUp => {
-                self.shards.clear();
-                self.renewals.clear();
-                let view = std::mem::take(&mut self.view);
-                self.change_view(now, view, effects);
-            }
+            OwnerEvent::Store(event) => self.store_event(now, event, effects),
+            OwnerEvent::GiveUp => self.give_up(now, effects),
             OwnerEvent::Timer => self.timer(now, effects),
         }
         self.departures.say_who_is_back(effects);
+    }
+
+    fn give_up(&mut self, now: Moment, effects: &mut Vec<OwnerEffect>) {
+        self.shards.clear();
+        self.renewals.clear();
+        let view = std::mem::take(&mut self.view);
+        self.change_view(now, view, effects);
     }
 
     /// When [`OwnerEvent::Timer`] is due.
@@ -125,7 +138,18 @@ impl Owner {
         let Some(shard) = self.shards.get(&place.shard()) else {
             return Lookup::Unknown { seen: Vec::new() };
         };
-        let entries = self.live(now, shard, place, account);
+        self.classify_in(shard, place, self.live(now, shard, place, account))
+    }
+
+    /// Turns an account's live entries into a lookup result.
+    fn classify(&self, place: AccountPlace, entries: Vec<SessionEntry>) -> Lookup {
+        match self.shards.get(&place.shard()) {
+            Some(shard) => self.classify_in(shard, place, entries),
+            None => Lookup::Unknown { seen: entries },
+        }
+    }
+
+    fn classify_in(&self, shard: &Shard, place: AccountPlace, entries: Vec<SessionEntry>) -> Lookup {
         if !self.is_primary(place) || !shard.is_certain(place.writer()) {
             Lookup::Unknown { seen: entries }
         } else if entries.is_empty() {
@@ -186,6 +210,8 @@ impl Owner {
         self.sweep_at = now.plus_ms(self.config.heartbeat_ms);
         self.sweep(now);
         self.removed.clear();
+        let over_limit = Vec::from_iter(std::mem::take(&mut self.over_limit));
+        self.check(&over_limit, effects);
         for other in std::mem::take(&mut self.behind) {
             self.ask_snapshot(&other, effects);
         }
@@ -227,7 +253,7 @@ impl Owner {
         }
         self.departures.came(&registration.account, entry);
         let session = entry.session;
-        if shard.upsert(place, registration) {
+        if self.store == StoreKind::Embedded && shard.upsert(place, registration) {
             self.renewals.insert(session, place, renewed);
             if self.is_crowded(place) {
                 self.crowded.insert(place);

@@ -131,6 +131,12 @@ impl Owner {
         crowded.retain(|place| self.is_primary(*place));
         let accounts = crowded.iter().flat_map(|place| self.accounts_at(*place));
         self.keep_device_limits(now, &accounts.cloned().collect(), effects);
+        self.heard_from(from, whole, &missing);
+        missing
+    }
+
+    /// Records a heartbeat. Shards are complete once no node's whole list has missing sessions.
+    pub(super) fn heard_from(&mut self, from: &NodeName, whole: bool, missing: &[SessionId]) {
         if !missing.is_empty() {
             self.missed.insert(from.clone());
         }
@@ -138,10 +144,14 @@ impl Owner {
         if counts && self.heard.insert(from.clone()) {
             self.complete_if_all_heard();
         }
-        missing
     }
 
-    pub(super) fn replicated(&mut self, now: Moment, from: NodeName, changes: Replication) {
+    pub(super) fn replicated(&mut self, now: Moment, from: NodeName, mut changes: Replication) {
+        if self.is_external() {
+            // There are no entries here to update, and the session's node reports removals to both owners.
+            changes.removals.clear();
+            changes.renewals.clear();
+        }
         for registration in changes.upserts {
             self.insert(registration, now);
         }

@@ -11,7 +11,7 @@ use std::collections::btree_map::Entry;
 use crate::id::AccountId;
 use crate::placement;
 use crate::presence::owner::{Outgoing, Owner};
-use crate::presence::{Config, Departure, OwnerEffect, Registration, SessionEntry};
+use crate::presence::{Config, Departure, Lookup, OwnerEffect, Registration, SessionEntry};
 use crate::time::Moment;
 
 /// How often it is looked for what is due, in milliseconds: each departure has a time of its own, and many come together.
@@ -127,6 +127,38 @@ impl Departures {
         self.held.remove(account);
     }
 
+    /// The sessions of an account's departure.
+    pub(super) fn sessions_of(&self, account: &AccountId) -> &[SessionEntry] {
+        self.held.get(account).map_or(&[], |held| &held.sessions)
+    }
+
+    /// Compares a pending departure with the external store. Returns it if it is to be announced now.
+    pub(super) fn verify(
+        &mut self,
+        now: Moment,
+        config: &Config,
+        account: &AccountId,
+        lookup: Lookup,
+    ) -> Option<Departure> {
+        let held = self.held.get_mut(account)?;
+        match lookup {
+            Lookup::Nobody if held.step != Step::Told && held.is_due(now, config) => {
+                (held.step, held.since) = (Step::BeingTold, now);
+                Some(held.of(account))
+            }
+            Lookup::Nobody => None,
+            Lookup::Found(mut entries) | Lookup::Unknown { seen: mut entries } => {
+                let entry = entries.pop()?;
+                if held.step != Step::Waits {
+                    let account = account.clone();
+                    self.back.push(Registration { account, entry });
+                }
+                self.held.remove(account);
+                None
+            }
+        }
+    }
+
     /// The primary has told of a departure.
     fn followed(&mut self, now: Moment, departure: Departure) {
         let told = |entry: &SessionEntry| {
@@ -211,6 +243,9 @@ impl Owner {
             }
         }
         outgoing.send(effects);
+        if self.is_external() {
+            self.announced(accounts, effects);
+        }
     }
 
     /// Has whoever is to know told of those who stayed away.
@@ -220,7 +255,7 @@ impl Owner {
         }
         let (mut gone, mut back, mut outgoing) = (Vec::new(), Vec::new(), Outgoing::default());
         let (config, view, shards, name) = (&self.config, &self.view, &self.shards, &self.name);
-        let renewals = &self.renewals;
+        let (renewals, is_external) = (&self.renewals, self.is_external());
         self.departures.held.retain(|account, held| {
             if !held.is_due(now, config) {
                 return true;
@@ -244,7 +279,9 @@ impl Owner {
             if owners.primary == Some(name) {
                 let is_certain = shard.is_some_and(|shard| shard.is_certain(place.writer()));
                 if is_certain && gone.len() < config.max_batch {
-                    (held.step, held.since) = (Step::BeingTold, now);
+                    if !is_external {
+                        (held.step, held.since) = (Step::BeingTold, now);
+                    }
                     gone.push(held.of(account));
                 }
                 return true;
@@ -263,7 +300,11 @@ impl Owner {
         });
         self.departures.back.append(&mut back);
         outgoing.send(effects);
-        if !gone.is_empty() {
+        if is_external {
+            // Only the store knows whether they have other sessions.
+            let accounts: Vec<AccountId> = gone.into_iter().map(|departure| departure.account).collect();
+            self.check(&accounts, effects);
+        } else if !gone.is_empty() {
             effects.push(OwnerEffect::Gone(gone));
         }
         let is_empty = self.departures.held.is_empty();

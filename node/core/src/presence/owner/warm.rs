@@ -15,6 +15,9 @@ impl Owner {
     pub(super) fn change_view(&mut self, now: Moment, view: Arc<View>, effects: &mut Vec<OwnerEffect>) {
         let before = std::mem::replace(&mut self.view, view);
         self.strangers = true;
+        if self.is_external() {
+            self.query_lost_nodes(&before, effects);
+        }
         if before.hash() == self.view.hash() {
             // Only who is on the way out has changed: whoever was heard of all sessions need not say them again.
             self.sweep(now);
@@ -51,6 +54,7 @@ impl Owner {
             }
         }
         self.sweep(now);
+        self.count_early_heartbeats();
         for (to, shards) in to_ask {
             effects.push(OwnerEffect::AskSnapshot { to, shards });
         }
@@ -103,7 +107,7 @@ impl Owner {
                 Some(Snapshot {
                     shard,
                     // An asker that is no primary by this view gets the entries, and no certainty.
-                    complete: half(shard).is_some_and(|half| state.is_certain(half)),
+                    complete: !self.is_external() && half(shard).is_some_and(|half| state.is_certain(half)),
                     entries: live.collect(),
                     departures: departures.remove(&shard).unwrap_or_default(),
                 })
@@ -127,7 +131,7 @@ impl Owner {
             let halves = (0..SHARD_REPLICAS)
                 .find(|half| primary_of(&self.view, snapshot.shard, *half) == Some(&self.name));
             if let (true, Some(half), Some(state)) = (
-                snapshot.complete && shared,
+                snapshot.complete && shared && !self.is_external(),
                 halves,
                 self.shards.get_mut(&snapshot.shard),
             ) {
