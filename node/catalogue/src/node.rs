@@ -338,6 +338,54 @@ pub static WEBHOOK_EVENTS_DEFERRED: Cause = Cause {
     severity: Severity::Retried,
 };
 
+/// The Redis URL for the presence store cannot be used.
+pub static REDIS_URL_INVALID: Cause = Cause {
+    code: "TIM-N138",
+    name: "redis_url_invalid",
+    reason: "RedisUrlInvalid",
+    what: "The Redis URL for the presence store cannot be used.",
+    why: "Its Secret or file is missing, the URL is malformed or has unsupported options, or the CA file is unusable.",
+    meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
+    remedy: "put redis://[[USER]:PASSWORD@]HOST[:PORT][/DB] or rediss://... in the Secret of spec.presence.redis.urlSecretRef (presence.redis.url_file), and percent-encode the password",
+    severity: Severity::Stays,
+};
+
+/// The Redis presence store is unavailable.
+pub static REDIS_UNAVAILABLE: Cause = Cause {
+    code: "TIM-N139",
+    name: "redis_unavailable",
+    reason: "RedisUnavailable",
+    what: "The Redis presence store is unavailable.",
+    why: "The server is unreachable, too slow, loading or out of memory, or the TLS handshake failed.",
+    meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
+    remedy: "check the server, the network path to it and, for rediss://, presence.redis.ca_file",
+    severity: Severity::Retried,
+};
+
+/// The Redis presence store denied access.
+pub static REDIS_ACCESS_DENIED: Cause = Cause {
+    code: "TIM-N140",
+    name: "redis_access_denied",
+    reason: "RedisAccessDenied",
+    what: "The Redis presence store denied access.",
+    why: "The user or password is wrong or missing, or the user's ACL forbids a command or key.",
+    meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
+    remedy: "correct the credentials in the Redis URL, and allow the user ~tim:* +@read +@write +@transaction +@connection +info +time",
+    severity: Severity::Stays,
+};
+
+/// The Redis server cannot be used as a presence store.
+pub static REDIS_UNSUPPORTED: Cause = Cause {
+    code: "TIM-N141",
+    name: "redis_unsupported",
+    reason: "RedisUnsupported",
+    what: "The Redis server cannot be used as a presence store.",
+    why: "It is a cluster node, a Sentinel or a replica, is older than 6.2, or may evict any key.",
+    meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
+    remedy: "use a standalone Redis 6.2 or Valkey primary whose maxmemory-policy is noeviction or volatile-*",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &ADDRESS_IN_USE,
@@ -368,4 +416,8 @@ pub(crate) static ALL: &[&Cause] = &[
     &USER_RECORD_UNUSABLE,
     &INVALID_PROXY_HEADER,
     &WEBHOOK_EVENTS_DEFERRED,
+    &REDIS_URL_INVALID,
+    &REDIS_UNAVAILABLE,
+    &REDIS_ACCESS_DENIED,
+    &REDIS_UNSUPPORTED,
 ];

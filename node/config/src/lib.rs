@@ -17,6 +17,7 @@ mod membership;
 mod partitioning;
 pub mod pod;
 pub mod port_holder;
+mod presence;
 mod proxies;
 #[cfg(feature = "schema")]
 pub mod reference;
@@ -44,6 +45,7 @@ pub use load::{LoadError, environment_prefix, load, merge};
 pub use login_callback::LoginCallback;
 pub use membership::Membership;
 pub use partitioning::{Partitioning, RangeStart, SLOT_COUNT};
+pub use presence::{Presence, Redis};
 pub use proxies::{ForwardedHeader, ListenerName, TrustedProxy};
 pub use retention::Retention;
 pub use sessions::{Cursors, Sessions};
@@ -75,6 +77,8 @@ pub struct NodeConfig {
     pub partitioning: Partitioning,
     /// Client sessions and message delivery.
     pub sessions: Sessions,
+    /// The registry of online sessions.
+    pub presence: Presence,
     /// Accounts and authentication.
     pub accounts: Accounts,
     /// Admin API.
@@ -104,6 +108,7 @@ impl NodeConfig {
         self.storage.validate()?;
         self.partitioning.validate(&self.storage.databases)?;
         self.sessions.validate()?;
+        self.presence.validate()?;
         self.accounts.validate()?;
         self.admin.validate()?;
         self.webhooks.validate()?;

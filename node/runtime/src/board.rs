@@ -40,6 +40,8 @@ pub enum Place {
     Issuer,
     /// Somebody outside who is told of events: which address.
     Webhook(&'static str),
+    /// The external presence store.
+    Presence,
     /// The node is being drained.
     Drain,
 }
@@ -87,6 +89,7 @@ impl fmt::Display for Place {
             Self::UserAnswer => formatter.write_str("answer of the database of users"),
             Self::Issuer => formatter.write_str("issuer of tokens"),
             Self::Webhook(name) => write!(formatter, "webhook {name}"),
+            Self::Presence => formatter.write_str("presence store"),
             Self::Drain => formatter.write_str("drain"),
         }
     }

@@ -12,13 +12,16 @@ use std::time::Duration;
 use tim_core::conversation::Submission;
 use tim_core::engine::PeerMessage;
 use tim_core::id::{AccountId, Generation, NodeName, SessionId, ViewHash};
-use tim_core::presence::{Lookup, Registration};
+use tim_core::presence::{Lookup, Registration, StoreEvent};
 use tim_core::submit::Outcome;
 use tim_telemetry::TraceContext;
 use tokio::sync::{mpsc, oneshot};
 
 /// How often a drain looks whether the homes are quiet.
 const QUIET_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Receives the response to a presence request. With `None`, the response goes to this node's engine.
+pub(crate) type Reply = Option<oneshot::Sender<Option<PeerMessage>>>;
 
 /// An item in a shard's queue.
 #[derive(Debug)]
@@ -27,6 +30,10 @@ pub(crate) enum Command {
     Tell(SessionId, Input, oneshot::Sender<Outcome>),
     Call(NodeName, PeerMessage, oneshot::Sender<Option<PeerMessage>>),
     Quiet(oneshot::Sender<bool>),
+    /// An event of the external presence store. Only for shard 0.
+    Store(StoreEvent, Reply),
+    /// A request that the external presence store cannot serve. Only for shard 0.
+    Embedded(NodeName, PeerMessage, Reply),
 }
 
 /// What the engine shows of itself.

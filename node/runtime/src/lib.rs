@@ -14,6 +14,7 @@ pub mod metrics;
 pub mod peers;
 pub mod random;
 pub mod recent;
+pub mod redis_presence;
 mod runtime;
 pub mod session;
 pub mod streams;

@@ -2,7 +2,7 @@
 
 use crate::board::Board;
 use crate::databases::Databases;
-use crate::engine::{self, Engine};
+use crate::engine::Engine;
 use crate::metrics::Metrics;
 use crate::peers::Peers;
 use crate::session::{Input, LocalAccounts, Relayed, SessionTable, Whereabouts};
@@ -17,9 +17,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tim_cluster::membership::{MemberState, Members};
 use tim_config::NodeConfig;
 use tim_core::cursor_sets::CursorSets;
+use tim_core::engine::PeerMessage;
 use tim_core::id::{AccountId, NodeName, SessionId};
 use tim_core::placement;
-use tim_core::presence::{Lookup, OwnerEvent, Registration, SessionEntry};
+use tim_core::presence::{Lookup, Registration, SessionEntry};
 use tim_core::view::View;
 use tim_wire::IdScheme;
 use tokio::sync::watch;
@@ -165,8 +166,8 @@ impl Runtime {
         match placement::shard_owners_of(account, &view).primary {
             None => {}
             Some(primary) if *primary == self.name => {
-                let event = OwnerEvent::Unregister { registrations };
-                self.engine.post(engine::Input::Owner(event));
+                let message = PeerMessage::Unregister(registrations);
+                self.engine.call(self.name.clone(), message).await;
             }
             Some(primary) => self.peers.forget_sessions(primary, &registrations).await,
         }

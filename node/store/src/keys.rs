@@ -22,6 +22,7 @@ pub(crate) type RowKey = [u8; KEY_BYTES];
 const LABEL_IDS: &[u8] = b"tim store ids v1";
 const LABEL_CHECK: &[u8] = b"tim store check v1";
 const LABEL_PASSWORD_TAGS: &[u8] = b"tim password tags v1";
+const LABEL_PRESENCE: &[u8] = b"tim presence v1";
 
 /// Why the given storage keys cannot be used. Nothing was changed; the same ones fail again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -46,6 +47,7 @@ pub struct StorageKeys {
     ids: hmac::Key,
     check: RowKey,
     password_tags: hmac::Key,
+    presence: hmac::Key,
     pub(crate) seal: SealKeys,
 }
 
@@ -63,12 +65,14 @@ impl StorageKeys {
         let ids = derive(first.as_slice(), LABEL_IDS)?;
         let check = derive(first.as_slice(), LABEL_CHECK)?;
         let password_tags = derive(first.as_slice(), LABEL_PASSWORD_TAGS)?;
+        let presence = derive(first.as_slice(), LABEL_PRESENCE)?;
         let mut check_half = [0; KEY_BYTES];
         check_half.copy_from_slice(&check[..KEY_BYTES]);
         Ok(Self {
             ids: hmac::Key::new(hmac::HMAC_SHA256, ids.as_slice()),
             check: check_half,
             password_tags: hmac::Key::new(hmac::HMAC_SHA256, password_tags.as_slice()),
+            presence: hmac::Key::new(hmac::HMAC_SHA256, presence.as_slice()),
             seal: SealKeys::new(generations)?,
         })
     }
@@ -84,6 +88,11 @@ impl StorageKeys {
     /// Under which nodes tag passwords that they have verified: the same on every node, and used for nothing that is stored.
     pub fn password_tags(&self) -> &hmac::Key {
         &self.password_tags
+    }
+
+    /// The key from which an external presence store's key names and encryption key derive. The same on every node.
+    pub fn presence(&self) -> &hmac::Key {
+        &self.presence
     }
 
     /// Stands in the binding row, so that a wrong key is seen before anything is written.

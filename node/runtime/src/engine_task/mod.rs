@@ -12,6 +12,7 @@ use crate::databases::Databases;
 use crate::engine::{Engine, Inputs};
 use crate::metrics::Metrics;
 use crate::peers::Peers;
+use crate::redis_presence::RedisPresence;
 use crate::session::SessionTable;
 use crate::{clock, random};
 use std::sync::Arc;
@@ -40,6 +41,8 @@ pub struct Parts {
     /// Which classes of devices share a cursor.
     pub cursor_sets: CursorSets,
     pub need_map: Arc<tokio::sync::Notify>,
+    /// `None` with the embedded presence store.
+    pub redis: Option<RedisPresence>,
 }
 
 /// Receives what the presence shards detect about accounts.
@@ -85,5 +88,6 @@ fn config(parts: &Parts) -> Config {
     config.home.cursor_sets = parts.cursor_sets;
     config.delivery.cursor_sets = parts.cursor_sets;
     config.presence.devices = Some(parts.devices);
+    config.external_presence = parts.redis.is_some();
     config
 }

@@ -3,7 +3,7 @@
 use super::Parts;
 use super::spans::Traced;
 use crate::clock;
-use crate::engine::{Command, Engine, Input};
+use crate::engine::{Command, Engine, Input, Reply};
 use crate::metrics::Metrics;
 use crate::peers::ToPeer;
 use crate::session::{Input as SessionInput, SessionTable, Traces};
@@ -99,10 +99,29 @@ impl Worker {
                 self.told.insert(session, reply);
                 shard.handle(clock::now(), input, self);
             }
-            Command::Call(from, message, reply) => {
-                drop(reply.send(shard.call(clock::now(), from, message, self)))
+            Command::Call(from, message, reply) => match &self.parts.redis {
+                Some(redis) if message.is_registry_request() => drop(redis.send(from, message, Some(reply))),
+                _ => drop(reply.send(shard.call(clock::now(), from, message, self))),
+            },
+            Command::Store(event, reply) => {
+                let response = shard.store_event(clock::now(), event, self);
+                self.respond(response, reply);
+            }
+            Command::Embedded(from, message, reply) => {
+                let response = shard.call(clock::now(), from, message, self);
+                self.respond(response, reply);
             }
             Command::Quiet(reply) => drop(reply.send(shard.is_quiet())),
+        }
+    }
+
+    fn respond(&self, response: Option<PeerMessage>, reply: Reply) {
+        match (reply, response) {
+            (Some(reply), response) => drop(reply.send(response)),
+            (None, Some(response)) => self
+                .engine
+                .post(Input::Received(self.parts.name.clone(), response)),
+            (None, None) => {}
         }
     }
 
@@ -156,7 +175,14 @@ impl Worker {
             }
             _ => Vec::new(),
         };
-        self.parts.peers.send(to, ToPeer::Engine(message, traces));
+        match &self.parts.redis {
+            Some(redis) if *to == self.parts.name => {
+                if !redis.send(to.clone(), message.clone(), None) {
+                    self.engine.post(Input::SendFailed(to.clone(), message));
+                }
+            }
+            _ => self.parts.peers.send(to, ToPeer::Engine(message, traces)),
+        }
     }
 
     fn run_batch(&mut self, request: RequestId, database: DatabaseName, batches: Vec<ConversationBatch>) {
@@ -219,6 +245,11 @@ impl Sink for Worker {
             }
             Effect::Gone(departures) => self.parts.comings.gone(departures),
             Effect::Back(registrations) => self.parts.comings.back(registrations),
+            Effect::PresenceStore(request) => {
+                if let Some(redis) = &self.parts.redis {
+                    redis.request(&self.parts.name, request);
+                }
+            }
         }
     }
 

@@ -59,6 +59,7 @@ pub(super) async fn start(mut config: NodeConfig) -> (Arc<Service>, TempDir) {
         devices: crate::accounts::device_limits(&runtime.config.sessions),
         cursor_sets: runtime.session_cursors,
         need_map: Arc::clone(&databases.need_map),
+        redis: None,
     };
     tokio::spawn(engine_task::run(runtime.engine.clone(), parts, inputs));
     (service, directory)

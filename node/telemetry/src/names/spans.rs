@@ -65,6 +65,15 @@ pub static PRESENCE_LOOKUP: SpanName = SpanName {
     stability: Stability::Development,
 };
 
+/// `tim.presence redis`
+pub static PRESENCE_REDIS: SpanName = SpanName {
+    name: "tim.presence redis",
+    kind: "CLIENT",
+    description: "a Redis transaction with a batch of presence requests; root span",
+    attributes: &[&DB_SYSTEM_NAME, &DB_OPERATION_BATCH_SIZE, &ERROR_TYPE],
+    stability: Stability::Development,
+};
+
 /// `tim.deliver`
 pub static DELIVER: SpanName = SpanName {
     name: "tim.deliver",
@@ -143,6 +152,7 @@ pub static SPANS: &[&SpanName] = &[
     &HOME_COMMIT,
     &INSERT_MESSAGE,
     &PRESENCE_LOOKUP,
+    &PRESENCE_REDIS,
     &DELIVER,
     &REPARTITION,
     &RECONCILE,

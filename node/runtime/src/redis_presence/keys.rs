@@ -1,0 +1,149 @@
+//! The names and values that a cluster stores in Redis. Neither reveals an account.
+
+use crate::random;
+use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::hmac;
+use tim_core::id::{AccountId, DeviceClass, Generation, NodeName, SessionId};
+use tim_core::presence::{Registration, SessionEntry};
+
+/// The plaintext of a record, in postcard: account, session, node, device class, generation and login time. Nodes of two
+/// releases share a server, so an incompatible change needs a new version in the prefix.
+type Record<'a> = (&'a str, u64, &'a str, i8, u64, u64);
+
+/// Bytes of an account's keyed hash that appear in its key.
+const TAG_BYTES: usize = 16;
+
+/// Derives key names, and encrypts records.
+#[derive(Debug)]
+pub struct Keys {
+    prefix: String,
+    names: hmac::Key,
+    records: LessSafeKey,
+}
+
+impl Keys {
+    /// `secret` is [`tim_store::StorageKeys::presence`].
+    pub fn new(cluster_id: &str, secret: &hmac::Key) -> anyhow::Result<Self> {
+        // Nonces are random and records are many, so the cipher must survive a collision.
+        let records = UnboundKey::new(&AES_256_GCM_SIV, hmac::sign(secret, b"records").as_ref())
+            .map_err(|_| anyhow::anyhow!("derive the key for presence records"))?;
+        Ok(Self {
+            prefix: format!("tim:{cluster_id}:v1:"),
+            names: hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(secret, b"names").as_ref()),
+            records: LessSafeKey::new(records),
+        })
+    }
+
+    /// A hash from session ID to record, for one account.
+    pub(super) fn account(&self, account: &AccountId) -> String {
+        let mut tag = [0; TAG_BYTES];
+        tag.copy_from_slice(&hmac::sign(&self.names, account.as_bytes()).as_ref()[..TAG_BYTES]);
+        format!("{}account:{:032x}", self.prefix, u128::from_be_bytes(tag))
+    }
+
+    /// A hash from session ID to record, for one node.
+    pub(super) fn sessions(&self, node: &str) -> String {
+        format!("{}sessions:{node}", self.prefix)
+    }
+
+    /// A sorted set of a node's session IDs, scored by their expiry in Unix milliseconds on the server's clock.
+    pub(super) fn expiry(&self, node: &str) -> String {
+        format!("{}expiry:{node}", self.prefix)
+    }
+
+    /// The set of all node names that have had sessions.
+    pub(super) fn nodes(&self) -> String {
+        format!("{}nodes", self.prefix)
+    }
+
+    /// The lease of the node that removes expired sessions.
+    pub(super) fn sweeper(&self) -> String {
+        format!("{}sweeper", self.prefix)
+    }
+
+    /// A new name for a connection's transaction counter.
+    pub(super) fn counter(&self) -> String {
+        format!("{}connection:{:016x}", self.prefix, random::number())
+    }
+
+    /// Returns the nonce followed by the ciphertext, or `None` if the libraries fail.
+    pub(super) fn encrypt(&self, Registration { account, entry }: &Registration) -> Option<Vec<u8>> {
+        let record: Record<'_> = (
+            account.as_str(),
+            entry.session.0,
+            entry.node.as_str(),
+            entry.class.0,
+            entry.generation.0,
+            entry.logged_in_ms,
+        );
+        let (nonce, mut body) = (random::bytes::<NONCE_LEN>(), postcard::to_stdvec(&record).ok()?);
+        self.records
+            .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut body)
+            .ok()?;
+        Some([&nonce[..], &body].concat())
+    }
+
+    /// Returns `None` for a value that this cluster did not write.
+    pub(super) fn decrypt(&self, mut value: Vec<u8>) -> Option<Registration> {
+        let (nonce, body) = value.split_first_chunk_mut::<NONCE_LEN>()?;
+        let nonce = Nonce::assume_unique_for_key(*nonce);
+        let plain = self.records.open_in_place(nonce, Aad::empty(), body).ok()?;
+        let record: Record<'_> = postcard::from_bytes(plain).ok()?;
+        let (account, session, node, class, generation, logged_in_ms) = record;
+        Some(Registration {
+            account: AccountId::new(account).ok()?,
+            entry: SessionEntry {
+                session: SessionId(session),
+                node: NodeName::new(node).ok()?,
+                class: DeviceClass(class),
+                generation: Generation(generation),
+                logged_in_ms,
+            },
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn keys(secret: u8) -> Keys {
+        Keys::new("chat", &hmac::Key::new(hmac::HMAC_SHA256, &[secret; 32])).unwrap()
+    }
+
+    fn alice() -> Registration {
+        Registration {
+            account: AccountId::new("alice").unwrap(),
+            entry: SessionEntry {
+                session: SessionId(7),
+                node: NodeName::new("chat-0").unwrap(),
+                class: DeviceClass(-2),
+                generation: Generation(9),
+                logged_in_ms: 1_000,
+            },
+        }
+    }
+
+    #[test]
+    fn format_v1_is_stable() {
+        const RECORD: &str =
+            "000102030405060708090a0bd1807e2abd61779035b5db4ae681ed5c3ed94d7b665db9d4966721520b724ee366a0";
+        let byte = |at| u8::from_str_radix(&RECORD[at..at + 2], 16).unwrap();
+        let record = (0..RECORD.len()).step_by(2).map(byte).collect();
+        assert_eq!(keys(1).decrypt(record), Some(alice()));
+        assert_eq!(
+            keys(1).account(&alice().account),
+            "tim:chat:v1:account:82e0f48ee662cc65c3eb4483d9d47508"
+        );
+    }
+
+    #[test]
+    fn foreign_and_truncated_records_are_rejected() {
+        let record = keys(1).encrypt(&alice()).unwrap();
+        assert_eq!(keys(1).decrypt(record.clone()), Some(alice()));
+        assert_eq!(keys(2).decrypt(record.clone()), None);
+        for length in 0..record.len() {
+            assert_eq!(keys(1).decrypt(record[..length].to_vec()), None);
+        }
+    }
+}

@@ -1,0 +1,255 @@
+//! The task that owns the Redis connection: batching, sweeps, fallback and reconnection.
+
+use super::registry::{Operation, Registry, SWEEP_INTERVAL_MS};
+use super::server::{Target, explain};
+use super::{Inputs, Keys, Request};
+use crate::board::{Board, Effect, Place};
+use crate::engine::{Command, Engine, Reply};
+use crate::random;
+use redis::RedisResult;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_core::backoff::Backoff;
+use tim_core::engine::PeerMessage;
+use tim_core::id::NodeName;
+use tim_core::presence::{Registration, StoreEvent, StoreKind};
+use tim_telemetry::{Counter, counter, names, observe_u64};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
+
+/// A transaction takes no further request once it has this many sessions and accounts, because it blocks the server.
+const BATCH_SIZE: usize = 2_048;
+/// The wait before reconnecting.
+const BACKOFF: Backoff = Backoff::from_millis(200, 5_000);
+/// A connection that lasted this long resets the backoff.
+const STABLE_AFTER: Duration = Duration::from_secs(60);
+/// Most removals kept for Redis during a fallback. Older ones are left to expire.
+const MISSED_REMOVALS_MAX: usize = 10_000;
+
+/// What the task works with.
+#[derive(Debug)]
+pub struct Parts {
+    pub name: NodeName,
+    pub config: tim_config::Redis,
+    pub keys: Arc<Keys>,
+    pub engine: Engine,
+    pub board: Arc<Board>,
+}
+
+struct Connection {
+    registry: Registry,
+    target: Target,
+    address: String,
+}
+
+struct Task {
+    parts: Arc<Parts>,
+    queue: mpsc::Receiver<Request>,
+    /// Requests that were taken from the queue and have not succeeded yet.
+    batch: Vec<(Operation, Reply)>,
+    /// Nodes whose sessions are being read, with their cursors.
+    scans: BTreeMap<NodeName, u64>,
+    /// Sessions that ended during a fallback. In Redis, they would count against their accounts' device limits.
+    missed_removals: VecDeque<Registration>,
+    is_connected: Arc<AtomicBool>,
+    resets: Counter,
+}
+
+/// Runs until the process ends.
+pub async fn run(parts: Parts, Inputs(queue): Inputs) {
+    let (parts, is_connected) = (Arc::new(parts), Arc::new(AtomicBool::new(false)));
+    let gauge = Arc::clone(&is_connected);
+    observe_u64(&names::PRESENCE_REDIS_CONNECTED, move || {
+        vec![(u64::from(gauge.load(Ordering::Relaxed)), Vec::new())]
+    });
+    let mut task = Task {
+        parts: Arc::clone(&parts),
+        queue,
+        batch: Vec::new(),
+        scans: BTreeMap::new(),
+        missed_removals: VecDeque::new(),
+        is_connected,
+        resets: counter(&names::PRESENCE_REDIS_RESETS),
+    };
+    task.resets.add(0, &[]);
+    // Requests wait for the first attempt, and for the one after a change of the URL.
+    let (mut attempt, mut failures) = (Box::pin(connect(&parts)).await, 0);
+    loop {
+        let begun = Instant::now();
+        let outcome = match attempt {
+            Ok(connection) => Box::pin(task.use_redis(connection)).await,
+            Err(report) => Err(report),
+        };
+        let Err(report) = outcome else {
+            attempt = Box::pin(connect(&parts)).await;
+            continue;
+        };
+        if begun.elapsed() >= STABLE_AFTER {
+            failures = 0;
+        }
+        task.fall_back(report);
+        let wait = Duration::from_millis(random::jittered_ms(BACKOFF.delay_ms(failures)));
+        failures = failures.saturating_add(1);
+        let reconnect = async {
+            tokio::time::sleep(wait).await;
+            connect(&parts).await
+        };
+        attempt = task.use_embedded(Box::pin(reconnect)).await;
+    }
+}
+
+async fn connect(parts: &Parts) -> Result<Connection, Report> {
+    let timeout = Duration::from_millis(parts.config.timeout_millis);
+    let target = Target::read(&parts.config).await?;
+    let (connection, address) = target.connect(timeout).await?;
+    let opened = Registry::open(connection, Arc::clone(&parts.keys), timeout).await;
+    Ok(Connection {
+        registry: opened.map_err(|error| explain(&address, error))?,
+        target,
+        address,
+    })
+}
+
+impl Task {
+    /// Serves requests from Redis. Returns `Ok` when the URL or the certificates have changed.
+    async fn use_redis(&mut self, mut connection: Connection) -> Result<(), Report> {
+        self.post(StoreEvent::Reset(StoreKind::External), None);
+        self.is_connected.store(true, Ordering::Relaxed);
+        self.parts.board.clear(&Place::Presence);
+        tracing::info!(server = connection.address, "using Redis as the presence store");
+        let served = self.serve(&mut connection.registry, &connection.target).await;
+        served.map_err(|error| explain(&connection.address, error))
+    }
+
+    async fn serve(&mut self, registry: &mut Registry, target: &Target) -> RedisResult<()> {
+        // The embedded store has already seen these, so the results are not needed.
+        let missed = PeerMessage::Unregister(std::mem::take(&mut self.missed_removals).into());
+        let missed = Operation::Message(self.parts.name.clone(), missed);
+        registry.execute(&[&missed]).await?;
+        let (mut is_sweeping, mut tick) = (true, Instant::now());
+        loop {
+            let is_idle = !is_sweeping && self.scans.is_empty();
+            self.fill_batch(is_idle.then_some(tick)).await;
+            self.execute_batch(registry).await?;
+            if let Some((node, cursor)) = self.scans.pop_first() {
+                let (next, sessions) = registry.scan(&node, cursor).await?;
+                self.scans.extend((next != 0).then_some((node, next)));
+                self.post(StoreEvent::Orphaned(sessions), None);
+            }
+            if tick <= Instant::now() {
+                let current = Target::read(&self.parts.config).await;
+                if current.is_ok_and(|current| current != *target) {
+                    return Ok(());
+                }
+                is_sweeping |= registry.claim_sweep().await?;
+                tick = Instant::now() + Duration::from_millis(SWEEP_INTERVAL_MS);
+            }
+            if is_sweeping {
+                match registry.sweep().await? {
+                    Some(sessions) => self.post(StoreEvent::Expired(sessions), None),
+                    None => is_sweeping = false,
+                }
+            }
+            self.report_data_loss(registry);
+        }
+    }
+
+    /// Takes the queued requests. If there are none, waits for one until `deadline`.
+    async fn fill_batch(&mut self, deadline: Option<Instant>) {
+        let mut next = match deadline {
+            Some(deadline) => timeout_at(deadline, self.receive()).await.ok(),
+            None => self.queue.try_recv().ok(),
+        };
+        let mut size = 0;
+        while let Some(request) = next {
+            match request {
+                Request::Operation(operation, reply) => {
+                    size += operation.size().max(1);
+                    self.batch.push((operation, reply));
+                }
+                Request::Scan(node) => drop(self.scans.insert(node, 0)),
+            }
+            next = (size < BATCH_SIZE).then(|| self.queue.try_recv().ok()).flatten();
+        }
+    }
+
+    /// The queue closes only when the process ends.
+    async fn receive(&mut self) -> Request {
+        match self.queue.recv().await {
+            Some(request) => request,
+            None => std::future::pending().await,
+        }
+    }
+
+    async fn execute_batch(&mut self, registry: &mut Registry) -> RedisResult<()> {
+        if self.batch.is_empty() {
+            return Ok(());
+        }
+        let operations: Vec<&Operation> = self.batch.iter().map(|(operation, _)| operation).collect();
+        let events = registry.execute(&operations).await?;
+        // First, so that the owner does not take an emptied store for a complete one.
+        self.report_data_loss(registry);
+        for ((_, reply), event) in std::mem::take(&mut self.batch).into_iter().zip(events) {
+            if let Some(event) = event {
+                self.post(event, reply);
+            }
+        }
+        Ok(())
+    }
+
+    fn report_data_loss(&self, registry: &mut Registry) {
+        if registry.take_data_loss() {
+            tracing::warn!("Redis has lost presence data; heartbeats will restore it");
+            self.resets.add(1, &[]);
+            self.post(StoreEvent::Reset(StoreKind::External), None);
+        }
+    }
+
+    fn fall_back(&mut self, report: Report) {
+        self.parts.board.raise(Place::Presence, Effect::Told, report);
+        if self.is_connected.swap(false, Ordering::Relaxed) {
+            self.resets.add(1, &[]);
+            self.post(StoreEvent::Reset(StoreKind::Embedded), None);
+        }
+        for (operation, reply) in std::mem::take(&mut self.batch) {
+            self.pass_on(operation, reply);
+        }
+    }
+
+    /// Passes requests to the embedded store until `until` completes.
+    async fn use_embedded<T>(&mut self, mut until: impl Future<Output = T> + Unpin) -> T {
+        loop {
+            tokio::select! {
+                output = &mut until => return output,
+                request = self.receive() => match request {
+                    Request::Operation(operation, reply) => self.pass_on(operation, reply),
+                    // If Redis still has these sessions, they expire there.
+                    Request::Scan(_) => {}
+                },
+            }
+        }
+    }
+
+    fn pass_on(&mut self, operation: Operation, reply: Reply) {
+        let Operation::Message(from, message) = operation else {
+            return;
+        };
+        if let PeerMessage::Unregister(sessions) = &message {
+            self.missed_removals.extend(sessions.iter().cloned());
+            let excess = self.missed_removals.len().saturating_sub(MISSED_REMOVALS_MAX);
+            self.missed_removals.drain(..excess);
+        }
+        self.command(Command::Embedded(from, message, reply));
+    }
+
+    fn post(&self, event: StoreEvent, reply: Reply) {
+        self.command(Command::Store(event, reply));
+    }
+
+    fn command(&self, command: Command) {
+        drop(self.parts.engine.shards[0].send(command));
+    }
+}
