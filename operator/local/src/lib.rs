@@ -19,6 +19,7 @@ pub mod node_record;
 pub mod objects;
 pub mod poller;
 pub mod port;
+mod presence;
 pub mod process;
 pub mod runner;
 pub mod supervisor;
