@@ -7,6 +7,7 @@
 //! Nothing is skipped: where a server is not installed the error names the package.
 
 mod pgbouncer;
+mod redis;
 
 use std::fs;
 use std::io::Write as _;
@@ -20,6 +21,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 
 pub use pgbouncer::PgBouncer;
+pub use redis::Redis;
 
 /// Longest wait for a server to accept connections.
 const START_LIMIT: Duration = Duration::from_secs(60);

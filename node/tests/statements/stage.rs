@@ -41,7 +41,7 @@ pub struct Running {
 }
 
 impl Deployment {
-    /// One node and three, on every engine.
+    /// One node and three, on every engine; and three on SQLite with Redis as the presence store.
     pub fn all() -> impl Iterator<Item = Self> {
         let kinds = [
             ("sqlite-1", None, 1),
@@ -50,6 +50,7 @@ impl Deployment {
             ("postgresql-3", Some(Kind::Postgres), 3),
             ("mariadb-1", Some(Kind::MariaDb), 1),
             ("mariadb-3", Some(Kind::MariaDb), 3),
+            ("redis-3", None, 3),
         ];
         kinds.into_iter().map(|(title, server, n_nodes)| Self {
             title,
@@ -65,6 +66,8 @@ impl Deployment {
             let mut cluster = Cluster::prepare(self.n_nodes, &["d0", "d1"]).steady();
             if self.title.starts_with("postgresql") {
                 cluster = cluster.sharded();
+            } else if self.title.starts_with("redis") {
+                cluster = cluster.on_redis();
             }
             // The grace: a busy machine must not have the nodes push what a test is about to ask for.
             let sessions = format!(

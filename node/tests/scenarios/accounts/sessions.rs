@@ -17,6 +17,19 @@ use tim_proto::control::v1::{
 use tim_store::Block;
 use tim_wire::{Command, Encoding, TimAck, TimAuth, Token};
 
+on_redis!(on_redis:
+    the_oldest_session_yields_and_is_told(3),
+);
+on_redis!(full_on_redis:
+    a_login_a_moment_after_another_is_refused(3),
+    classes_of_devices_have_a_limit_of_their_own(3),
+    who_comes_back_at_once_is_let_in(3),
+    who_has_changed_networks_is_let_in(3),
+    logins_at_once_end_within_the_limit(3),
+    a_session_on_a_dead_node_keeps_nobody_from_logging_in,
+    nobody_yields_to_a_session_that_is_no_more,
+);
+
 on_one_node_and_on_three!(
     the_oldest_session_yields_and_is_told,
     a_login_a_moment_after_another_is_refused,

@@ -18,6 +18,10 @@ use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream};
 
+on_redis!(full_on_redis:
+    who_comes_and_goes_is_told_whatever_node_it_is_on,
+);
+
 const HAS_COME: i8 = 1;
 const HAS_GONE: i8 = 2;
 

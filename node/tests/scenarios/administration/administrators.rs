@@ -9,6 +9,11 @@ use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 use tim_wire::{Command, TimAuth, TimReq, Token};
 
+on_redis!(full_on_redis:
+    blocks_and_forced_logouts_reach_every_node,
+    who_is_online_is_listed_page_by_page_over_all_nodes,
+);
+
 /// Waits until a client has been told to stay away and is closed.
 async fn is_out(client: &mut Raw) {
     let told = client.ack(Command::Logout).await;

@@ -13,6 +13,15 @@ use std::time::Duration;
 use tim_wire::structs::{business, message_kind, operation};
 use tim_wire::{Command, Tid, TimMessage, TimPresence, TimReq, WireStruct as _};
 
+on_redis!(on_redis:
+    sessions_of_a_killed_node_are_told_to_have_gone,
+);
+on_redis!(full_on_redis:
+    messages_and_who_comes_and_goes_are_told,
+    who_goes_is_told_outside_also_where_friends_are_not_to_know,
+    who_does_not_come_back_after_everything_has_died_is_told_to_have_gone,
+);
+
 const SECRET: &str = "only the two of us know";
 
 /// A cluster that tells the receiver; nothing runs yet.

@@ -12,6 +12,10 @@ use tim_client::{Client, Credentials, Event, Events, Options, RequestError, Serv
 use tim_wire::structs::virtual_room;
 use tim_wire::{Command, Encoding, TimReq, TimStream};
 
+on_redis!(full_on_redis:
+    streams_and_big_data_cross_nodes,
+);
+
 /// After this much silence more frames are pushed. The simulator checks the failover time, in virtual time.
 const SILENCE: Duration = Duration::from_secs(1);
 

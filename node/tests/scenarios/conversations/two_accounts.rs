@@ -11,6 +11,10 @@ use tim_wire::{
     Command, Encoding, Tid, TimAck, TimMessage, TimNodes, TimPresence, TimReq, TimUserBean, WireStruct,
 };
 
+on_redis!(full_on_redis:
+    presence_reaches_those_it_names_and_all_friends(3),
+);
+
 on_one_node_and_on_three!(
     friends_are_listed_removed_and_blocked,
     a_message_is_taken_back_and_another_burnt,
