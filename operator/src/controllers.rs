@@ -186,6 +186,7 @@ fn uses(cluster: &TimCluster, secret: &PartialObjectMeta<Secret>) -> bool {
             .iter()
             .any(|reference| reference.name == name)
         || spec.certificate_secrets().any(|(_, reference)| reference == name)
+        || tim_plan::names::databases_secret(&cluster.name_any()) == name
         || tim_plan::names::is_config_secret(&cluster.name_any(), &name)
         || tim_plan::SecretKind::ALL
             .iter()

@@ -23,8 +23,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tim_crds::{TimCluster, labels};
 use tim_plan::action::ObjectId;
+use tim_plan::databases::Usage;
+use tim_plan::layout::step_number;
 use tim_plan::objects::Desired;
-use tim_plan::observed::{Kubernetes, Node, Observed, Volume};
+use tim_plan::observed::{Kubernetes, Node, Observed, RepartitionSummary, Volume};
 use tim_plan::ownership::{Ownership, missing_prune_protection};
 use tim_plan::{control_api, intent, names, objects};
 
@@ -63,13 +65,21 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<S
     }
     let (nodes, addresses) = nodes(context, &cluster.name_any(), &snapshot).await;
     let volumes = snapshot.claims.iter();
+    let repartitions = snapshot.repartitions.iter();
+    let unfinished: Vec<_> = repartitions.clone().filter_map(RepartitionSummary::of).collect();
+    let usage = Usage {
+        cluster,
+        nodes: &nodes,
+        repartitions: &unfinished,
+    };
+    let databases = desired.add_databases(&usage, &snapshot.databases);
     let observed = Observed {
         now: Timestamp::now(),
         default_image,
         secrets: snapshot.secrets.observed(&certificate_names(cluster, &nodes)),
         shared_disk: false,
         config_problem: desired.problem().cloned(),
-        databases: snapshot.databases.clone(),
+        databases,
         listener_certificates: snapshot.listener_certificates.clone(),
         config_secrets: intent::config_hashes(&snapshot.config_secrets),
         desired: desired.hashes(),
@@ -80,7 +90,11 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<S
             .filter_map(|(node, claim)| Some((node.clone(), volume(claim)?)))
             .collect(),
         nodes,
-        repartitions: snapshot.repartitions.clone(),
+        repartitions: unfinished,
+        layout_steps: repartitions
+            .filter(|object| step_number(object).is_some())
+            .cloned()
+            .collect(),
         kubernetes: kubernetes(cluster, &snapshot, &desired),
         cluster: cluster.clone(),
     };

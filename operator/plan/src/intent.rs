@@ -1,6 +1,6 @@
 //! What the spec asks for, in the form the plan works with.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use serde::Serialize;
 use serde_json::json;
@@ -27,6 +27,8 @@ pub struct Intent {
     pub image: String,
     /// Image and configuration in one word: nodes of another one are replaced.
     pub revision: String,
+    /// The revision of the same spec in release 0.1.0, whose nodes cannot reload `databases`.
+    pub legacy_revision: String,
     /// Whether writes are stopped.
     pub paused: bool,
     /// Whether the object is being deleted.
@@ -67,20 +69,41 @@ impl Intent {
             .image
             .clone()
             .unwrap_or_else(|| default_image.to_owned());
+        let restart = annotation(labels::ANNOTATION_RESTART);
+        let mut settings = restarting_settings(cluster, config_secrets, &image, restart);
+        let legacy_revision = hash(&settings);
+        // A constant that no legacy revision has.
+        settings["databases"] = serde_json::Value::Null;
         Self {
             name: cluster.metadata.name.clone().unwrap_or_default(),
             replicas: u32::try_from(cluster.spec.replicas).unwrap_or(0),
-            revision: revision(
-                cluster,
-                config_secrets,
-                &image,
-                annotation(labels::ANNOTATION_RESTART),
-            ),
+            revision: hash(&settings),
+            legacy_revision,
             image,
             paused: annotation(labels::ANNOTATION_PAUSE).is_some_and(|value| value == "true"),
             deleting: cluster.metadata.deletion_timestamp.is_some(),
         }
     }
+}
+
+/// Returns the observation with [`Intent::legacy_revision`] replaced by the current revision. Nodes of release 0.1.0 thereby
+/// count as up to date until the spec changes.
+pub(crate) fn with_current_revisions<'a>(observed: &'a Observed, intent: &Intent) -> Cow<'a, Observed> {
+    let legacy = &intent.legacy_revision;
+    if !observed.nodes.iter().any(|node| node.revision == *legacy) {
+        return Cow::Borrowed(observed);
+    }
+    let mut observed = observed.clone();
+    let status = observed.cluster.status.iter_mut();
+    let rolled_out = status.flat_map(|status| &mut status.current_revision);
+    let of_nodes = observed.nodes.iter_mut().map(|node| &mut node.revision);
+    for revision in of_nodes
+        .chain(rolled_out)
+        .filter(|revision| **revision == *legacy)
+    {
+        revision.clone_from(&intent.revision);
+    }
+    Cow::Owned(observed)
 }
 
 /// Returns the default image that the cluster was created with. It is recorded twice, because the workload is deleted
@@ -97,20 +120,20 @@ pub fn config_hashes(contents: &BTreeMap<String, Option<String>>) -> BTreeMap<St
         .collect()
 }
 
-/// A hash of what the user asked for, and of nothing that a release of the operator adds: an upgrade of the operator
-/// restarts no node. What nodes take up while they run (layout, DSNs, certificates, keys) is not in it either.
-fn revision(
+/// Returns the settings from which revisions are hashed. They include nothing that a release of the operator adds, so an
+/// upgrade of the operator restarts no node. Layout, DSNs, certificates and keys are reloaded, and are left out too.
+fn restarting_settings(
     cluster: &TimCluster,
     config_secrets: &BTreeMap<String, Option<String>>,
     image: &str,
     restart: Option<String>,
-) -> String {
+) -> serde_json::Value {
     let spec = &cluster.spec;
     let listeners: Vec<_> = [ListenerName::Client, ListenerName::Admin]
         .map(|name| spec.listener(name))
         .map(|listener| listener_in_revision(&listener))
         .into();
-    hash(&json!({
+    let mut settings = json!({
         "image": image,
         "config": spec.config.inline,
         "configSecrets": config_secrets,
@@ -120,7 +143,12 @@ fn revision(
         "pod": spec.pod,
         "telemetry": spec.telemetry,
         "restart": restart,
-    }))
+    });
+    // Absent by default, so that existing clusters keep their revision.
+    if !spec.presence.is_empty() {
+        settings["presence"] = json!(spec.presence);
+    }
+    settings
 }
 
 /// A listener without a certificate of its own looks as it did before there were any.

@@ -55,6 +55,11 @@ pub fn is_config_secret(cluster: &str, name: &str) -> bool {
         })
 }
 
+/// The Secret from which nodes read the list of databases and their DSNs.
+pub fn databases_secret(cluster: &str) -> String {
+    format!("{cluster}-node-databases")
+}
+
 /// ServiceAccount, PodDisruptionBudget and NetworkPolicy of the nodes.
 pub fn node_objects(cluster: &str) -> String {
     format!("{cluster}-node")
@@ -121,6 +126,7 @@ mod tests {
         for name in [
             claim,
             nodes_service(&cluster),
+            databases_secret(&cluster),
             config_secret(&cluster, &crate::intent::hash(&0)),
             secret(&cluster, SecretKind::Administrator),
         ] {

@@ -4,11 +4,13 @@
 //! operator means. A hash of each stands in its annotation: an unchanged object is not written again.
 
 mod config;
+mod databases;
 mod listener_certificates;
 mod meta;
 mod overlay;
 mod pod;
 mod policy;
+mod presence;
 mod requests;
 mod services;
 mod stateful_set;
@@ -23,9 +25,12 @@ use tim_crds::{TimCluster, labels};
 
 use crate::{
     action::ObjectId,
+    databases::Usage,
     intent::{Intent, config_hashes, hash},
     names,
+    observed::Dsn,
 };
+pub use databases::{DatabaseSecrets, SecretData};
 
 /// Name of the node's container.
 pub const CONTAINER: &str = "node";
@@ -48,12 +53,14 @@ pub mod paths {
     pub const CERTIFICATES: &str = "/etc/tim/certificates";
     /// Folder of the first administrator's token, where a node looks for it by itself.
     pub const ADMINISTRATOR: &str = "/etc/tim/administrator";
-    /// Folder of DSNs.
+    /// Directory of the DSNs and the list of databases.
     pub const DATABASES: &str = "/etc/tim/databases";
     /// Folder of additions to the configuration, `0.toml`, `1.toml` and so on.
     pub const EXTRA: &str = "/etc/tim/extra";
     /// Directory of the file in which the kubelet publishes the pod's zone annotation.
     pub const ZONE: &str = "/etc/tim/zone";
+    /// Directory of the Redis URL.
+    pub const REDIS: &str = "/etc/tim/redis";
     /// The node's volume.
     pub const DATA: &str = "/var/lib/tim";
     /// The program.
@@ -69,7 +76,7 @@ struct Source<'a> {
     config_secret: &'a str,
 }
 
-/// The objects of a cluster, as they shall be. The only Secret among them is the configuration.
+/// The objects of a cluster, as they shall be. The Secrets among them hold the configuration and the DSNs.
 #[derive(Clone)]
 pub struct Desired {
     objects: BTreeMap<ObjectId, Value>,
@@ -121,6 +128,13 @@ pub fn desired(
 }
 
 impl Desired {
+    /// Adds the Secret with the nodes' databases, and returns the value for [`crate::Observed::databases`].
+    pub fn add_databases(&mut self, usage: &Usage<'_>, secrets: &DatabaseSecrets) -> BTreeMap<String, Dsn> {
+        let (secret, states) = databases::secret(usage, secrets);
+        self.objects.insert(id_of(&secret), sealed(secret));
+        states
+    }
+
     /// Why some object cannot be made of the spec; for [`crate::Observed::config_problem`].
     pub fn problem(&self) -> Option<&Report> {
         self.problem.as_ref()

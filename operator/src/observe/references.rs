@@ -8,30 +8,31 @@ use kube::api::{Api, ListParams};
 use std::collections::BTreeMap;
 use tim_crds::cluster::ListenerName;
 use tim_crds::{TimCluster, TimRepartition};
-use tim_plan::observed::{Dsn, ListenerCertificate, RepartitionSummary};
+use tim_plan::names;
+use tim_plan::objects::{DatabaseSecrets, SecretData};
+use tim_plan::observed::ListenerCertificate;
+use tim_plan::ownership::Ownership;
 use tim_plan::trust::listener_parts;
 use tim_trust::tls::ServerCertificate;
 
-/// What each database's `dsnSecretRef` leads to. Of a DSN only the scheme is kept.
-pub(crate) async fn databases(
-    context: &Context,
-    cluster: &TimCluster,
-) -> Result<BTreeMap<String, Dsn>, Failure> {
-    let mut found = BTreeMap::new();
+/// Reads the Secret of each database's `dsnSecretRef`, and the nodes' copy of them.
+pub(crate) async fn databases(context: &Context, cluster: &TimCluster) -> Result<DatabaseSecrets, Failure> {
+    let data = |secret: Secret| -> SecretData {
+        let data = secret.data.into_iter().flatten();
+        data.map(|(key, value)| (key, value.0)).collect()
+    };
+    let mut referenced = BTreeMap::new();
     for database in &cluster.spec.databases {
-        let reference = &database.dsn_secret_ref;
-        let dsn = match secret(context, cluster, &reference.name).await? {
-            None => Dsn::SecretMissing,
-            Some(secret) => match text(&secret, &reference.key) {
-                None => Dsn::KeyMissing,
-                Some(dsn) => Dsn::Found {
-                    scheme: dsn.split(':').next().unwrap_or_default().trim().to_owned(),
-                },
-            },
-        };
-        found.insert(database.name.clone(), dsn);
+        if let Some(secret) = secret(context, cluster, &database.dsn_secret_ref.name).await? {
+            referenced.insert(database.name.clone(), data(secret));
+        }
     }
-    Ok(found)
+    let current = secret(context, cluster, &names::databases_secret(&cluster.name_any())).await?;
+    let current = current.filter(|secret| Ownership::of(&secret.metadata, cluster).is_ours());
+    Ok(DatabaseSecrets {
+        referenced,
+        current: current.map(data).unwrap_or_default(),
+    })
 }
 
 /// What the `certificateSecretRef` of each listener leads to; the key is compared with the certificate and not kept.
@@ -70,11 +71,11 @@ pub(crate) async fn config_secrets(
     Ok(found)
 }
 
-/// The repartitions of this cluster that have not ended.
+/// Lists the repartitions of this cluster, including finished ones.
 pub(crate) async fn repartitions(
     context: &Context,
     cluster: &TimCluster,
-) -> Result<Vec<RepartitionSummary>, Failure> {
+) -> Result<Vec<TimRepartition>, Failure> {
     let all =
         Api::<TimRepartition>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default())
             .list(&ListParams::default())
@@ -82,10 +83,9 @@ pub(crate) async fn repartitions(
             .map_err(Failure::api("list timrepartitions"))?;
     let name = cluster.name_any();
     let own = all
-        .items
-        .iter()
+        .into_iter()
         .filter(|repartition| repartition.spec.cluster_ref.name == name);
-    Ok(own.filter_map(RepartitionSummary::of).collect())
+    Ok(own.collect())
 }
 
 async fn secret(context: &Context, cluster: &TimCluster, name: &str) -> Result<Option<Secret>, Failure> {

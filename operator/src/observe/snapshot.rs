@@ -9,11 +9,12 @@ use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 use kube::api::{Api, DynamicObject, ListParams};
 use std::collections::BTreeMap;
-use tim_crds::TimCluster;
 use tim_crds::cluster::ListenerName;
+use tim_crds::{TimCluster, TimRepartition};
 use tim_plan::action::ObjectId;
 use tim_plan::names;
-use tim_plan::observed::{Dsn, ListenerCertificate, RepartitionSummary, Warning};
+use tim_plan::objects::DatabaseSecrets;
+use tim_plan::observed::{ListenerCertificate, Warning};
 use tim_plan::ownership::Ownership;
 
 /// Pending pods whose Events are read. The status shows only the first problem.
@@ -25,7 +26,7 @@ const EVENTS_MAX: u32 = 100;
 #[derive(Default)]
 pub(crate) struct Snapshot {
     pub(crate) secrets: ClusterSecrets,
-    pub(super) databases: BTreeMap<String, Dsn>,
+    pub(super) databases: DatabaseSecrets,
     pub(super) config_secrets: BTreeMap<String, Option<String>>,
     pub(super) listener_certificates: BTreeMap<ListenerName, ListenerCertificate>,
     pub(super) objects: BTreeMap<ObjectId, DynamicObject>,
@@ -34,7 +35,7 @@ pub(crate) struct Snapshot {
     pub(crate) pods: BTreeMap<String, Pod>,
     /// Volume claims by the name of their node.
     pub(crate) claims: BTreeMap<String, PersistentVolumeClaim>,
-    pub(super) repartitions: Vec<RepartitionSummary>,
+    pub(super) repartitions: Vec<TimRepartition>,
     /// The latest warning about each pending pod, and about the StatefulSet if a pod is missing, by UID.
     pub(super) warnings: BTreeMap<String, Warning>,
     /// False if the snapshot depends on Events or on other controllers' objects, which are not watched.

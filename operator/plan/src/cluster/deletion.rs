@@ -36,7 +36,12 @@ pub(super) fn plan(observed: &Observed, _intent: &Intent) -> Vec<Action> {
     // Everything else belongs to the TimCluster and goes with it; the storage key has no owner, on purpose. It goes with
     // the volumes where they hold all that it opens: declared databases stay, and nothing in them can be read without it.
     let spec = &observed.cluster.spec;
-    let nothing_stays = spec.storage.retain.when_deleted == RetainPolicy::Delete && spec.databases.is_empty();
+    let only_volumes = spec.databases.is_empty()
+        && observed
+            .databases
+            .keys()
+            .all(|name| name == crate::names::ONLY_DATABASE);
+    let nothing_stays = spec.storage.retain.when_deleted == RetainPolicy::Delete && only_volumes;
     if nothing_stays && observed.secrets.present.contains(&SecretKind::Storage) {
         actions.push(Action::DeleteSecret(SecretKind::Storage));
     }

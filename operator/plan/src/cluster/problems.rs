@@ -6,6 +6,7 @@ use tim_catalogue::{Report, Severity, configuration, kubernetes, node, storage};
 use super::{facts, volumes};
 use crate::{
     action::SecretKind,
+    databases::Usage,
     intent::Intent,
     names, node_config,
     observed::{Dsn, ListenerCertificate, Node, NodePhase, Observed},
@@ -185,23 +186,23 @@ fn databases(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) 
                 &storage::UNKNOWN_SCHEME,
                 format!("{place}: unknown scheme. Known: sqlite, postgres, mysql"),
             ),
-            Some(Dsn::Found { scheme })
-                if scheme == "sqlite" && intent.replicas > 1 && !observed.shared_disk =>
-            {
-                Report::new(
-                    &configuration::SQLITE_ONE_REPLICA,
-                    format!(
-                        "databases: SQLite is local to one node, so replicas must be 1 (is {})",
-                        intent.replicas
-                    ),
-                )
-                .with_remedy("replicas: 1, or give databases a PostgreSQL or MySQL DSN")
-            }
             Some(Dsn::Found { .. }) => continue,
         };
         problems.push(Problem::blocking(Area::Databases, report));
     }
-    forgotten_database(observed, problems);
+    let is_sqlite = |dsn: &Dsn| matches!(dsn, Dsn::Found { scheme } if scheme == "sqlite");
+    if observed.databases.values().any(is_sqlite) && intent.replicas > 1 && !observed.shared_disk {
+        let report = Report::new(
+            &configuration::SQLITE_ONE_REPLICA,
+            format!(
+                "databases: SQLite is local to one node, so replicas must be 1 (is {})",
+                intent.replicas
+            ),
+        )
+        .with_remedy("replicas: 1, or give databases a PostgreSQL or MySQL DSN");
+        problems.push(Problem::blocking(Area::Databases, report));
+    }
+    removed_databases(observed, problems);
 }
 
 /// A node that starts would wait for a certificate that clients believe: none is taken away while there is no such.
@@ -233,30 +234,18 @@ fn listener_certificates(observed: &Observed, problems: &mut Vec<Problem>) {
     }
 }
 
-/// A database that holds slots cannot leave the spec.
-fn forgotten_database(observed: &Observed, problems: &mut Vec<Problem>) {
+/// Reports the databases that have left the spec and are still in use.
+fn removed_databases(observed: &Observed, problems: &mut Vec<Problem>) {
     let declared = node_config::databases(&observed.cluster);
-    let known = facts::best_map_report(observed)
-        .into_iter()
-        .flat_map(|report| report.ranges.iter().map(|range| &range.database));
-    let noted = observed
-        .cluster
-        .status
-        .iter()
-        .flat_map(|status| &status.partitions)
-        .flat_map(|partitions| partitions.map.iter().map(|range| &range.database));
-    let moving = observed
-        .repartitions
-        .iter()
-        .filter(|repartition| repartition.started)
-        .flat_map(|repartition| &repartition.targets);
-    // What the nodes say now counts; what was noted counts while none of them answers.
-    let mut used: Vec<&String> = known.collect();
-    if used.is_empty() {
-        used = noted.collect();
-    }
-    used.extend(moving);
-    if let Some(database) = used.into_iter().find(|database| !declared.contains(database)) {
+    let is_removed = |name: &str| !declared.iter().any(|declared| declared == name);
+    let usage = Usage {
+        cluster: &observed.cluster,
+        nodes: &observed.nodes,
+        repartitions: &observed.repartitions,
+    };
+    let mut needed = usage.needed().into_iter();
+    // Its DSN is not known any more, so a node that restarts could not open it.
+    if let Some(database) = needed.find(|name| is_removed(name) && !observed.databases.contains_key(*name)) {
         let report = Report::new(
             &storage::UNKNOWN_DATABASE,
             format!("databases: \"{database}\" still holds slots but is not in spec.databases"),
@@ -264,6 +253,16 @@ fn forgotten_database(observed: &Observed, problems: &mut Vec<Problem>) {
         .with_remedy("add the database back to spec.databases, or move its slots before removing it");
         problems.push(Problem::blocking(Area::Databases, report));
     }
+    let is_moving = !observed.repartitions.is_empty() || !observed.cluster.spec.partitioning.mode.is_manual();
+    let retained = observed.databases.keys().filter(|name| is_removed(name));
+    problems.extend(
+        retained
+            .filter_map(|name| usage.refusal(name))
+            .map(|report| Problem {
+                stalls: !is_moving,
+                ..Problem::noted(Area::Databases, report)
+            }),
+    );
 }
 
 fn names_taken(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {

@@ -22,8 +22,6 @@ use crate::{
 
 /// Key and file of the configuration.
 pub(super) const NODE_TOML: &str = "node.toml";
-/// Key of the only database's DSN, where none is declared.
-pub(super) const ONLY_DSN: &str = "only-dsn";
 
 /// Returns the key and file name of the copy of `config.secretRefs[index]`.
 pub(super) fn extra_file(index: usize) -> String {
@@ -45,15 +43,22 @@ pub(super) fn files(
         secrets.push((name, content.as_str()));
     }
     check_secrets(cluster, &node_toml, &secrets)?;
-    let mut files = BTreeMap::from([(NODE_TOML.to_owned(), node_toml)]);
+    let mut files = BTreeMap::from([(NODE_TOML.to_owned(), without_databases(&node_toml))]);
     for (index, (_, content)) in secrets.into_iter().enumerate() {
         files.insert(extra_file(index), content.to_owned());
     }
-    if cluster.spec.databases.is_empty() {
-        let dsn = format!("sqlite:{}/{}.db", paths::DATA, names::ONLY_DATABASE);
-        files.insert(ONLY_DSN.to_owned(), dsn);
-    }
     Ok(Some(files))
+}
+
+/// Removes the keys that nodes read from [`crate::databases::LIST_FILE`], which must not change this Secret's name.
+fn without_databases(node_toml: &str) -> String {
+    let mut table: toml::Table = toml::from_str(node_toml).unwrap_or_default();
+    for (section, key) in [("storage", "databases"), ("partitioning", "layout")] {
+        if let Some(toml::Value::Table(section)) = table.get_mut(section) {
+            section.remove(key);
+        }
+    }
+    table.to_string()
 }
 
 pub(super) fn secret(source: &Source<'_>, files: &BTreeMap<String, String>) -> Value {
@@ -86,6 +91,7 @@ fn node_toml(cluster: &TimCluster) -> Result<String, Report> {
             administrator_token_file: None,
             tls_directory: paths::TLS.into(),
             dsn_directory: paths::DATABASES.into(),
+            redis_url_file: format!("{}/{}", paths::REDIS, super::presence::URL_FILE).into(),
             certificates: BTreeMap::new(),
             node: None,
         },

@@ -3,26 +3,31 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use tim_crds::labels;
+use tim_crds::{TimCluster, labels};
 
 use super::Source;
 use crate::{intent::selector, ownership::controller_reference};
 
 /// Metadata of an object that belongs to the cluster and goes with it.
 pub(super) fn metadata(source: &Source<'_>, name: &str) -> Value {
-    let mut metadata = json!({"name": name, "labels": all_labels(source)});
-    if let Some(namespace) = &source.cluster.metadata.namespace {
+    cluster_metadata(source.cluster, name)
+}
+
+/// As [`metadata`], for an object that does not depend on the revision.
+pub(super) fn cluster_metadata(cluster: &TimCluster, name: &str) -> Value {
+    let mut metadata = json!({"name": name, "labels": all_labels(cluster)});
+    if let Some(namespace) = &cluster.metadata.namespace {
         metadata["namespace"] = namespace.clone().into();
     }
-    if let Some(owner) = controller_reference(source.cluster) {
+    if let Some(owner) = controller_reference(cluster) {
         metadata["ownerReferences"] = json!([owner]);
     }
     metadata
 }
 
 /// Labels of every object.
-pub(super) fn all_labels(source: &Source<'_>) -> BTreeMap<&'static str, String> {
-    let mut all = selector_labels(source);
+pub(super) fn all_labels(cluster: &TimCluster) -> BTreeMap<&'static str, String> {
+    let mut all: BTreeMap<_, _> = selector(cluster).into_iter().collect();
     all.insert(labels::LABEL_MANAGED_BY, labels::MANAGER.to_owned());
     all
 }

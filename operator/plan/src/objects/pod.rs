@@ -11,9 +11,9 @@ use tim_crds::{
 use super::{
     CONTAINER, Source, ZONE_VOLUME, config, listener_certificates,
     meta::{all_labels, selector_labels},
-    overlay, paths, requests,
+    overlay, paths, presence, requests,
 };
-use crate::{action::SecretKind, names, trust};
+use crate::{action::SecretKind, databases::LIST_FILE, names, trust};
 
 /// File with the pod's zone.
 const ZONE_FILE: &str = "zone";
@@ -79,7 +79,7 @@ fn security_context(source: &Source<'_>) -> Value {
 }
 
 fn pod_labels(source: &Source<'_>) -> std::collections::BTreeMap<&'static str, String> {
-    let mut all = all_labels(source);
+    let mut all = all_labels(source.cluster);
     all.insert(labels::LABEL_REVISION, source.intent.revision.clone());
     all
 }
@@ -146,9 +146,10 @@ fn drain_command(source: &Source<'_>) -> Vec<String> {
 /// `tim-node WORD... --config FILE...`.
 fn command_line(source: &Source<'_>, words: &[&str]) -> Vec<String> {
     let own = format!("{}/{}", paths::CONFIG, config::NODE_TOML);
+    let databases = format!("{}/{LIST_FILE}", paths::DATABASES);
     let extra = (0..source.cluster.spec.config.secret_refs.len())
         .map(|index| format!("{}/{}", paths::EXTRA, config::extra_file(index)));
-    let files = std::iter::once(own).chain(extra);
+    let files = [own, databases].into_iter().chain(extra);
     let words = words.iter().map(|word| (*word).to_owned());
     words
         .chain(files.flat_map(|file| ["--config".to_owned(), file]))
@@ -213,7 +214,8 @@ fn mounts(source: &Source<'_>) -> Value {
         mount
     };
     let certificates = listener_certificates::mounts(source);
-    mounts.into_iter().map(mount).chain(certificates).collect()
+    let mounts = mounts.into_iter().map(mount).chain(certificates);
+    mounts.chain(presence::mount(source)).collect()
 }
 
 fn volumes(source: &Source<'_>) -> Value {
@@ -250,7 +252,11 @@ fn volumes(source: &Source<'_>) -> Value {
             "items": [{"key": trust::ADMINISTRATOR_TOKEN_FILE, "path": trust::ADMINISTRATOR_TOKEN_FILE}],
             "optional": true,
         }}),
-        json!({"name": "databases", "projected": {"defaultMode": SECRET_MODE, "sources": databases(source)}}),
+        // Without `items`, so that the kubelet adds and removes the files of databases.
+        json!({"name": "databases", "projected": {
+            "defaultMode": SECRET_MODE,
+            "sources": [{"secret": {"name": names::databases_secret(name)}}],
+        }}),
         json!({"name": "tmp", "emptyDir": {}}),
     ];
     let references = &source.cluster.spec.config.secret_refs;
@@ -261,20 +267,6 @@ fn volumes(source: &Source<'_>) -> Value {
         ));
     }
     volumes.extend(listener_certificates::volumes(source));
+    volumes.extend(presence::volume(source));
     volumes.into()
-}
-
-/// One file per database, named as the database.
-fn databases(source: &Source<'_>) -> Value {
-    let declared = &source.cluster.spec.databases;
-    if declared.is_empty() {
-        return json!([{"secret": {"name": source.config_secret, "items": [{"key": config::ONLY_DSN, "path": names::ONLY_DATABASE}]}}]);
-    }
-    declared
-        .iter()
-        .map(|database| {
-            let reference = &database.dsn_secret_ref;
-            json!({"secret": {"name": reference.name, "items": [{"key": reference.key, "path": database.name}]}})
-        })
-        .collect()
 }

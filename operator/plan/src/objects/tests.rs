@@ -58,7 +58,7 @@ fn pods_mount_an_immutable_copy_of_their_configuration() {
         assert_eq!(files["0.toml"], text);
         assert!(names::is_config_secret("chat", &name));
         let volumes = desired.workload(1)["spec"]["template"]["spec"]["volumes"].to_string();
-        assert_eq!(volumes.matches(&name).count(), 3, "{volumes}");
+        assert_eq!(volumes.matches(&name).count(), 2, "{volumes}");
         assert!(
             !volumes.contains(r#""s""#) && !volumes.contains("configMap"),
             "{volumes}"
@@ -107,15 +107,13 @@ fn a_mistake_in_a_secret_is_reported_without_its_value() {
 }
 
 #[test]
-fn the_revision_equals_that_of_release_0_1_0() {
+fn the_legacy_revision_equals_that_of_release_0_1_0() {
     let cluster = cluster(json!({"config": {"secretRefs": [{"name": "s", "key": "k"}]}}));
     let contents = [("s/k".to_owned(), Some("# empty".to_owned()))].into();
-    let template = &desired(&cluster, "tim:1", &contents).workload(1)["spec"]["template"];
+    let intent = Intent::new(&cluster, "tim:1", &config_hashes(&contents));
     // Another value would restart all nodes when the operator is upgraded.
-    assert_eq!(
-        template["metadata"]["labels"][labels::LABEL_REVISION],
-        "04f40885a452"
-    );
+    assert_eq!(intent.legacy_revision, "04f40885a452");
+    assert_ne!(intent.revision, intent.legacy_revision);
 }
 
 #[test]
@@ -227,18 +225,11 @@ fn pods_are_restricted_and_find_their_files() {
             .all(|mount| mount.sub_path.is_none()),
         "subPath does not refresh"
     );
-    let databases = volumes
-        .iter()
-        .find(|volume| volume.name == "databases")
-        .and_then(|volume| volume.projected.as_ref());
-    let paths: Vec<String> = databases
-        .and_then(|projected| projected.sources.clone())
-        .unwrap_or_default()
-        .into_iter()
-        .filter_map(|source| source.secret?.items?.pop())
-        .map(|item| format!("{}→{}", item.key, item.path))
-        .collect();
-    assert_eq!(paths, ["dsn→d0", "url→d1"]);
+    let databases = volumes.iter().find(|volume| volume.name == "databases");
+    assert_eq!(
+        json!(databases)["projected"]["sources"],
+        json!([{"secret": {"name": "chat-node-databases"}}])
+    );
     assert_eq!(
         template
             .metadata
@@ -247,17 +238,6 @@ fn pods_are_restricted_and_find_their_files() {
             .map(|revision| revision.len()),
         Some(12)
     );
-}
-
-#[test]
-fn no_databases_means_a_file_on_the_volume() {
-    let desired = of(json!({}));
-    assert_eq!(
-        configuration(&desired).1["only-dsn"],
-        "sqlite:/var/lib/tim/sqlite.db"
-    );
-    let text = desired.workload(1).to_string();
-    assert!(text.contains(r#"{"key":"only-dsn","path":"sqlite"}"#));
 }
 
 #[test]
@@ -337,6 +317,8 @@ fn additions_from_secrets_are_mounted_and_passed_in_order() {
             "--config",
             "/etc/tim/config/node.toml",
             "--config",
+            "/etc/tim/databases/databases.toml",
+            "--config",
             "/etc/tim/extra/0.toml",
             "--config",
             "/etc/tim/extra/1.toml"
@@ -376,6 +358,7 @@ fn an_issued_certificate_is_mounted_whole_and_the_pod_tells_the_node_where() {
     let file = folder.path().join("node.toml");
     std::fs::write(&file, &configuration(&desired).1["node.toml"]).expect("a file");
     environment.insert("TIM_NODE__NAME".into(), "chat-0".into());
+    environment.insert("TIM_STORAGE__DATABASES".into(), "d0".into());
     let config = tim_config::load(&[file], &environment);
     let client = config.expect("the node takes it").listeners.client;
     assert!(client.tls);

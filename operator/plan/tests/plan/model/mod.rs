@@ -144,6 +144,7 @@ impl Model {
             volumes: BTreeMap::new(),
             nodes: self.nodes.iter().map(|node| self.observe(node)).collect(),
             repartitions: self.repartitions.clone(),
+            layout_steps: Vec::new(),
             kubernetes: Default::default(),
         };
         observed.desired_workload = Intent::of(&observed).revision;
@@ -192,6 +193,8 @@ impl Model {
                 },
             ],
             map_version: 1,
+            open_databases: vec!["d0".into(), "d1".into()],
+            feature_level_max: 2,
             voters: self.voters.iter().cloned().collect(),
             applied_index: 1,
             ..NodeReport::default()
@@ -304,6 +307,11 @@ impl Model {
                 self.nodes.iter_mut().for_each(|node| node.terminating = true);
             }
             Action::OrphanWorkload { .. } => self.workload = None,
+            Action::CreateRepartition(_)
+            | Action::CancelRepartition { .. }
+            | Action::DeleteRepartition { .. } => {
+                panic!("{action:?} in Manual mode")
+            }
             Action::GrowVolume { .. }
             | Action::AdoptSecret(_)
             | Action::ProtectFromPruning(_)

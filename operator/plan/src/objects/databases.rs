@@ -1,0 +1,96 @@
+//! The Secret from which nodes read the list of databases and their DSNs. Pods mount it whole, so it changes without a restart.
+
+use std::collections::BTreeMap;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use serde_json::{Value, json};
+use tim_crds::TimCluster;
+
+use super::{meta::cluster_metadata, paths};
+use crate::{
+    databases::{LIST_FILE, Usage, parse_list, render_list},
+    names,
+    observed::Dsn,
+};
+
+/// The keys of a Secret and their values.
+pub type SecretData = BTreeMap<String, Vec<u8>>;
+
+/// The Secrets from which the nodes' database Secret is made. Not `Debug`, because they hold passwords.
+#[derive(Clone, Default)]
+pub struct DatabaseSecrets {
+    /// The Secret of each `dsnSecretRef` that exists, by the database's name.
+    pub referenced: BTreeMap<String, SecretData>,
+    /// The nodes' database Secret as it is now.
+    pub current: SecretData,
+}
+
+/// Returns the Secret, and the state of the DSN of each database that the spec lists or that is retained.
+pub(super) fn secret(usage: &Usage<'_>, secrets: &DatabaseSecrets) -> (Value, BTreeMap<String, Dsn>) {
+    let cluster = usage.cluster;
+    let previous = secrets.current.get(LIST_FILE).map(|file| parse_list(file));
+    let list = usage.list(&previous.unwrap_or_default());
+    let (mut data, mut states) = (SecretData::new(), BTreeMap::new());
+    for name in &list {
+        let (state, files) = files(cluster, name, secrets);
+        // Each pod would write to a SQLite file of its own.
+        let is_unshared =
+            matches!(&state, Dsn::Found { scheme } if scheme == "sqlite") && cluster.spec.replicas > 1;
+        data.extend(files.filter(|_| !is_unshared).unwrap_or_else(|| {
+            let is_own = |key: &String| key.split('.').next() == Some(name.as_str());
+            let current = secrets.current.clone().into_iter();
+            current.filter(|(key, _)| is_own(key)).collect()
+        }));
+        states.insert(name.clone(), state);
+    }
+    data.insert(LIST_FILE.to_owned(), render_list(cluster, &list).into_bytes());
+    let data: Value = data
+        .into_iter()
+        .map(|(key, value)| (key, STANDARD.encode(value)))
+        .collect();
+    let name = names::databases_secret(cluster.metadata.name.as_deref().unwrap_or_default());
+    let metadata = cluster_metadata(cluster, &name);
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data});
+    (secret, states)
+}
+
+/// Returns the state of a database's DSN and its files. Without files, the nodes keep those that they have.
+fn files(cluster: &TimCluster, name: &str, secrets: &DatabaseSecrets) -> (Dsn, Option<SecretData>) {
+    let declared = &cluster.spec.databases;
+    if declared.is_empty() && name == names::ONLY_DATABASE {
+        let dsn = format!("sqlite:{}/{name}.db", paths::DATA).into_bytes();
+        return (state(Some(&dsn)), Some([(name.to_owned(), dsn)].into()));
+    }
+    let Some(database) = declared.iter().find(|database| database.name == name) else {
+        return (state(secrets.current.get(name)), None);
+    };
+    let Some(secret) = secrets.referenced.get(name) else {
+        return (Dsn::SecretMissing, None);
+    };
+    let dsn = secret.get(&database.dsn_secret_ref.key);
+    let (Some(dsn), found @ Dsn::Found { .. }) = (dsn, state(dsn)) else {
+        return (Dsn::KeyMissing, None);
+    };
+    // Other keys, such as certificates, are copied only if the DSN refers to their files.
+    let text = String::from_utf8_lossy(dsn);
+    let others = secret
+        .iter()
+        .map(|(key, value)| (format!("{name}.{key}"), value.clone()));
+    let is_used = |file: &str| {
+        let path = format!("{}/{file}", paths::DATABASES);
+        text.trim().split(['=', '&']).any(|value| value == path)
+    };
+    let mut files: SecretData = others.filter(|(file, _)| is_used(file)).collect();
+    files.insert(name.to_owned(), dsn.clone());
+    (found, Some(files))
+}
+
+fn state(dsn: Option<&Vec<u8>>) -> Dsn {
+    let text = dsn.and_then(|dsn| std::str::from_utf8(dsn).ok());
+    match text.map(str::trim).filter(|text| !text.is_empty()) {
+        Some(text) => Dsn::Found {
+            scheme: text.split(':').next().unwrap_or_default().trim().to_owned(),
+        },
+        None => Dsn::KeyMissing,
+    }
+}
