@@ -1,12 +1,13 @@
 //! Where the databases of a cluster are, on a machine where a missing Secret means a SQLite file.
 
-use crate::directory::ClusterDirectory;
-use crate::file::{FileError, Readers, create_folder, remove_file, write_if_changed};
+use crate::directory::{ClusterDirectory, FOLDER};
+use crate::file::{FileError, Readers, create_folder, read_optional, remove_file, write_if_changed};
 use crate::objects::{ObjectError, ObjectStore};
 use k8s_openapi::api::core::v1::Secret;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use tim_crds::TimCluster;
+use tim_plan::databases::{Usage, parse_list, render_list};
 use tim_plan::names::ONLY_DATABASE;
 use tim_plan::observed::Dsn;
 
@@ -90,16 +91,24 @@ pub fn places(
         .collect())
 }
 
-/// Writes the file of each DSN that nodes read, and gives the databases.
+/// Writes the list of databases and the DSN files, which running nodes reload. Returns the databases of the spec,
+/// followed by the retained ones. SQLite files are never deleted.
 ///
 /// # Errors
 /// A Secret cannot be read, or a file not written.
 pub fn write(
     store: &ObjectStore,
     directory: &ClusterDirectory,
-    cluster: &TimCluster,
+    usage: &Usage<'_>,
 ) -> Result<Vec<Place>, ObjectError> {
-    let resolved = resolve(store, directory, cluster)?;
+    let previous = parse_list(&read_optional(&directory.database_list())?.unwrap_or_default());
+    let list = usage.list(&previous);
+    let mut resolved = resolve(store, directory, usage.cluster)?;
+    for name in &list {
+        if !resolved.iter().any(|(place, _)| place.name == *name) {
+            resolved.push(retained(directory, name)?);
+        }
+    }
     create_folder(&directory.data())?;
     for (place, dsn) in &resolved {
         let path = directory.dsn().join(&place.name);
@@ -108,7 +117,29 @@ pub fn write(
             None => remove_file(&path)?,
         }
     }
+    let text = render_list(usage.cluster, &list);
+    write_if_changed(&directory.database_list(), text.as_bytes(), Readers::Everyone)?;
+    for name in previous.iter().filter(|name| !list.contains(name)) {
+        remove_file(&directory.dsn().join(name))?;
+    }
     Ok(resolved.into_iter().map(|(place, _)| place).collect())
+}
+
+/// Returns a database that has left the spec, with the DSN that it had last.
+fn retained(directory: &ClusterDirectory, name: &str) -> Result<Resolved, ObjectError> {
+    let dsn = read_optional(&directory.dsn().join(name))?;
+    let cluster = directory.root().file_name().unwrap_or_default().display();
+    let file = format!("/{FOLDER}/{cluster}/data/{name}.db");
+    let location = match &dsn {
+        // The path is absolute, and `.tim` may have been moved.
+        Some(dsn) if dsn.ends_with(file.as_bytes()) => return in_file(directory, name),
+        Some(dsn) => Location::Elsewhere {
+            scheme: scheme_of(dsn),
+        },
+        None => Location::KeyMissing,
+    };
+    let name = name.to_owned();
+    Ok((Place { name, location }, dsn))
 }
 
 /// A database and its DSN, if there is one.
@@ -211,6 +242,39 @@ mod tests {
     use k8s_openapi::ByteString;
     use tim_crds::cluster::{Database, SecretKey};
 
+    fn without_nodes(cluster: &TimCluster) -> Usage<'_> {
+        Usage {
+            cluster,
+            nodes: &[],
+            repartitions: &[],
+        }
+    }
+
+    #[test]
+    fn a_stopped_cluster_retains_a_removed_database_even_in_a_moved_directory() {
+        let folder = tempfile::tempdir().unwrap();
+        let [before, after] = ["before", "after"].map(|name| folder.path().join(name));
+        let store = ObjectStore::new(folder.path().join("objects"));
+        let mut cluster = TimCluster::new("chat", tim_crds::TimClusterSpec::default());
+        let directory = LocalDirectory::of(&before).cluster("chat");
+        write(&store, &directory, &without_nodes(&cluster)).unwrap();
+        std::fs::rename(before, &after).unwrap();
+        cluster.status.get_or_insert_default().current_revision = Some("served".into());
+        cluster.spec.databases = vec![Database {
+            name: "d1".into(),
+            dsn_secret_ref: SecretKey {
+                name: "d1".into(),
+                key: "dsn".into(),
+            },
+        }];
+        let directory = LocalDirectory::of(&after).cluster("chat");
+        write(&store, &directory, &without_nodes(&cluster)).unwrap();
+        let list = std::fs::read(directory.database_list()).unwrap();
+        assert_eq!(parse_list(&list), [ONLY_DATABASE, "d1"]);
+        let dsn = std::fs::read_to_string(directory.dsn().join(ONLY_DATABASE)).unwrap();
+        assert!(dsn.ends_with("/after/.tim/chat/data/sqlite.db"), "{dsn}");
+    }
+
     #[test]
     fn a_missing_secret_is_a_file_and_a_present_one_decides() {
         let folder = tempfile::tempdir().unwrap();
@@ -231,7 +295,7 @@ mod tests {
             secret.data = Some([(key.to_owned(), ByteString(b"postgres://u:secret@h/d".to_vec()))].into());
             store.apply(&secret, |_, _| {}).unwrap();
         }
-        let places = write(&store, &directory, &cluster).unwrap();
+        let places = write(&store, &directory, &without_nodes(&cluster)).unwrap();
         let kinds: Vec<&str> = places.iter().map(Place::kind).collect();
         assert_eq!(kinds, ["SQLite", "PostgreSQL", "unknown"]);
         assert!(!format!("{places:?}").contains("secret"), "no DSN is shown");

@@ -97,6 +97,11 @@ impl ClusterDirectory {
         self.root.join("dsn")
     }
 
+    /// The configuration file with the list of databases, which running nodes reload.
+    pub fn database_list(&self) -> PathBuf {
+        self.dsn().join(tim_plan::databases::LIST_FILE)
+    }
+
     /// SQLite files.
     pub fn data(&self) -> PathBuf {
         self.root.join("data")

@@ -146,6 +146,7 @@ impl Launcher {
             administrator_token_file: Some(self.trust.administrator_token()),
             tls_directory: self.trust.node_directory(),
             dsn_directory: self.directory.dsn(),
+            redis_url_file: crate::presence::url_file(&self.directory),
             certificates: self.certificates.clone(),
             node: Some(NodePlace {
                 name: node.to_owned(),
@@ -166,7 +167,8 @@ impl Launcher {
         create_folder(&self.directory.logs())?;
         put_aside(&log)?;
         let configuration = self.directory.node(node).config();
-        let files = std::iter::once(&configuration).chain(&self.further_configuration);
+        let databases = self.directory.database_list();
+        let files = [&configuration, &databases].into_iter().chain(&self.further_configuration);
         let files = files.flat_map(|file| ["--config".to_owned(), file.display().to_string()]);
         let arguments: Vec<String> = std::iter::once("run".to_owned()).chain(files).collect();
         let child = start_detached(&self.program, &arguments, &log)?;
@@ -200,6 +202,8 @@ pub(crate) fn configuration_problem(cluster: &TimCluster) -> Option<Report> {
         administrator_token_file: None,
         tls_directory: PathBuf::new(),
         dsn_directory: PathBuf::new(),
+        // An empty path would select the embedded store.
+        redis_url_file: "url".into(),
         certificates: BTreeMap::new(),
         node: None,
     };

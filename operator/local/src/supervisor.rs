@@ -19,7 +19,7 @@ mod stopping;
 
 use crate::changes;
 use crate::control::Controls;
-use crate::databases::{self, Place};
+use crate::databases::Place;
 use crate::directory::{ClusterDirectory, LocalDirectory};
 use crate::documents::{Source, SourceError};
 use crate::event::Event;
@@ -230,7 +230,7 @@ impl Supervisor {
         }
         self.kill_silent();
         if now >= self.plan_due {
-            let busy = self.plan_and_carry_out().await?;
+            let busy = Box::pin(self.plan_and_carry_out()).await?;
             self.plan_due = Instant::now() + if busy { PLAN_BUSY } else { PLAN_CALM };
         }
         self.follow_nodes();
@@ -345,7 +345,6 @@ impl Supervisor {
 
     /// Looks, plans, does. Says whether something is under way.
     async fn plan_and_carry_out(&mut self) -> Result<bool, SupervisorError> {
-        self.places = databases::write(&self.store, &self.directory, &self.cluster)?;
         self.look_at_trust()?;
         let mut observed = self.observe()?;
         self.revision = Intent::of(&observed).revision;

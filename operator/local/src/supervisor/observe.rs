@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tim_plan::control_api;
+use tim_plan::databases::Usage;
 use tim_plan::observed::{Node, NodePhase, Observed, ReportedState, Trouble};
 
 /// An answer older than this says nothing about now.
@@ -22,14 +23,21 @@ impl Supervisor {
         cluster.spec.image = None;
         let further = databases::write_config_secrets(&self.store, &self.directory, &cluster)?;
         self.runner.use_further_configuration(further.files);
+        crate::presence::write(&self.store, &self.directory, &cluster)?;
         let issued = certificates::write(&self.store, &self.directory, &cluster)?;
         issued.leave_out_missing(&mut cluster);
         self.runner.use_certificates(issued.folders);
-        let nodes = self
+        let nodes: Vec<Node> = self
             .runner
             .nodes()
             .filter_map(|node| self.observe_node(node))
             .collect();
+        let usage = Usage {
+            cluster: &cluster,
+            nodes: &nodes,
+            repartitions: &self.repartition_summaries()?,
+        };
+        self.places = databases::write(&self.store, &self.directory, &usage)?;
         let workload = WorkloadRecord::load(&self.directory)?;
         Ok(Observed {
             now: Timestamp::now(),
@@ -49,6 +57,7 @@ impl Supervisor {
             volumes: BTreeMap::new(),
             nodes,
             repartitions: self.repartition_summaries()?,
+            layout_steps: self.layout_steps()?,
             kubernetes: Default::default(),
             cluster,
         })
