@@ -33,6 +33,8 @@ pub struct Surroundings {
     pub tls_directory: PathBuf,
     /// Folder with one file per database that holds its DSN.
     pub dsn_directory: PathBuf,
+    /// File with the URL from `spec.presence.redis`. Unused without that field.
+    pub redis_url_file: PathBuf,
     /// Folders with a certificate that others have issued, by the listener that shows it; none where the node is told by its
     /// environment.
     pub certificates: BTreeMap<ListenerName, PathBuf>,
@@ -50,7 +52,7 @@ pub struct NodePlace {
 }
 
 /// Keys that the substrate or the spec's own fields decide; `config.inline` cannot set them.
-const RESERVED: [&str; 15] = [
+const RESERVED: [&str; 16] = [
     "node.name",
     "node.cluster_id",
     "node.data_directory",
@@ -66,6 +68,7 @@ const RESERVED: [&str; 15] = [
     "storage.databases",
     "storage.dsn_directory",
     "partitioning.layout",
+    "presence.redis.url_file",
 ];
 
 /// Names of the databases of a cluster, in the order of the spec.
@@ -88,6 +91,10 @@ pub fn databases(cluster: &TimCluster) -> Vec<String> {
 /// was changed; it stays so until the spec is mended.
 pub fn render(cluster: &TimCluster, surroundings: &Surroundings) -> Result<String, Report> {
     let mut table = own(cluster, surroundings);
+    if cluster.spec.presence.redis.is_some() {
+        let file = surroundings.redis_url_file.display().to_string();
+        merge(&mut table, placed("presence.redis.url_file", file.into()));
+    }
     let inline = inline(cluster)?;
     if let Some(key) = RESERVED.iter().find(|key| holds(&inline, key)) {
         let observed = format!("spec.config.inline: {key} is derived from the spec and cannot be overridden");
@@ -395,6 +402,7 @@ mod tests {
             administrator_token_file: Some("/a/token".into()),
             tls_directory: "/tls".into(),
             dsn_directory: "/dsn".into(),
+            redis_url_file: "/r/url".into(),
             certificates: BTreeMap::new(),
             node: Some(NodePlace {
                 name: "chat-0".into(),
