@@ -60,7 +60,7 @@ pub(crate) fn router(state: Probes, apis: tim_node_admin::AdminState) -> Router 
         .fallback(|| async {
             (
                 StatusCode::NOT_FOUND,
-                "Known: / /healthz /readyz /status /metrics /api/v1/openapi.json\n",
+                "Known: / /console /healthz /readyz /status /metrics /api/v1/openapi.json\n",
             )
         })
         .with_state(state)
@@ -71,7 +71,8 @@ fn index(node: &Node) -> Html<String> {
         "A TimCluster node: administration",
         &format!(
             "<p>This is node <code>{}</code> of cluster <code>{}</code>, TimCluster \
-             {}.</p><ul><li><a href=\"status\">/status</a> node status as JSON</li><li><a \
+             {}.</p><ul><li><a href=\"console\">/console</a> cluster overview; needs an admin \
+             token</li><li><a href=\"status\">/status</a> node status as JSON</li><li><a \
              href=\"readyz\">/readyz</a> readiness, with reasons if not ready</li><li><a \
              href=\"healthz\">/healthz</a> liveness</li><li><a href=\"metrics\">/metrics</a> \
              Prometheus metrics</li></ul><p>Clients connect to port {}.</p>",

@@ -14,6 +14,7 @@ mod gauges;
 mod migrations;
 mod node;
 mod node_control;
+mod overview;
 mod peer_services;
 mod reload;
 mod repartition;

@@ -14,6 +14,7 @@ mod tasks;
 use crate::admin_port::{self, Probes};
 use crate::drain::Asked;
 use crate::node::Node;
+use crate::overview::Collector;
 use crate::reload::{self, ConfigSource};
 use anyhow::Context;
 use std::sync::atomic::Ordering;
@@ -96,6 +97,7 @@ async fn serve(config: NodeConfig, source: ConfigSource, telemetry: &Telemetry) 
     };
     let apis = AdminState {
         service: Arc::default(),
+        overview: Arc::default(),
         access,
     };
     let probes = Probes {
@@ -120,6 +122,7 @@ async fn serve(config: NodeConfig, source: ConfigSource, telemetry: &Telemetry) 
         () = signals.end() => return Ok(()),
     };
     let node = built;
+    let _ = apis.overview.set(Box::new(Collector::new(Arc::clone(&node))));
     let _ = apis.service.set(Arc::clone(&node.service));
     let _ = shown.set(Arc::clone(&node));
     if let Some(bound) = sockets.server_api {

@@ -7,10 +7,12 @@ mod ack;
 mod api;
 mod limits;
 mod operations;
+pub mod overview;
 mod problem;
 pub mod server_api;
 mod socket;
 mod tim_2_0;
+mod web_console;
 
 pub use access::{Access, AdminState, NewToken, new_token};
 pub use api::document as api_document;
@@ -18,11 +20,12 @@ pub use api::document as api_document;
 use axum::Router;
 use axum::routing::get;
 
-/// Returns the routes of the HTTP and WebSocket APIs.
+/// Returns the routes of the HTTP and WebSocket APIs, and of the web console.
 pub fn router<S>(state: AdminState) -> Router<S> {
     Router::new()
         .route("/tim", get(socket::upgrade))
         .nest("/api/v1", api::router(state.clone()))
         .merge(tim_2_0::router(state.clone()))
+        .merge(web_console::router())
         .with_state(state)
 }

@@ -1,6 +1,7 @@
 //! The state that the routes share.
 
 use super::Access;
+use crate::overview::OverviewSource;
 use std::sync::{Arc, OnceLock};
 use tim_node_service::Service;
 
@@ -9,6 +10,8 @@ use tim_node_service::Service;
 pub struct AdminState {
     /// Empty while the node starts.
     pub service: Arc<OnceLock<Arc<Service>>>,
+    /// Empty while the node starts.
+    pub overview: Arc<OnceLock<Box<dyn OverviewSource>>>,
     /// Who may call.
     pub access: Arc<Access>,
 }

@@ -9,6 +9,8 @@ mod accounts;
 mod blocks;
 mod body;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod cluster;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod deletions;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod history;
@@ -91,6 +93,7 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         rooms::ban,
         history::of_accounts,
         history::of_room,
+        cluster::overview,
     ),
     components(schemas(problem::Document)),
     modifiers(&Token),
@@ -133,6 +136,7 @@ pub fn document() -> String {
 pub(super) fn router(state: AdminState) -> Router<AdminState> {
     Router::new()
         .route("/openapi.json", get(described))
+        .route("/cluster", get(cluster::overview))
         .route("/accounts", post(accounts::register).get(accounts::find))
         .route("/accounts/{account}", delete(deletions::delete))
         .route("/accounts/import", post(import::import))

@@ -12,6 +12,7 @@ use tim_proto::peer::v1::FeaturesRequest;
 use tim_proto::peer::v1::delivery_client::DeliveryClient;
 use tim_proto::peer::v1::home_client::HomeClient;
 use tim_proto::peer::v1::link_client::LinkClient;
+use tim_proto::peer::v1::overview_client::OverviewClient;
 use tim_proto::peer::v1::passwords_client::PasswordsClient;
 use tim_proto::peer::v1::presence_client::PresenceClient;
 use tim_proto::peer::v1::raft_client::RaftClient;
@@ -98,6 +99,11 @@ impl Link {
         StreamsClient::new(self.channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    /// Calls for the cluster overview.
+    pub fn overview(&self) -> OverviewClient<Channel> {
+        OverviewClient::new(self.channel.clone())
     }
 
     /// Calls to the control group.

@@ -1,0 +1,217 @@
+// Renders the cluster overview.
+
+/** @import { Cluster, ClusterNode, Database, Diagnosis, Repartition } from "./types.d.ts" */
+import { byId, element, update } from "./dom.js";
+
+const SLOT_COUNT = 1 << 20;
+/** The number of `.colour-N` classes in style.css. */
+const COLOURS = 6;
+const MISSING = "–";
+
+const integer = new Intl.NumberFormat("en", { maximumFractionDigits: 0 }).format;
+const decimal = new Intl.NumberFormat("en", { maximumFractionDigits: 1 }).format;
+const percent = new Intl.NumberFormat("en", { style: "percent", maximumSignificantDigits: 3 }).format;
+
+/** @param {number} perSecond */
+const rate = (perSecond) => (perSecond < 100 ? decimal(perSecond) : integer(perSecond));
+
+/** @param {{ from: number, until: number }} range */
+const slots = ({ from, until }) => `${from}–${until - 1}`;
+
+/** @param {number[]} values */
+const sum = (values) => values.reduce((total, value) => total + value, 0);
+
+/**
+ * Turns `readyToCutOver` into `Ready to cut over`.
+ * @param {string} name
+ */
+const words = (name) => name.charAt(0).toUpperCase() + name.slice(1).replace(/[A-Z]/g, " $&").toLowerCase();
+
+/** @param {number} seconds */
+function duration(seconds) {
+  const minutes = Math.floor(seconds / 60);
+  if (minutes === 0) return `${seconds} s`;
+  return minutes < 60 ? `${minutes} min ${seconds % 60} s` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
+}
+
+/** @param {number} bytes */
+function size(bytes) {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
+  const power = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), units.length - 1);
+  return `${decimal(bytes / 1024 ** power)} ${units[power]}`;
+}
+
+/**
+ * @param {string} text
+ * @param {"good" | "busy" | "bad"} tone
+ */
+const badge = (text, tone) => element("span", `badge ${tone}`, text);
+
+/**
+ * A term and its value, for a description list.
+ * @param {string} term
+ * @param {string} value
+ * @param {string} [note]
+ */
+function fact(term, value, note) {
+  const notes = note ? [element("dd", "note", note)] : [];
+  return element("div", "", element("dt", "", term), element("dd", "", value), ...notes);
+}
+
+/** @param {Diagnosis} diagnosis */
+function explain({ code, detail, remedy }) {
+  return [element("code", "", code), ` ${detail}`, ...(remedy ? [element("small", "", `Fix: ${remedy}`)] : [])];
+}
+
+/** @param {Cluster} cluster */
+function totals({ nodes, partitions }) {
+  const summaries = nodes.flatMap(({ summary }) => summary ?? []);
+  const missing = nodes.length - summaries.length;
+  const note = missing > 0 ? `Excludes ${missing} ${missing === 1 ? "node" : "nodes"}` : "";
+  return [
+    fact("Nodes serving", `${nodes.filter(({ state }) => state === "serving").length} of ${nodes.length}`),
+    fact("Sessions", integer(sum(summaries.map(({ sessions }) => sessions))), note),
+    fact("Messages/s", rate(sum(summaries.map(({ messagesPerSecond }) => messagesPerSecond))), note),
+    fact("Partitions", integer(partitions.length)),
+  ];
+}
+
+/**
+ * Lists each problem once, with the nodes that report it.
+ * @param {ClusterNode[]} nodes
+ */
+function problems(nodes) {
+  /** @type {Map<string, { problem: Diagnosis, names: string[] }>} */
+  const groups = new Map();
+  for (const { name, summary } of nodes) {
+    for (const problem of summary?.problems ?? []) {
+      const key = `${problem.code} ${problem.detail}`;
+      groups.set(key, { problem, names: [...(groups.get(key)?.names ?? []), name] });
+    }
+  }
+  return [...groups.values()].map(({ problem, names }) =>
+    element("li", "", element("strong", "", names.join(", ")), " ", ...explain(problem)),
+  );
+}
+
+/** @param {ClusterNode} node */
+function nodeRow({ name, state, leader, summary }) {
+  const tone = state === "serving" ? "good" : ["joining", "draining"].includes(state) ? "busy" : "bad";
+  return element(
+    "tr",
+    "",
+    element("th", "", name, ...(leader ? [element("small", "", "Raft leader")] : [])),
+    element("td", "", badge(words(state), tone)),
+    element("td", "", summary?.version ?? (state === "unreachable" ? MISSING : "Older version")),
+    element("td", "number", summary ? integer(summary.sessions) : MISSING),
+    element("td", "number", summary ? rate(summary.messagesPerSecond) : MISSING),
+  );
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {string} database
+ */
+function colour({ databases }, database) {
+  return `colour-${databases.findIndex(({ name }) => name === database) % COLOURS}`;
+}
+
+/**
+ * Draws the partitions to scale, and underlines the slots that are moving.
+ * @param {Cluster} cluster
+ */
+function slotMap(cluster) {
+  /** @type {(range: { from: number, until: number }, className: string, label: string) => HTMLElement} */
+  const segment = (range, className, label) => {
+    // A narrow segment has no room for a label.
+    const drawn = element("div", className, range.until - range.from < SLOT_COUNT / 12 ? "" : label);
+    drawn.title = `${label}: ${slots(range)}`;
+    drawn.style.left = `${(100 * range.from) / SLOT_COUNT}%`;
+    drawn.style.width = `${(100 * (range.until - range.from)) / SLOT_COUNT}%`;
+    return drawn;
+  };
+  const { partitions, repartition } = cluster;
+  const segments = partitions.map((range) => segment(range, colour(cluster, range.database), range.database));
+  const strips = [element("div", "strip", ...segments)];
+  if (repartition?.running) {
+    const { source, target } = repartition;
+    strips.push(element("div", "strip moving", segment(repartition, colour(cluster, target), `${source} → ${target}`)));
+  }
+  return strips;
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {Database} database
+ */
+function databaseRow(cluster, { name, engine, reachable, sizeBytes }) {
+  const ranges = cluster.partitions.filter(({ database }) => database === name);
+  const status = reachable ? engine : badge("Unreachable", "bad");
+  return element(
+    "tr",
+    "",
+    element("th", "", element("span", `swatch ${colour(cluster, name)}`), name, element("small", "", status)),
+    element("td", "", ...(ranges.length > 0 ? ranges.map((range) => element("div", "", slots(range))) : ["None"])),
+    element("td", "number", percent(sum(ranges.map(({ from, until }) => until - from)) / SLOT_COUNT)),
+    element("td", "number", sizeBytes === null ? MISSING : size(sizeBytes)),
+  );
+}
+
+/** @param {Repartition} repartition */
+function progress(repartition) {
+  const { rowsCopied, rowsEstimated, rowsPerSecond, rowsPerSecondLimit, etaSeconds, rollbackSeconds } = repartition;
+  const bar = element("progress", "");
+  bar.max = 100;
+  bar.value = repartition.percent;
+  bar.setAttribute("aria-labelledby", "repartition-title");
+  const estimate = rowsEstimated > rowsCopied ? ` of about ${integer(rowsEstimated)}` : "";
+  const limit = rowsPerSecondLimit === null ? "" : ` (limit ${integer(rowsPerSecondLimit)})`;
+  const facts = [
+    fact("Progress", `${repartition.percent}%`),
+    fact("Rows copied", integer(rowsCopied) + estimate),
+    fact("Rows per second", integer(rowsPerSecond) + limit),
+  ];
+  if (etaSeconds !== null) facts.push(fact("Copy ETA", duration(etaSeconds)));
+  if (rollbackSeconds !== null) facts.push(fact("Rollback window closes in", duration(rollbackSeconds)));
+  return [bar, element("dl", "facts", ...facts)];
+}
+
+/** @param {Repartition | null} repartition */
+function repartitionCard(repartition) {
+  if (!repartition) return [element("p", "muted", "No repartition is running.")];
+  const { id, operation, phase, running, paused, source, target, cause } = repartition;
+  const tone = phase === "failed" ? "bad" : phase === "succeeded" ? "good" : "busy";
+  const headline = element(
+    "p",
+    "headline",
+    badge(words(phase), tone),
+    ...(running && paused ? [badge("Paused", "busy")] : []),
+    element("span", "", `${words(operation)}: slots ${slots(repartition)} from ${source} to ${target}`),
+    element("span", "muted", id),
+  );
+  return [
+    headline,
+    ...(running ? progress(repartition) : []),
+    ...(phase === "readyToCutOver" ? [element("p", "", "Waiting for approval of the cutover.")] : []),
+    ...(cause ? [element("p", "cause", ...explain(cause))] : []),
+  ];
+}
+
+/** @param {Cluster} cluster */
+export function render(cluster) {
+  const nodes = [...cluster.nodes].sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
+  const listed = problems(nodes);
+  const databases = cluster.databases.map((database) => databaseRow(cluster, database));
+  byId("problems-card").hidden = listed.length === 0;
+  update("totals", totals(cluster));
+  update("problems", listed);
+  update("repartition", repartitionCard(cluster.repartition));
+  update("nodes", nodes.map(nodeRow));
+  update("slots", slotMap(cluster));
+  update("databases", databases);
+}
+
+/** Removes all cluster data from the page. */
+export function clear() {
+  for (const container of document.querySelectorAll("[data-live]")) container.replaceChildren();
+}

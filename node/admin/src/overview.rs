@@ -1,0 +1,140 @@
+//! The body of `GET /api/v1/cluster`. `console/types.d.ts` declares the same types for the page.
+
+use futures::future::BoxFuture;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// Collects the overview. The node implements it, because this crate cannot see the control group.
+pub trait OverviewSource: std::fmt::Debug + Send + Sync {
+    fn overview(&self) -> BoxFuture<'_, ClusterOverview>;
+}
+
+/// The cluster as one node sees it.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterOverview {
+    /// Cluster ID.
+    pub cluster_id: String,
+    /// The node that collected this overview.
+    pub served_by: String,
+    /// Live nodes, and failed nodes that are still members of the control group.
+    pub nodes: Vec<NodeOverview>,
+    /// The slot map, in slot order.
+    pub partitions: Vec<PartitionOverview>,
+    /// Configured databases, including those without slots.
+    pub databases: Vec<DatabaseOverview>,
+    /// The running repartition, or else the most recent one.
+    pub repartition: Option<RepartitionOverview>,
+}
+
+/// A node.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NodeOverview {
+    /// Node name.
+    pub name: String,
+    /// `joining`, `serving`, `notReady`, `draining` or `unreachable`.
+    pub state: &'static str,
+    /// Whether the node leads the control group.
+    pub leader: bool,
+    /// Null if the node is unreachable, or runs an older version that cannot report it.
+    pub summary: Option<NodeSummary>,
+}
+
+/// A node's own report.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NodeSummary {
+    /// Software version.
+    pub version: String,
+    /// Logged-in sessions.
+    pub sessions: u64,
+    /// Messages acknowledged to this node's senders, averaged over the last 10 s.
+    pub messages_per_second: f64,
+    /// Current errors and warnings.
+    pub problems: Vec<Diagnosis>,
+}
+
+/// An ongoing error or warning.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub struct Diagnosis {
+    /// Error code. See `tim explain CODE` or docs/reference/errors.md.
+    pub code: String,
+    /// Details of this occurrence.
+    pub detail: String,
+    /// Suggested fix. Null if only a newer node knows the code.
+    pub remedy: Option<&'static str>,
+}
+
+impl Diagnosis {
+    /// Adds the catalogue's remedy to a code and its details.
+    pub fn new(code: String, detail: String) -> Self {
+        let remedy = tim_catalogue::find(&code).map(|cause| cause.remedy);
+        Self { code, detail, remedy }
+    }
+}
+
+/// A slot range and its database.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub struct PartitionOverview {
+    /// First slot.
+    pub from: u32,
+    /// First slot after the range.
+    pub until: u32,
+    /// Database name.
+    pub database: String,
+}
+
+/// A database.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DatabaseOverview {
+    /// Database name.
+    pub name: String,
+    /// Database engine. Empty until the database has been opened.
+    pub engine: String,
+    /// Whether the serving node can use the database.
+    pub reachable: bool,
+    /// Size in bytes, measured once a minute.
+    pub size_bytes: Option<u64>,
+}
+
+/// A split, move or merge.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RepartitionOverview {
+    /// Operation ID.
+    pub id: String,
+    /// `split`, `move` or `merge`.
+    pub operation: &'static str,
+    /// The phase as in `/status`, such as `copying`, `readyToCutOver` or `succeeded`.
+    pub phase: &'static str,
+    /// False once the repartition has finished. An open rollback window counts as running.
+    pub running: bool,
+    /// Whether an administrator has paused it.
+    pub paused: bool,
+    /// First slot that moves.
+    pub from: u32,
+    /// First slot after those that move.
+    pub until: u32,
+    /// Database that the slots move from.
+    pub source: String,
+    /// Database that the slots move to.
+    pub target: String,
+    /// Overall progress, from 0 to 100.
+    pub percent: u32,
+    /// Rows copied so far.
+    pub rows_copied: u64,
+    /// Estimated number of rows to copy; 0 until the copy begins.
+    pub rows_estimated: u64,
+    /// Recent copy rate.
+    pub rows_per_second: u64,
+    /// Copy rate limit; null if unlimited.
+    pub rows_per_second_limit: Option<u64>,
+    /// Estimated time until the copy is complete, if known.
+    pub eta_seconds: Option<u64>,
+    /// Time until the rollback window closes, while it is open.
+    pub rollback_seconds: Option<u64>,
+    /// Why the repartition is waiting or has failed.
+    pub cause: Option<Diagnosis>,
+}

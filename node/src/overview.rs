@@ -1,0 +1,209 @@
+//! Collects the cluster overview for the admin API, and serves this node's part of it to peers.
+
+use crate::node::Node;
+use crate::repartition;
+use crate::status::{self, Status};
+use futures::future::{BoxFuture, join_all};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_cluster::membership::MemberState;
+use tim_core::id::NodeName;
+use tim_core::placement::SLOT_COUNT;
+use tim_node_admin::overview::{
+    ClusterOverview, DatabaseOverview, Diagnosis, NodeOverview, NodeSummary, OverviewSource,
+    PartitionOverview, RepartitionOverview,
+};
+use tim_node_runtime::clock;
+use tim_node_runtime::peers::caller;
+use tim_proto::peer::v1::overview_server::{Overview, OverviewServer};
+use tim_proto::peer::v1::{NodeProblem, NodeSummaryReply, NodeSummaryRequest};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+use tonic::{Code, Request, Response};
+
+/// A peer that takes longer is shown as unreachable.
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Limits the peer calls to one round per second, however many consoles are open.
+const CACHE_TTL: Duration = Duration::from_secs(1);
+
+/// The service that peers query.
+pub(crate) struct PeerService(Arc<Node>);
+
+pub(crate) fn service(node: Arc<Node>) -> OverviewServer<PeerService> {
+    OverviewServer::new(PeerService(node))
+}
+
+#[tonic::async_trait]
+impl Overview for PeerService {
+    async fn node_summary(
+        &self,
+        request: Request<NodeSummaryRequest>,
+    ) -> Result<Response<NodeSummaryReply>, tonic::Status> {
+        caller(&request)?;
+        Ok(Response::new(own_summary(&self.0)))
+    }
+}
+
+fn own_summary(node: &Node) -> NodeSummaryReply {
+    let status = Status::of(node);
+    let problems = status.causes.into_iter().map(|cause| NodeProblem {
+        code: cause.code,
+        detail: cause.observed,
+    });
+    NodeSummaryReply {
+        version: status.version,
+        ready: status.ready,
+        n_sessions: status.sessions,
+        messages_per_second: status.messages_per_second,
+        problems: problems.collect(),
+    }
+}
+
+/// Collects and caches the overview.
+pub(crate) struct Collector {
+    node: Arc<Node>,
+    /// Locked while collecting, so that concurrent requests share the result.
+    cache: Mutex<Option<(Instant, ClusterOverview)>>,
+}
+
+impl Collector {
+    pub(crate) fn new(node: Arc<Node>) -> Self {
+        let cache = Mutex::default();
+        Self { node, cache }
+    }
+}
+
+impl std::fmt::Debug for Collector {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Collector").finish_non_exhaustive()
+    }
+}
+
+impl OverviewSource for Collector {
+    fn overview(&self) -> BoxFuture<'_, ClusterOverview> {
+        Box::pin(async {
+            let mut cache = self.cache.lock().await;
+            match &*cache {
+                Some((collected, overview)) if collected.elapsed() < CACHE_TTL => overview.clone(),
+                _ => {
+                    let overview = collect(&self.node).await;
+                    *cache = Some((Instant::now(), overview.clone()));
+                    overview
+                }
+            }
+        })
+    }
+}
+
+async fn collect(node: &Node) -> ClusterOverview {
+    let members = node.members.borrow().clone();
+    let control = node.control.status().borrow().clone();
+    // Gossip drops a failed node within seconds, but the control group keeps it for ten minutes.
+    let known = members
+        .nodes()
+        .keys()
+        .chain(&control.voters)
+        .chain(&control.learners);
+    let names: BTreeSet<&NodeName> = known.chain([&node.name]).collect();
+    let nodes = names.into_iter().map(|name| {
+        let state = members.get(name).map(|member| member.state);
+        let leader = control.leader.as_ref().is_some_and(|(_, leader)| leader == name);
+        node_overview(node, name, state, leader)
+    });
+    let nodes = join_all(nodes).await;
+
+    let status = Status::of(node);
+    let ranges = &status.partitions.ranges;
+    let ends = ranges.iter().skip(1).map(|range| range.from).chain([SLOT_COUNT]);
+    let partitions = ranges.iter().zip(ends).map(|(range, until)| PartitionOverview {
+        from: range.from,
+        until,
+        database: range.database.clone(),
+    });
+    let databases = status.databases.into_iter().map(|database| DatabaseOverview {
+        name: database.name,
+        engine: database.kind,
+        reachable: database.reachable,
+        size_bytes: database.size_bytes,
+    });
+    ClusterOverview {
+        cluster_id: status.cluster_id,
+        served_by: status.node,
+        nodes,
+        partitions: partitions.collect(),
+        databases: databases.collect(),
+        repartition: latest_repartition(node),
+    }
+}
+
+/// `state` is `None` for a node that is not a gossip member.
+async fn node_overview(
+    node: &Node,
+    name: &NodeName,
+    state: Option<MemberState>,
+    leader: bool,
+) -> NodeOverview {
+    let reply = match state {
+        _ if *name == node.name => Ok(own_summary(node)),
+        Some(_) => {
+            let reply = timeout(PEER_TIMEOUT, Box::pin(query(node, name))).await;
+            reply.unwrap_or(Err(Code::DeadlineExceeded))
+        }
+        None => Err(Code::Unavailable),
+    };
+    let state = match (&reply, state.unwrap_or(MemberState::Joining)) {
+        (Ok(reply), MemberState::Serving) if !reply.ready => "notReady",
+        (Ok(_) | Err(Code::Unimplemented), state) => status::state_word(state),
+        (Err(_), _) => "unreachable",
+    };
+    let diagnose = |problem: NodeProblem| Diagnosis::new(problem.code, problem.detail);
+    NodeOverview {
+        name: name.to_string(),
+        state,
+        leader,
+        summary: reply.ok().map(|reply| NodeSummary {
+            version: reply.version,
+            sessions: reply.n_sessions,
+            messages_per_second: reply.messages_per_second,
+            problems: reply.problems.into_iter().map(diagnose).collect(),
+        }),
+    }
+}
+
+async fn query(node: &Node, peer: &NodeName) -> Result<NodeSummaryReply, Code> {
+    let link = node.peers.links().link(peer).await;
+    let mut client = link.map_err(|_| Code::Unavailable)?.overview();
+    let reply = client.node_summary(NodeSummaryRequest {}).await;
+    reply.map(Response::into_inner).map_err(|status| status.code())
+}
+
+fn latest_repartition(node: &Node) -> Option<RepartitionOverview> {
+    let view = Arc::clone(&node.control.view().borrow());
+    let latest = view.state.repartitions.values().max_by_key(|held| held.started)?;
+    let status = repartition::Status::of(&node.control, &node.repartition, latest);
+    let seconds_until = |deadline: i64| u64::try_from((deadline - clock::wall_ms()) / 1_000).unwrap_or(0);
+    Some(RepartitionOverview {
+        cause: status.cause().map(|report| Diagnosis {
+            code: report.cause().code.to_owned(),
+            detail: report.observed().to_owned(),
+            remedy: Some(report.cause().remedy),
+        }),
+        id: status.operation_id,
+        operation: status.operation,
+        phase: status.phase,
+        running: !latest.progress.phase.is_final(),
+        paused: status.paused,
+        from: status.from,
+        until: status.until,
+        source: status.source_database,
+        target: status.target_database,
+        percent: status.percent,
+        rows_copied: status.rows_copied,
+        rows_estimated: status.rows_estimated,
+        rows_per_second: status.rows_per_second,
+        rows_per_second_limit: Some(status.rows_per_second_limit).filter(|limit| *limit > 0),
+        eta_seconds: status.eta_seconds,
+        rollback_seconds: status.rollback_deadline_unix_ms.map(seconds_until),
+    })
+}
