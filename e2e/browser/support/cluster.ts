@@ -1,9 +1,13 @@
-// A one-node cluster, run by node/tests/scenarios/browser.rs for as long as the control connection is open.
+// A cluster, run by node/tests/scenarios/browser.rs for as long as the control connection is open.
 
 import { connect } from "node:net";
 import { createInterface } from "node:readline";
 
 export interface ClusterOptions {
+  /** Default: 1. The URLs, `kill`, `start` and `log` refer to node 0. */
+  nodes?: number;
+  /** Names of the SQLite databases. Default: `d0`. */
+  databases?: string[];
   /** TOML that is appended to the configuration. */
   config?: string;
   /** Enables TLS on the client port. */
@@ -12,6 +16,14 @@ export interface ClusterOptions {
   admin?: boolean;
   /** Puts nginx in front of the client port, under a path such as `/im/`. */
   prefix?: string;
+}
+
+/** Omitted settings are false or 0. */
+interface SplitSettings {
+  paused?: boolean;
+  approved?: boolean;
+  rowsPerSecond?: number;
+  rollbackWindowSeconds?: number;
 }
 
 interface Started {
@@ -39,6 +51,19 @@ export async function startCluster(options: ClusterOptions) {
     kill: () => call<null>("kill"),
     /** Starts the killed node and waits until it is ready. */
     start: () => call<null>("start"),
+    /** Kills another node and waits until it has left the view. */
+    killPeer: (node: number) => call<null>({ killPeer: node }),
+    /** Suspends a node. It stays in the view for a minute. */
+    stall: (node: number) => call<null>({ stall: node }),
+    /** Replaces a killed node with one that implements no peer call. */
+    startOlder: (node: number) => call<null>({ startOlder: node }),
+    /** Starts a continuous chat between clients of two nodes, and waits for 200 messages. */
+    chat: (sender: number, receiver: number) => call<null>({ chat: [sender, receiver] }),
+    /** Stops the chat and checks that every message arrived once, in order. */
+    stopChat: () => call<null>("stopChat"),
+    /** Starts a split from `d0` to `d1`, with a manual cutover and a rollback window. */
+    split: (split: { at: number; rowsPerSecond: number }) => call<null>({ split }),
+    updateSplit: (settings: SplitSettings) => call<null>({ updateSplit: settings }),
     log: () => call<string>("log"),
     /** Returns the ID that a server with the default salt derives from a name. */
     accountId: (name: string) => call<string>({ accountId: name }),

@@ -13,6 +13,8 @@ export class Tab {
   readonly expectedProblems = [/WebSocket connection to.*(net::ERR_|closed before the connection is established)/];
   /** Whether `verify` requires that the page has opened a WebSocket. */
   expectsWebSocket = true;
+  /** The fewest requests that `verify` accepts as proof that they were recorded. */
+  requestsMin = 11;
 
   /** `base` is the only URL prefix that the page may request. */
   constructor(
@@ -38,7 +40,7 @@ export class Tab {
     expect(this.problems.filter((text) => !this.expectedProblems.some((known) => known.test(text)))).toEqual([]);
     const socketBase = this.base.replace("http", "ws");
     expect(this.requests.filter((url) => !url.startsWith(this.base) && !url.startsWith(socketBase))).toEqual([]);
-    expect(this.requests.length).toBeGreaterThan(10);
+    expect(this.requests.length).toBeGreaterThanOrEqual(this.requestsMin);
     if (this.expectsWebSocket) expect(this.requests).toContainEqual(expect.stringContaining(socketBase));
   }
 

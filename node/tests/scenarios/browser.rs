@@ -5,12 +5,16 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
-use crate::support::Cluster;
 use crate::support::administered::Administered;
+use crate::support::load::Pair;
 use crate::support::nginx::{Nginx, X_FORWARDED_FOR, http_proxy};
+use crate::support::older_node::OlderNode;
+use crate::support::{Cluster, operator};
 use futures::{SinkExt as _, StreamExt as _};
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
+use std::time::Duration;
+use tim_proto::control::v1::{StartRepartitionRequest, UpdateRepartitionRequest};
 use tim_wire::IdScheme;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::codec::{Framed, LinesCodec};
@@ -18,6 +22,8 @@ use tokio_util::codec::{Framed, LinesCodec};
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Options {
+    nodes: Option<usize>,
+    databases: Option<Vec<String>>,
     /// TOML that is appended to the configuration.
     config: String,
     /// Enables TLS on the client port.
@@ -29,19 +35,119 @@ struct Options {
 }
 
 #[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 enum Request {
     Kill,
     Start,
     Log,
     AccountId(String),
     IsAccountId(String),
+    KillPeer(usize),
+    Stall(usize),
+    StartOlder(usize),
+    Chat([usize; 2]),
+    StopChat,
+    Split { at: u32, rows_per_second: u64 },
+    UpdateSplit(SplitSettings),
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+struct SplitSettings {
+    paused: bool,
+    approved: bool,
+    rows_per_second: u64,
+    rollback_window_seconds: u32,
+}
+
+async fn split(cluster: &Cluster, at: u32, rows_per_second: u64) {
+    let request = StartRepartitionRequest {
+        operation_id: "chat-split".to_owned(),
+        at,
+        target_database: "d1".to_owned(),
+        rows_per_second,
+        manual_cutover: true,
+        rollback_window_seconds: 600,
+        ..StartRepartitionRequest::default()
+    };
+    let reply = operator::connect(cluster, 0)
+        .await
+        .start_repartition(request)
+        .await;
+    assert_eq!(reply.unwrap().into_inner().cause, None);
+}
+
+async fn update_split(cluster: &Cluster, settings: SplitSettings) {
+    let request = UpdateRepartitionRequest {
+        operation_id: "chat-split".to_owned(),
+        paused: settings.paused,
+        approved: settings.approved,
+        rows_per_second: settings.rows_per_second,
+        rollback_window_seconds: settings.rollback_window_seconds,
+        rollback: false,
+    };
+    let reply = operator::connect(cluster, 0)
+        .await
+        .update_repartition(request)
+        .await;
+    assert_eq!(reply.unwrap().into_inner().cause, None);
+}
+
+/// Waits until every node votes and the newest feature level is active.
+async fn settle(cluster: &Cluster) {
+    let settled = |_, body: &str| {
+        let status: Value = serde_json::from_str(body).unwrap_or_default();
+        let (voters, level) = (status["control"]["voters"].as_array(), &status["featureLevel"]);
+        voters.map(Vec::len) == Some(cluster.nodes.len()) && level["active"] == level["supported"]
+    };
+    cluster.until(0, "/status", "settled", settled).await;
+}
+
+/// Clients and peers that run between requests.
+#[derive(Default)]
+struct Background {
+    pair: Option<Pair>,
+    _older: Option<OlderNode>,
+}
+
+async fn respond(cluster: &mut Cluster, background: &mut Background, request: Request) -> Value {
+    match request {
+        Request::Log => return json!(cluster.log(0)),
+        Request::AccountId(name) => return json!(IdScheme::default().account_id(&name, "")),
+        Request::IsAccountId(text) => return json!(IdScheme::default().is_valid(&text)),
+        Request::Kill => cluster.kill(0),
+        Request::Start => {
+            cluster.spawn(0);
+            cluster.ready(0).await;
+        }
+        Request::KillPeer(node) => {
+            settle(cluster).await;
+            cluster.kill(node);
+            cluster.see_each_other(cluster.nodes.len() - 1).await;
+        }
+        Request::Stall(node) => cluster.signal(node, "STOP"),
+        Request::StartOlder(node) => background._older = Some(OlderNode::join(cluster, node).await),
+        Request::Chat(nodes) => {
+            let pair = Pair::bound(cluster, nodes, 0, Duration::from_millis(20)).await;
+            pair.more(200).await;
+            background.pair = Some(pair);
+        }
+        Request::StopChat => _ = background.pair.take().unwrap().check().await,
+        Request::Split { at, rows_per_second } => {
+            settle(cluster).await;
+            split(cluster, at, rows_per_second).await;
+        }
+        Request::UpdateSplit(settings) => update_split(cluster, settings).await,
+    }
+    Value::Null
 }
 
 async fn serve(socket: TcpStream) -> Option<()> {
     let mut lines = Framed::new(socket, LinesCodec::new());
     let options: Options = serde_json::from_str(&lines.next().await?.ok()?).unwrap();
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let databases = options.databases.unwrap_or_else(|| vec!["d0".to_owned()]);
+    let databases: Vec<&str> = databases.iter().map(String::as_str).collect();
+    let mut cluster = Cluster::prepare(options.nodes.unwrap_or(1), &databases).steady();
     cluster.client_tls = options.tls;
     let mut tokens = None;
     if options.admin {
@@ -64,23 +170,16 @@ async fn serve(socket: TcpStream) -> Option<()> {
         "adminUrl": format!("http://127.0.0.1:{}/", cluster.nodes[0].admin_port),
         "tokens": tokens,
     });
-    loop {
-        lines.send(response.to_string()).await.ok()?;
-        response = match serde_json::from_str(&lines.next().await?.ok()?).unwrap() {
-            Request::Kill => {
-                cluster.kill(0);
-                json!(null)
-            }
-            Request::Start => {
-                cluster.spawn(0);
-                cluster.ready(0).await;
-                json!(null)
-            }
-            Request::Log => json!(cluster.log(0)),
-            Request::AccountId(name) => json!(IdScheme::default().account_id(&name, "")),
-            Request::IsAccountId(text) => json!(IdScheme::default().is_valid(&text)),
-        };
+    let mut background = Background::default();
+    while lines.send(response.to_string()).await.is_ok()
+        && let Some(Ok(line)) = lines.next().await
+    {
+        let request = serde_json::from_str(&line).unwrap();
+        response = Box::pin(respond(&mut cluster, &mut background, request)).await;
     }
+    // A test that failed may have left its chat running.
+    background.pair?.check().await;
+    Some(())
 }
 
 /// `TIM_TEST_PLAYWRIGHT` holds further arguments for `playwright test`, such as `rooms --trace on`.

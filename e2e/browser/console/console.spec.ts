@@ -1,0 +1,149 @@
+import type { Cluster as Overview } from "../../../node/admin/console/types.d.ts";
+import type { Cluster } from "../support/cluster.ts";
+import { expect, type Open, test } from "../support/fixtures.ts";
+import type { Tab } from "../support/tab.ts";
+
+const API = "**/api/v1/cluster";
+
+async function openConsole(open: Open, cluster: Cluster, path = "console"): Promise<Tab> {
+  const tab = await open(path, { base: cluster.adminUrl, viewport: { width: 1280, height: 720 } });
+  tab.expectsWebSocket = false;
+  tab.requestsMin = 5;
+  return tab;
+}
+
+async function signIn(tab: Tab, cluster: Cluster): Promise<void> {
+  await tab.enter("#token", cluster.tokens?.read ?? "");
+  await tab.shows("#updated", "served by chat-0");
+}
+
+const cells = (tab: Tab, table: string, name: string) => tab.at(`${table} tr:has(th:has-text("${name}")) td`);
+const fact = (tab: Tab, term: string) => tab.at(`dt:text-is("${term}") ~ dd`);
+
+/** Checks the page on a desktop and a phone, in both themes, and saves screenshots in test-results. */
+async function checkAppearance(tab: Tab, name: string): Promise<void> {
+  for (const colorScheme of ["light", "dark"] as const) {
+    await tab.emulate({ colorScheme });
+    for (const width of [390, 1280]) {
+      await tab.page.setViewportSize({ width, height: 600 });
+      expect(await tab.page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(width);
+      await tab.page.screenshot({
+        path: test.info().outputPath(`${name}-${colorScheme}-${width}.png`),
+        fullPage: true,
+      });
+    }
+    expect(await tab.accessibilityViolations()).toEqual([]);
+  }
+}
+
+test.describe("one node", () => {
+  test.use({ clusterOptions: { admin: true } });
+
+  test("cluster data needs a token, which is never stored or put in a URL", async ({ open, cluster, request }) => {
+    expect((await request.get(`${cluster.adminUrl}api/v1/cluster`)).status()).toBe(401);
+    const policy = (await request.get(`${cluster.adminUrl}console`)).headers()["content-security-policy"];
+    expect(policy).toMatch(/^default-src 'none';.*require-trusted-types-for 'script'/);
+
+    const tab = await openConsole(open, cluster, "console/");
+    tab.expectedProblems.push(/status of 401/);
+    await tab.enter("#token", "not a tökén");
+    await tab.shows("#alert", "only ASCII characters");
+    await tab.enter("#token", "tim-admin-wrong");
+    await tab.shows("#alert", "Sign-in failed. TIM-A102 unknown token");
+    expect(await tab.page.content()).not.toContain("chat-0");
+    await checkAppearance(tab, "sign-in");
+
+    await signIn(tab, cluster);
+    await expect(tab.at("#alert")).toBeEmpty();
+    await tab.shows("#repartition", "No repartition is running");
+    expect(await tab.page.context().storageState()).toEqual({ cookies: [], origins: [] });
+    expect(await tab.page.evaluate(() => sessionStorage.length)).toBe(0);
+
+    await tab.click("button", "Sign out");
+    await expect(tab.at("#token")).toHaveValue("");
+    expect(await tab.page.content()).not.toContain("chat-0");
+    expect(tab.requests.filter((url) => url.includes("tim-admin"))).toEqual([]);
+  });
+
+  test("data is marked as stale while the node is down", async ({ open, cluster }) => {
+    const tab = await openConsole(open, cluster);
+    tab.expectedProblems.push(/net::ERR_|status of 503/);
+    await signIn(tab, cluster);
+    await cluster.kill();
+    await tab.shows("#alert", /Stale: last updated .* not responding/);
+    await expect(tab.at("#cluster")).toHaveClass("stale");
+    await tab.shows("#nodes", "chat-0");
+    await checkAppearance(tab, "stale");
+    await cluster.start();
+    await expect(tab.at("#alert")).toBeEmpty();
+    await expect(tab.at("#cluster")).not.toHaveClass("stale");
+  });
+
+  test("markup in the data is shown as text", async ({ open, cluster }) => {
+    const markup = `<img src=x onerror="alert(1)">`;
+    const tab = await openConsole(open, cluster);
+    await tab.page.route(API, async (route) => {
+      const overview: Overview = await (await route.fetch()).json();
+      overview.clusterId = overview.nodes[0].name = overview.databases[0].engine = markup;
+      overview.nodes[0].summary?.problems.push({ code: "TIM-S103", detail: markup, remedy: markup });
+      await route.fulfill({ json: overview });
+    });
+    await signIn(tab, cluster);
+    for (const place of ["#updated", "#nodes", "#databases", "#problems"]) await tab.shows(place, markup);
+    await expect(tab.at("img")).toHaveCount(0);
+    await tab.page.unrouteAll({ behavior: "wait" });
+  });
+});
+
+test.describe("three nodes", () => {
+  const config = '[partitioning]\nlayout = [{ from = 0, database = "d0" }]';
+  test.use({ clusterOptions: { admin: true, nodes: 3, databases: ["d0", "d1"], config } });
+
+  test("the page follows load and a throttled split", async ({ open, cluster }) => {
+    const tab = await openConsole(open, cluster);
+    await signIn(tab, cluster);
+    await expect(cells(tab, "#databases", "d1")).toHaveText(["None", "0%", /./]);
+    await cluster.chat(1, 2);
+    await cluster.split({ at: 1024, rowsPerSecond: 2 });
+    await expect(fact(tab, "Nodes serving")).toHaveText("3 of 3");
+    await expect(fact(tab, "Sessions")).toHaveText("2");
+    await expect(fact(tab, "Messages/s")).toHaveText(/[1-9]/);
+    await expect(cells(tab, "#nodes", "chat-1")).toHaveText(["Serving", /^\d+\.\d+\.\d+/, "1", /[1-9]/]);
+    await expect(cells(tab, "#nodes", "chat-2")).toHaveText(["Serving", /^\d+\.\d+\.\d+/, "1", "0"]);
+
+    await tab.shows("#repartition", "Split: slots 1024–1048575 from d0 to d1");
+    await tab.shows("#repartition .badge", "Copying");
+    await expect(fact(tab, "Rows copied")).toHaveText(/^[1-9][\d,]*( of about [\d,]+)?$/);
+    await expect(fact(tab, "Rows per second")).toContainText("(limit 2)");
+    await expect(fact(tab, "Copy ETA")).toHaveText(/\d+ (s|min)/);
+    await expect(tab.page.getByRole("progressbar")).toHaveAttribute("value", /^[1-9]\d?$/);
+    // On a busy machine, the cutover would never catch up with the chat.
+    await cluster.stopChat();
+    await checkAppearance(tab, "copying");
+
+    await cluster.updateSplit({ paused: true, rowsPerSecond: 2, rollbackWindowSeconds: 600 });
+    await tab.shows("#repartition .badge", "Paused");
+    await cluster.updateSplit({ approved: true, rollbackWindowSeconds: 600 });
+    await expect(fact(tab, "Rollback window closes in")).toContainText("min");
+    await cluster.updateSplit({ approved: true });
+    await tab.shows("#repartition .badge", "Succeeded");
+    await expect(cells(tab, "#databases", "d0")).toHaveText(["0–1023", "0.0977%", /./]);
+    await expect(cells(tab, "#databases", "d1")).toHaveText(["1024–1048575", "99.9%", /./]);
+  });
+
+  test("stalled, failed and older nodes are shown as such", async ({ open, cluster }) => {
+    const tab = await openConsole(open, cluster);
+    await cluster.killPeer(2);
+    await cluster.stall(1);
+    await signIn(tab, cluster);
+    for (const name of ["chat-1", "chat-2"]) {
+      await expect(cells(tab, "#nodes", name)).toHaveText(["Unreachable", "–", "–", "–"]);
+    }
+    await expect(fact(tab, "Nodes serving")).toHaveText("1 of 3");
+    await cluster.startOlder(2);
+    await expect(cells(tab, "#nodes", "chat-2")).toHaveText(["Serving", "Older version", "–", "–"]);
+    await expect(fact(tab, "Sessions")).toHaveText(["0", "Excludes 2 nodes"]);
+    await tab.shows("#problems li", /chat-0 TIM-N111 .*Fix: /);
+    await checkAppearance(tab, "degraded");
+  });
+});
