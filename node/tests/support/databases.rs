@@ -34,6 +34,12 @@ impl Databases {
         Self(fences)
     }
 
+    /// Every fence, with the name of its database.
+    pub fn fences(self) -> Vec<(DatabaseName, Fence)> {
+        let named = |(database, fence): (Database, Fence)| (database.name().clone(), fence);
+        self.0.into_iter().map(named).collect()
+    }
+
     /// Where the id of an account or a conversation is.
     pub fn at(&self, id: &[u8]) -> (Database, Epoch) {
         let slot = placement::slot(id);

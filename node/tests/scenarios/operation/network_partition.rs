@@ -1,0 +1,90 @@
+//! Three nodes under load, of which one loses its peers but keeps its clients and the databases.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::support::Cluster;
+use crate::support::load::Pair;
+use crate::support::split_network::SplitNetwork;
+use crate::support::talking_room::TalkingRoom;
+use serde_json::Value;
+use std::time::Duration;
+
+const PAUSE: Duration = Duration::from_millis(40);
+
+async fn until(cluster: &Cluster, node: usize, what: &str, wanted: impl Fn(&Value) -> bool) {
+    let matches = |_, body: &str| wanted(&serde_json::from_str(body).unwrap_or_default());
+    cluster.until(node, "/status", what, matches).await;
+}
+
+async fn all_continue(pairs: &[Pair], room: &TalkingRoom) {
+    let pairs = futures::future::join_all(pairs.iter().map(|pair| pair.more(20)));
+    tokio::join!(pairs, room.more(20));
+}
+
+/// Logs Alice and Bob in on these nodes, and delivers a message.
+async fn assert_delivery(cluster: &Cluster, [from, to]: [usize; 2], bob: &str, text: &str) {
+    let mut sender = cluster.login(from, "alice").await;
+    let mut receiver = cluster.login(to, "bob").await;
+    receiver.offline().await;
+    sender.say(bob, text).await;
+    // Earlier messages come again if their confirmations were not yet durable.
+    while receiver.message().await.data_string.as_deref() != Some(text) {}
+    sender.close().await;
+    receiver.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_both_sides_of_a_network_partition_serve_and_lose_nothing() {
+    let name = "full_both_sides_of_a_network_partition_serve_and_lose_nothing";
+    let Some(network) = SplitNetwork::enter(module_path!(), name) else {
+        return;
+    };
+    let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
+    network.run(&mut cluster).await;
+    let has_quorum = |status: &Value| {
+        let control = &status["control"];
+        control["leader"].is_string() && control["voters"].as_array().map(Vec::len) == Some(3)
+    };
+    for node in 0..3 {
+        until(&cluster, node, "three voters and a leader", has_quorum).await;
+    }
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    // Pairs within each side and across the cut, and a room that gets a home on both sides.
+    let mut pairs = Vec::new();
+    for (number, nodes) in [[0, 0], [1, 2], [0, 1], [2, 0]].into_iter().enumerate() {
+        pairs.push(Pair::bound(&cluster, nodes, number, PAUSE).await);
+    }
+    let room = TalkingRoom::begin(&cluster, 0, PAUSE).await;
+    all_continue(&pairs, &room).await;
+
+    network.cut();
+    for (node, view_size) in [(0, 1), (1, 2), (2, 2)] {
+        cluster.see_each_other_at(node, view_size).await;
+    }
+    until(&cluster, 0, "ready without a leader", |status| {
+        status["ready"] == true && status["causes"].to_string().contains("TIM-N111")
+    })
+    .await;
+    until(&cluster, 1, "a leader in the majority", |status| {
+        matches!(status["control"]["leader"].as_str(), Some("chat-1" | "chat-2"))
+    })
+    .await;
+    all_continue(&pairs, &room).await;
+    assert_delivery(&cluster, [0, 0], &bob, "within the minority").await;
+    assert_delivery(&cluster, [1, 2], &bob, "within the majority").await;
+
+    network.heal();
+    cluster.see_each_other(3).await;
+    for node in 0..3 {
+        until(&cluster, node, "healthy", |status| {
+            has_quorum(status) && status["causes"] == Value::Array(Vec::new())
+        })
+        .await;
+    }
+    all_continue(&pairs, &room).await;
+    assert_delivery(&cluster, [0, 2], &bob, "across the healed link").await;
+    for pair in pairs {
+        pair.check().await;
+    }
+    room.check().await;
+}
