@@ -125,7 +125,9 @@ style_tier() {
     step "shellcheck" shellcheck e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run} e2e/cluster/provisioner node/fuzz/run
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
     step "TypeScript types" e2e/browser/node_modules/.bin/tsc --project e2e/browser
-    step "ruff" ruff check --no-cache --target-version py310 e2e/benchmark.py e2e/fixtures
+    step "console types" e2e/browser/node_modules/.bin/tsc --project node/admin/console
+    step "ruff" ruff check --no-cache --target-version py310 e2e/benchmark.py e2e/benchmarks e2e/fixtures
+    step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/benchmark.py
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources
     step "clippy" "${CLIPPY[@]}"
 }
