@@ -29,7 +29,7 @@ fn seed() -> u64 {
 }
 
 /// Deletes every pod of the operator without a goodbye.
-async fn kill_operator(client: &kube::Client) -> anyhow::Result<()> {
+pub(super) async fn kill_operator(client: &kube::Client) -> anyhow::Result<()> {
     let pods: Api<Pod> = Api::namespaced(client.clone(), OPERATOR_NAMESPACE);
     let selector = ListParams::default().labels(&format!("app.kubernetes.io/name={OPERATOR}"));
     let at_once = DeleteParams {
