@@ -501,6 +501,9 @@ async fn start(
         max_in_snapshot_log_to_keep: settings.snapshot_every / 2,
         install_snapshot_timeout: milliseconds(SNAPSHOT_TIMEOUT),
         enable_pre_vote: Some(true),
+        // A restarted leader needs a new term: it may have replicated entries that it had not flushed, and the term
+        // fences off the repartition steps of its previous process.
+        enable_leader_restore: Some(false),
         ..openraft::Config::default()
     };
     let config = config.validate().map_err(|error| engine(&error))?;
