@@ -123,6 +123,15 @@ impl Scenario {
         };
         self.cluster.kill(index);
         self.kills += 1;
+        // A leader that restarts at once keeps its term, and no other node would take over.
+        let has_successor = |_, body: &str| {
+            let status: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
+            let leader = status["control"]["leader"].as_str();
+            leader.is_some_and(|leader| leader != self.cluster.nodes[index].name)
+        };
+        self.cluster
+            .until((index + 1) % NODES, "/status", "another leader", has_successor)
+            .await;
         self.spawn(index);
         self.await_nodes().await;
         true
