@@ -5,9 +5,6 @@ import argparse
 import json
 import os
 import resource
-import shutil
-import socket
-import sqlite3
 import statistics
 import subprocess
 import sys
@@ -18,9 +15,10 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
-Figures = dict[str, Any]
+from benchmarks.databases import DATABASES, Database
+from benchmarks.repartition import repartition
+from benchmarks.support import Figures, free_port, rate, run, spread
 
 MANIFEST = "{apiVersion: timcluster.io/v1alpha1, kind: TimCluster, metadata: {name: bench}, spec: {replicas: 1}}"
 
@@ -41,22 +39,6 @@ limits.registrations_per_address_per_minute = 0
 limits.session_requests_per_second = 0
 limits.account_requests_per_second = 0
 """
-
-# Filler rows have realistic sizes but cannot be decrypted, so every cursor moves past them.
-FILL = """
-INSERT INTO tim_message (slot, conversation, lane, seq, message, client_key, kind, timestamp_ns, sealed, version)
-WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {count})
-SELECT slot, conversation, 0, head + i, {random_key}, {growing_key}, {kind}, last_timestamp_ns, {body}, version
-FROM tim_conversation CROSS JOIN n {order};
-UPDATE tim_conversation SET head = head + {count}, version = version + 1;
-UPDATE tim_member SET version = version + 1, position =
-    (SELECT head FROM tim_conversation c WHERE c.slot = tim_member.slot AND c.conversation = tim_member.conversation);
-"""
-SAMPLE = "(SELECT {} FROM tim_message WHERE client_key IS NOT NULL ORDER BY length(sealed) DESC LIMIT 1)"
-
-
-def rate(figures: Figures) -> float:
-    return float(figures["operations"] / figures["seconds"])
 
 
 @dataclass(frozen=True)
@@ -87,94 +69,6 @@ WORKLOADS = {
         lower_is_better=True,
     ),
 }
-
-
-def run(*command: object, env: dict[str, str] | None = None) -> str:
-    words = [str(word) for word in command]
-    done = subprocess.run(words, capture_output=True, text=True, timeout=900, env=env, cwd="/", check=False)
-    if done.returncode != 0:
-        sys.exit(f"{' '.join(words)} failed:\n{done.stdout}{done.stderr[-2000:]}")
-    return done.stdout
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
-
-
-class Sqlite:
-    title = "SQLite"
-
-    def __init__(self, directory: Path) -> None:
-        self.path = directory / "d0.db"
-        self.dsn = f"sqlite:{self.path}"
-
-    def count(self, table: str) -> int:
-        with closing(sqlite3.connect(self.path)) as connection:
-            return int(connection.execute(f"SELECT count(*) FROM {table}").fetchone()[0])
-
-    def fill(self, count: int) -> None:
-        script = FILL.format(
-            count=count,
-            random_key="randomblob(16)",
-            growing_key="CAST(char(1) || printf('%015d', head + i) AS BLOB)",
-            kind=SAMPLE.format("kind"),
-            body=SAMPLE.format("sealed"),
-            order="",
-        )
-        with closing(sqlite3.connect(self.path)) as connection:
-            connection.executescript(f"PRAGMA journal_mode = OFF; {script} PRAGMA journal_mode = WAL;")
-
-    def close(self) -> None:
-        pass
-
-
-class Postgres:
-    """A private server with the default configuration."""
-
-    title = "PostgreSQL"
-
-    def __init__(self, directory: Path) -> None:
-        self.bin = Path(run("pg_config", "--bindir").strip())
-        self.user = ["runuser", "-u", "postgres", "--"] if os.geteuid() == 0 else []
-        self.data = directory / "postgres"
-        self.data.mkdir()
-        if self.user:
-            shutil.chown(self.data, "postgres")
-        port = free_port()
-        self.dsn = f"postgres://postgres@127.0.0.1:{port}/postgres?sslmode=disable"
-        run(*self.user, self.bin / "initdb", "--auth=trust", "--username=postgres", "--no-sync", self.data)
-        self.control("start", "-l", self.data / "log", "-o", f"-h 127.0.0.1 -p {port} -k ''")
-
-    def control(self, *arguments: object) -> None:
-        run(*self.user, self.bin / "pg_ctl", "-D", self.data, *arguments)
-
-    def sql(self, text: str) -> str:
-        return run(self.bin / "psql", "-XAtq", self.dsn, "-c", text)
-
-    def count(self, table: str) -> int:
-        return int(self.sql(f"SELECT count(*) FROM {table}"))
-
-    def fill(self, count: int) -> None:
-        script = FILL.format(
-            count=count,
-            random_key="int8send(hashint8extended(head + i, slot)) || int8send(head + i)",
-            growing_key="int8send(head + i) || int8send(head + i)",
-            kind=SAMPLE.format("kind"),
-            body=SAMPLE.format("sealed"),
-            order="ORDER BY slot, conversation",
-        )
-        self.sql(f"SET enable_sort = off; SET jit = off; {script}")
-        self.sql("VACUUM ANALYZE")
-        self.sql("CHECKPOINT")
-
-    def close(self) -> None:
-        self.control("stop", "-m", "immediate")
-
-
-Database = Sqlite | Postgres
-DATABASES: dict[str, Callable[[Path], Database]] = {"sqlite": Sqlite, "postgres": Postgres}
 
 
 class Site:
@@ -232,11 +126,6 @@ def fresh_site(options: argparse.Namespace, root: Path, engine: str) -> Iterator
 
 def cpu_microseconds(figures: Figures) -> float:
     return float(1e6 * figures["server"]["processorSeconds"] / figures["operations"])
-
-
-def spread(values: list[float]) -> str:
-    digits = 1 if max(values) < 100 else 0
-    return f"{statistics.median(values):,.{digits}f} ({min(values):,.{digits}f}–{max(values):,.{digits}f})"
 
 
 def measure(options: argparse.Namespace, root: Path, node: Path, name: str) -> Iterator[Figures]:
@@ -304,21 +193,31 @@ def positive(text: str) -> int:
 def parse() -> argparse.Namespace:
     common = argparse.ArgumentParser(add_help=False)
     common.add_argument("--tim", type=program, required=True, help="the CLI, with a tim-node beside it")
-    common.add_argument("--node", type=program, required=True, help="the tim-node to measure")
     common.add_argument("--duration", default="5s", help="of each run (default: 5s)")
+    one_node = argparse.ArgumentParser(add_help=False, parents=[common])
+    one_node.add_argument("--node", type=program, required=True, help="the tim-node to measure")
     parser = argparse.ArgumentParser(description=__doc__)
     parts = parser.add_subparsers(required=True)
-    part = parts.add_parser("ratio", parents=[common], help="compare two builds in alternating runs")
+    part = parts.add_parser("ratio", parents=[one_node], help="compare two builds in alternating runs")
     part.set_defaults(part=ratio)
     part.add_argument("--baseline", type=program, required=True, help="the tim-node to compare with")
     part.add_argument("--runs", type=positive, default=3)
     part.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
     part.add_argument("--database", choices=DATABASES, default="sqlite")
-    part = parts.add_parser("scale", parents=[common], help="vary conversations and stored messages")
+    part = parts.add_parser("scale", parents=[one_node], help="vary conversations and stored messages")
     part.set_defaults(part=scale)
     part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
     part.add_argument("--conversations", nargs="+", type=positive, default=[1_000, 10_000])
     part.add_argument("--messages", nargs="+", type=positive, default=[1_000_000, 10_000_000])
+    part = parts.add_parser("repartition", parents=[common], help="split, roll back and move a range under load")
+    part.set_defaults(part=repartition)
+    part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
+    part.add_argument("--messages", nargs="+", type=positive, default=[100_000, 1_000_000], help="sizes of the range")
+    part.add_argument("--conversations", type=positive, default=256, help="that hold the stored messages")
+    part.add_argument("--rate", type=positive, default=1_000, help="messages/s sent during splits and moves")
+    part.add_argument("--rows-per-second", type=positive, default=5_000, help="limit of the throttled copy")
+    part.add_argument("--runs", type=positive, default=3, help="of each throughput measurement")
+    part.add_argument("--cutovers", type=positive, default=30, help="samples of the write pause")
     return parser.parse_args()
 
 

@@ -1,0 +1,1 @@
+"""Modules of e2e/benchmark.py."""
