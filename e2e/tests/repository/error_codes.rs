@@ -119,7 +119,7 @@ const NEED_NONE: [(&str, &str, &str); 42] = [
         "the status that was shown has the code",
     ),
     (
-        "operator/cli/src/verbs/split.rs",
+        "operator/cli/src/verbs/repartition/wait.rs",
         "Exit::Unhealthy",
         "the line about the phase that was shown has the code",
     ),
