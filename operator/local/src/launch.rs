@@ -168,7 +168,9 @@ impl Launcher {
         put_aside(&log)?;
         let configuration = self.directory.node(node).config();
         let databases = self.directory.database_list();
-        let files = [&configuration, &databases].into_iter().chain(&self.further_configuration);
+        let files = [&configuration, &databases]
+            .into_iter()
+            .chain(&self.further_configuration);
         let files = files.flat_map(|file| ["--config".to_owned(), file.display().to_string()]);
         let arguments: Vec<String> = std::iter::once("run".to_owned()).chain(files).collect();
         let child = start_detached(&self.program, &arguments, &log)?;
