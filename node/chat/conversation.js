@@ -22,6 +22,8 @@ export class Conversation {
   add(message) {
     const known = this.byNumber(message.mid);
     if (known && known.id === message.id) return false;
+    // History carries no IDs. Its copy must not replace the one that has a send time, or that was revoked since.
+    if (known && !message.id && (known.text === message.text || known.state === "gone")) return false;
     // Another ID under the same number: the database lost the earlier message in a failover.
     this.#drop(known);
     this.#insert(message);
