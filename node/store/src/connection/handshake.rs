@@ -191,7 +191,8 @@ impl Connector {
     ///
     /// All our statements come with their keys, so a nested loop over an index is always the right plan. Without the
     /// planner settings, PostgreSQL keeps the full scans that it planned while the tables were empty. On large tables
-    /// it overestimates key ranges, and with `jit` would spend 100 ms or more compiling each execution.
+    /// it overestimates key ranges, and with `jit` would spend 100 ms or more compiling each execution. Without
+    /// statistics it would read a whole key range with a bitmap scan, and sort it, for each page.
     fn postgres_settings(&self, local: bool) -> String {
         let set = if local { "SET LOCAL" } else { "SET" };
         let mut text = String::new();
@@ -208,7 +209,7 @@ impl Connector {
             text,
             "; {set} idle_in_transaction_session_timeout = {idle}; {set} statement_timeout = {statement}; \
              {set} lock_timeout = {lock}; {set} enable_seqscan = off; {set} enable_hashjoin = off; \
-             {set} enable_mergejoin = off; {set} jit = off; \
+             {set} enable_mergejoin = off; {set} enable_bitmapscan = off; {set} jit = off; \
              SELECT set_config('synchronous_commit', 'on', {local}) \
              WHERE current_setting('synchronous_commit') = 'off'",
             idle = IDLE_TRANSACTION_LIMIT.as_millis(),
