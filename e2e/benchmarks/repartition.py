@@ -79,11 +79,22 @@ def split_and_roll_back(cluster: Cluster, options: argparse.Namespace) -> None:
         cleanup_seconds = time.monotonic() - started - rollback_seconds
     verified = f"{split_seconds:.1f} s, {split['rowsVerified']:,} rows verified"
     row(f"{title}: split at {options.rate:,} messages/s, until the cutover", verified, "300 s")
-    row(f"{title}: copy rate", f"{split['rowsCopied'] / copy_seconds:,.0f} rows/s", "20,000 (PostgreSQL)")
+    row(f"{title}: copy rate with default pacing", f"{split['rowsCopied'] / copy_seconds:,.0f} rows/s")
     row(f"{title}: rollback, until the source serves", f"{rollback_seconds:.1f} s", "5 s")
     row(f"{title}: cleanup after the rollback", f"{cleanup_seconds:.1f} s")
     row(f"{title}: echo p99 before → during, ms", f"{echo([before], 'p99')[0]:.1f} → {spread(echo(runs, 'p99'))}", "2×")
     row(f"{title}: node peak memory before → after", f"{memory_before:.0f} → {cluster.peak_mebibytes():.0f} MiB")
+
+
+def copy_at_full_speed(cluster: Cluster) -> None:
+    """Copies an idle cluster with a rate limit that is never reached, then cancels the split."""
+    cluster.tim(f"{SPLIT} --cutover manual --rows-per-second 10000000")
+    cluster.until(lambda status: phase(status) not in ("", "preparing"))
+    started = time.monotonic()
+    copied = cluster.until(lambda status: phase(status) != "copying")["repartition"]["rowsCopied"]
+    row("Idle, copy at full speed", f"{copied / (time.monotonic() - started):,.0f} rows/s", "20,000 (PostgreSQL)")
+    cluster.tim(f"repartition cancel {NAME} --yes")
+    cluster.until(lambda status: phase(status) == "")
 
 
 def runs_while_copying(cluster: Cluster, options: argparse.Namespace) -> tuple[list[Figures], float]:
@@ -115,7 +126,7 @@ def saturate(cluster: Cluster, options: argparse.Namespace) -> None:
     for limit in (options.rows_per_second, 0):
         throttle(cluster, limit)
         runs, rows_per_second = runs_while_copying(cluster, options)
-        title = "Saturated, " + (f"copy limited to {limit:,} rows/s" if limit else "unthrottled copy")
+        title = "Saturated, " + (f"copy limited to {limit:,} rows/s" if limit else "default pacing")
         if not runs:
             row(title, "the copy ended during the first run; raise --messages")
             continue
@@ -148,6 +159,7 @@ def repartition(options: argparse.Namespace, root: Path) -> None:
                 cluster.fill(messages, options.conversations)
                 split_and_roll_back(cluster, options)
                 if messages == max(options.messages):
+                    copy_at_full_speed(cluster)
                     saturate(cluster, options)
         with fresh_cluster(options, root, engine) as cluster:
             write_pauses(cluster, options)
