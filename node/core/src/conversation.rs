@@ -32,6 +32,7 @@ mod erasure;
 mod judge;
 mod refusal;
 mod relation;
+pub mod replica;
 mod room;
 mod settled;
 mod submission;
@@ -48,6 +49,10 @@ pub use erasure::SentMessages;
 pub use judge::{Decision, Found, decide, may_send, may_send_as_vouched, may_send_between};
 pub use refusal::Refusal;
 pub use relation::{Relation, Relations, Side};
+pub use replica::{
+    Baseline, Creation, CursorPosition, CursorWalk, EventHeader, EventRecord, EventRef, KnownEvent, Leaders,
+    MalformedEvent, MemberRegisters, Part, Registers, Replica, Replicated, Replication, Write,
+};
 pub use room::{
     Applied, MAX_MANAGERS, MAX_QUIET_RUNS, MAX_WINDOWS, QuietRun, QuietRuns, Rank, Room, RoomBody,
     RoomChange, RoomCreation, RoomMember, RoomMove, RoomOperation, RoomProfile, Shown, Standing, Window,
@@ -69,6 +74,8 @@ pub struct ConversationState {
     pub relations: Relations,
     /// The room that the conversation is.
     pub room: Option<Arc<Room>>,
+    /// The replication state, once the conversation has an event.
+    pub replica: Option<Arc<Replica>>,
 }
 
 /// How far one class of an account's devices has confirmed a conversation.

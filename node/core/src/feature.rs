@@ -16,6 +16,8 @@ pub enum Feature {
     VersionedRows,
     /// Moves, merges, rollback windows and the settings of a repartition. A plain split needs no feature.
     RepartitionControl,
+    /// Replication between data centres.
+    DataCenters,
 }
 
 impl Feature {
@@ -23,7 +25,7 @@ impl Feature {
     #[must_use]
     pub const fn level(self) -> FeatureLevel {
         match self {
-            Self::VersionedRows | Self::RepartitionControl => FeatureLevel(2),
+            Self::VersionedRows | Self::RepartitionControl | Self::DataCenters => FeatureLevel(2),
         }
     }
 }

@@ -145,6 +145,14 @@ number_type!(
     Seq(u64)
 );
 number_type!(
+    /// The number by which clients know an entry. It is the [`Seq`], except in a cluster with several data centres.
+    Mid(u64)
+);
+number_type!(
+    /// The number of a data centre: 1 to 255, never reused.
+    DataCenterNumber(u8)
+);
+number_type!(
     /// Counts the committed changes of a conversation. A commit that expected another version changes nothing.
     Version(u64)
 );

@@ -16,7 +16,7 @@ mod unconfirmed;
 use std::sync::Arc;
 
 use crate::conversation::{Entry, SettledNotices};
-use crate::id::{ConversationId, Seq};
+use crate::id::{Mid, ConversationId, Seq};
 use crate::mutation::Mutations;
 
 pub use backlog::offline_frame_bytes;
@@ -92,8 +92,8 @@ pub enum Event {
     Erased {
         /// Of which conversation.
         conversation: ConversationId,
-        /// The place of the one without content.
-        seq: Seq,
+        /// The one without content.
+        mid: Mid,
     },
     /// The client has closed its connection because a frame was larger than it takes. The first entry that may have been it
     /// counts as confirmed. The last event of a session.

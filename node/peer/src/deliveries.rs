@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use tim_core::conversation::Entry;
 use tim_core::delivery::Push;
-use tim_core::id::{AccountId, ConversationId, MessageKey, Seq, SessionId};
+use tim_core::id::{AccountId, ConversationId, MessageKey, Mid, Seq, SessionId};
 use tim_proto::peer::v1 as peer;
 
 /// The traces of the messages that belong to one.
@@ -18,6 +18,7 @@ fn to_entry(entry: &Entry, traces: &Traces) -> peer::DeliverEntry {
         .map(|(_, trace)| trace.clone());
     peer::DeliverEntry {
         seq: entry.seq.0,
+        mid: entry.mid.map(|mid| mid.0),
         kind: to_kind(entry.kind).into(),
         message_key: to_bytes(entry.key.0),
         sender: entry.sender.as_str().to_owned(),
@@ -33,6 +34,7 @@ fn to_entry(entry: &Entry, traces: &Traces) -> peer::DeliverEntry {
 fn entry(entry: &peer::DeliverEntry) -> Option<Entry> {
     Some(Entry {
         seq: Seq(entry.seq),
+        mid: entry.mid.map(Mid),
         kind: kind(entry.kind)?,
         key: MessageKey(bytes16(&entry.message_key)?),
         sender: AccountId::new(&entry.sender).ok()?,

@@ -5,7 +5,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use tim_core::conversation::{Entry, EntryKind};
-use tim_core::id::{AccountId, ContentHash, Seq};
+use tim_core::id::{AccountId, ContentHash, Mid};
 use tim_wire::{DecodeError, Encoding, MessageBody, MessageStamp, Tid, TimMessage, WireStruct};
 
 /// The form that this version writes; others are refused when read.
@@ -38,7 +38,7 @@ impl Envelope {
         message: TimMessage,
         from: &Tid,
         to: Option<Tid>,
-        target: Option<Seq>,
+        target: Option<Mid>,
     ) -> (Bytes, ContentHash) {
         let room_tid = message.room_tid.as_ref().map(|room| Tid::of(room.node.as_str()));
         let stamp = MessageStamp {
@@ -93,9 +93,9 @@ impl Envelope {
         })
     }
 
-    /// The place of the message that an entry takes back or burns; nothing for another entry.
+    /// The `mid` of the message that an entry takes back or burns; nothing for another entry.
     #[must_use]
-    pub fn target_of(entry: &Entry) -> Option<Seq> {
+    pub fn target_of(entry: &Entry) -> Option<Mid> {
         if !matches!(
             entry.kind,
             EntryKind::Revoke | EntryKind::Burn | EntryKind::RoomRevoke
@@ -103,7 +103,7 @@ impl Envelope {
             return None;
         }
         let mid = Self::open(&entry.body).ok()?.stamp.mid?;
-        u64::try_from(mid).ok().map(Seq)
+        u64::try_from(mid).ok().map(Mid)
     }
 
     /// Whether an entry is a private message within a room, for which its sender and receiver needed not be friends.
@@ -122,7 +122,7 @@ impl Envelope {
         let (from_tid, to_tid) = addresses(entry, to, self.stamp.from_tid, self.stamp.to_tid);
         let stamp = MessageStamp {
             id: Some(entry.wire_id()),
-            mid: self.stamp.mid.or(Some(mid(entry.seq))),
+            mid: self.stamp.mid.or(Some(mid(entry.mid()))),
             timestamp: Some(entry.timestamp_ns),
             from_tid,
             to_tid,
@@ -154,7 +154,7 @@ impl Envelope {
         let only_account = |tid: Option<Tid>| tid.map(|tid| Tid::of(tid.node));
         let stamp = MessageStamp {
             id: offline.then(|| entry.wire_id()),
-            mid: self.stamp.mid.or(Some(mid(entry.seq))),
+            mid: self.stamp.mid.or(Some(mid(entry.mid()))),
             timestamp: Some(entry.timestamp_ns),
             from_tid: only_account(from_tid).or_else(|| offline.then(|| Tid::of(to.as_str()))),
             to_tid,
@@ -204,19 +204,20 @@ fn addresses(
 }
 
 /// tim's number of an entry.
-fn mid(seq: Seq) -> i64 {
-    i64::try_from(seq.0).unwrap_or(i64::MAX)
+fn mid(mid: Mid) -> i64 {
+    i64::try_from(mid.0).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tim_core::id::{DeviceClass, MessageKey};
+    use tim_core::id::{DeviceClass, MessageKey, Seq};
     use tim_wire::structs::message_kind;
 
     fn entry(kind: EntryKind, body: Bytes) -> Entry {
         Entry {
             seq: Seq(7),
+            mid: None,
             kind,
             key: MessageKey([1; 16]),
             sender: AccountId::new("alice").unwrap(),
@@ -312,7 +313,7 @@ mod tests {
                 message,
                 &Tid::of("alice"),
                 Some(Tid::of("bob")),
-                Some(Seq(target)),
+                Some(Mid(target)),
             )
         };
         let (sealed, hash) = revoke(3);

@@ -4,9 +4,9 @@ use crate::{
     audience, bytes16, class, conversation, kind, refusal, to_audience, to_bytes, to_kind, to_refusal,
 };
 use std::sync::Arc;
-use tim_core::conversation::{Entry, KnownEntry, Operation, RoomOperation, Submission};
+use tim_core::conversation::{Entry, KnownEntry, Operation, Replicated, RoomOperation, Submission};
 use tim_core::engine::PeerMessage;
-use tim_core::id::{AccountId, ContentHash, DeviceClass, MessageKey, Seq, SessionId, Tenure};
+use tim_core::id::{Mid, AccountId, ContentHash, DeviceClass, MessageKey, Seq, SessionId, Tenure};
 use tim_core::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
 use tim_proto::peer::v1 as peer;
 use tim_proto::peer::v1::answer::Answer as AnswerKind;
@@ -57,6 +57,7 @@ fn to_submit(stamp: &LaneStamp, submission: &Submission) -> peer::Submit {
         sent: submission.attempt,
         target: submission.operation.target().map_or(0, |target| target.0),
         vouched: submission.vouched,
+        replicated: submission.replicated.as_deref().map(Replicated::encode).unwrap_or_default(),
     }
 }
 
@@ -85,6 +86,7 @@ fn to_operation(operation: Operation) -> peer::Operation {
             RoomOperation::Modify => peer::Operation::RoomModify,
             RoomOperation::Admit => peer::Operation::RoomAdmit,
             RoomOperation::Dismiss => peer::Operation::RoomDismiss,
+            RoomOperation::Restate => peer::Operation::RoomRestate,
         },
     }
 }
@@ -98,11 +100,11 @@ fn operation(operation: peer::Operation, target: u64) -> Option<Operation> {
         peer::Operation::AddFriend => Some(Operation::AddFriend),
         peer::Operation::RemoveFriend => Some(Operation::RemoveFriend),
         peer::Operation::BlockAccount => Some(Operation::BlockAccount),
-        peer::Operation::Revoke => Some(Operation::Revoke(Seq(target))),
-        peer::Operation::Burn => Some(Operation::Burn(Seq(target))),
+        peer::Operation::Revoke => Some(Operation::Revoke(Mid(target))),
+        peer::Operation::Burn => Some(Operation::Burn(Mid(target))),
         peer::Operation::System => Some(Operation::System),
         peer::Operation::RoomMessage => room(RoomOperation::Message),
-        peer::Operation::RoomRevoke => room(RoomOperation::Revoke(Seq(target))),
+        peer::Operation::RoomRevoke => room(RoomOperation::Revoke(Mid(target))),
         peer::Operation::RoomCreate => room(RoomOperation::Create),
         peer::Operation::RoomJoin => room(RoomOperation::Join),
         peer::Operation::RoomRefuse => room(RoomOperation::Refuse),
@@ -115,6 +117,7 @@ fn operation(operation: peer::Operation, target: u64) -> Option<Operation> {
         peer::Operation::RoomModify => room(RoomOperation::Modify),
         peer::Operation::RoomAdmit => room(RoomOperation::Admit),
         peer::Operation::RoomDismiss => room(RoomOperation::Dismiss),
+        peer::Operation::RoomRestate => room(RoomOperation::Restate),
     }
 }
 
@@ -150,6 +153,10 @@ fn submission(lane: LaneId, submit: peer::Submit) -> Option<Submission> {
         attempt: submit.sent,
         vouched: submit.vouched,
         body: submit.body,
+        replicated: match submit.replicated.as_ref() {
+            [] => None,
+            encoded => Some(Arc::new(Replicated::decode(encoded).ok()?)),
+        },
     })
 }
 
@@ -187,6 +194,7 @@ fn to_answer(answer: Answer) -> AnswerKind {
             cursor,
         } => AnswerKind::Stored(peer::Stored {
             seq: entry.seq.0,
+            mid: entry.mid.map(|mid| mid.0),
             kind: to_kind(entry.kind).into(),
             timestamp_ns: entry.timestamp_ns,
             audience: to_audience(&entry.audience),
@@ -199,6 +207,7 @@ fn to_answer(answer: Answer) -> AnswerKind {
             client_id: known.client_id,
             content_hash: to_bytes(known.content_hash.0),
             seq: known.seq.0,
+            mid: known.mid.map(|mid| mid.0),
             kind: to_kind(known.kind).into(),
             timestamp_ns: known.timestamp_ns,
             audience: to_audience(&known.audience),
@@ -233,6 +242,7 @@ fn from_answer(answer: AnswerKind) -> Option<Answer> {
             cursor: stored.cursor.map(Seq),
             entry: Arc::new(Entry {
                 seq: Seq(stored.seq),
+                mid: stored.mid.map(Mid),
                 kind: kind(stored.kind)?,
                 timestamp_ns: stored.timestamp_ns,
                 audience: audience(&stored.audience)?,
@@ -247,6 +257,7 @@ fn from_answer(answer: AnswerKind) -> Option<Answer> {
                 client_id: known.client_id,
                 content_hash: ContentHash(bytes16(&known.content_hash)?),
                 seq: Seq(known.seq),
+                mid: known.mid.map(Mid),
                 kind: kind(known.kind)?,
                 timestamp_ns: known.timestamp_ns,
                 audience: audience(&known.audience)?,
@@ -262,6 +273,7 @@ fn from_answer(answer: AnswerKind) -> Option<Answer> {
 fn unfilled() -> Option<Entry> {
     Some(Entry {
         seq: Seq(0),
+        mid: None,
         kind: tim_core::conversation::EntryKind::Message,
         key: MessageKey::default(),
         sender: AccountId::new("-").ok()?,

@@ -121,6 +121,8 @@ fn to_refusal(refusal: Option<Refusal>) -> peer::Refusal {
         Some(Refusal::BannedFromPrivate) => peer::Refusal::BannedFromPrivate,
         Some(Refusal::Malformed) => peer::Refusal::Malformed,
         Some(Refusal::AlreadyApplied) => peer::Refusal::AlreadyApplied,
+        Some(Refusal::MissingDependency) => peer::Refusal::MissingDependency,
+        Some(Refusal::AlreadyReplicated) => peer::Refusal::AlreadyReplicated,
     }
 }
 
@@ -145,5 +147,7 @@ fn refusal(refusal: peer::Refusal) -> Option<Refusal> {
         peer::Refusal::BannedFromPrivate => Refusal::BannedFromPrivate,
         peer::Refusal::Malformed => Refusal::Malformed,
         peer::Refusal::AlreadyApplied => Refusal::AlreadyApplied,
+        peer::Refusal::MissingDependency => Refusal::MissingDependency,
+        peer::Refusal::AlreadyReplicated => Refusal::AlreadyReplicated,
     })
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use tim_core::conversation::{Entry, KnownEntry, Operation, RoomOperation, Submission};
 use tim_core::delivery::Push;
 use tim_core::engine::PeerMessage;
-use tim_core::id::{
+use tim_core::id::{Mid, 
     AccountId, ContentHash, Generation, MessageKey, NodeName, Seq, SessionId, ShardId, Tenure,
 };
 use tim_core::presence::{Departure, Lookup, Registration, Replication, SessionEntry, Snapshot};
@@ -50,6 +50,7 @@ fn sample(client_id: Option<i64>) -> Submission {
         attempt: 3,
         vouched: false,
         body: Bytes::from_static(b"body"),
+        replicated: None,
     }
 }
 
@@ -74,7 +75,7 @@ fn every_operation_arrives() {
     use RoomOperation::*;
     let in_rooms = [
         Message,
-        Revoke(Seq(8)),
+        Revoke(Mid(8)),
         Create,
         Join,
         Refuse,
@@ -90,8 +91,8 @@ fn every_operation_arrives() {
     ];
     let others = [
         Operation::Message,
-        Operation::Revoke(Seq(8)),
-        Operation::Burn(Seq(9)),
+        Operation::Revoke(Mid(8)),
+        Operation::Burn(Mid(9)),
     ];
     for operation in in_rooms.map(Operation::Room).into_iter().chain(others) {
         let submission = Submission {
@@ -121,6 +122,7 @@ fn answers() {
         client_id: Some(4),
         content_hash: ContentHash([2; 16]),
         seq: Seq(12),
+        mid: None,
         kind: EntryKind::FriendAccepted,
         timestamp_ns: 99,
         audience: vec![account("bob")],
@@ -164,6 +166,7 @@ fn answers() {
 fn entry(seq: u64) -> Arc<Entry> {
     Arc::new(Entry {
         seq: Seq(seq),
+        mid: None,
         kind: EntryKind::Message,
         key: MessageKey([seq as u8; 16]),
         sender: account("alice"),

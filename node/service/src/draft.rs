@@ -37,6 +37,7 @@ impl Draft {
             attempt: 1,
             vouched: false,
             body,
+            replicated: None,
         };
         Self {
             submission,

@@ -6,7 +6,7 @@ use crate::service::Service;
 use std::collections::HashSet;
 use std::sync::Arc;
 use tim_core::conversation::{Entry, Refusal};
-use tim_core::id::{AccountId, RoomId, Seq};
+use tim_core::id::{AccountId, Mid, RoomId};
 use tim_core::placement;
 use tim_node_runtime::databases::Waiting;
 
@@ -29,7 +29,7 @@ pub enum Of {
 /// Which part of a history.
 #[derive(Debug, Clone, Copy)]
 pub struct Asked {
-    newest: Option<Seq>,
+    newest: Option<Mid>,
     not_after_ns: Option<i64>,
     limit: u32,
 }
@@ -37,7 +37,7 @@ pub struct Asked {
 impl Asked {
     /// What is not above 0 says nothing; a number counts before a time, in Unix nanoseconds.
     pub fn new(newest: i64, not_after_ns: Option<i64>, limit: i64) -> Self {
-        let newest = u64::try_from(newest).ok().filter(|newest| *newest > 0).map(Seq);
+        let newest = u64::try_from(newest).ok().filter(|newest| *newest > 0).map(Mid);
         Self {
             newest,
             not_after_ns: not_after_ns.filter(|time| *time > 0 && newest.is_none()),
@@ -69,7 +69,7 @@ impl Service {
         let mut entries: Vec<_> = entries
             .filter(|entry| entry.shown_to(&principal.account))
             .collect();
-        // The sort is stable and a conversation's timestamps never decrease, so each conversation keeps its order.
+        // Timestamps follow the order of history, and the sort is stable.
         entries.sort_by_key(|entry| entry.timestamp_ns);
         Ok(entries)
     }

@@ -8,7 +8,7 @@ use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::authorisation::{self, Basis};
 use tim_core::conversation::{Entry, Operation, Refusal, RoomOperation};
-use tim_core::id::{AccountId, RoomId, Seq};
+use tim_core::id::{AccountId, Mid, RoomId};
 use tim_core::placement;
 use tim_node_runtime::session::Envelope;
 use tim_wire::Tid;
@@ -22,7 +22,7 @@ impl Service {
         body: Body,
     ) -> Result<Draft, Error> {
         let burnt = match operation {
-            Operation::Burn(seq) if !from.is_administered => Some(seq),
+            Operation::Burn(mid) if !from.is_administered => Some(mid),
             _ => None,
         };
         let vouched = self.authorise(from, &to, within.as_ref(), burnt).await?;
@@ -38,7 +38,7 @@ impl Service {
         from: &Principal,
         to: &AccountId,
         within: Option<&RoomId>,
-        burnt: Option<Seq>,
+        burnt: Option<Mid>,
     ) -> Result<bool, Error> {
         let sender = &from.account;
         if sender == to {
@@ -48,7 +48,7 @@ impl Service {
             by_administrator: from.is_administered,
             names_room: within.is_some(),
             burns_room_message: match burnt {
-                Some(seq) => Some(Box::pin(self.was_sent_within_room(sender, to, seq)).await),
+                Some(mid) => Some(Box::pin(self.was_sent_within_room(sender, to, mid)).await),
                 None => None,
             },
             has_policy: self.accounts.users.judge_messages(),
@@ -64,14 +64,14 @@ impl Service {
     }
 
     /// A database error counts as `false`: a friend's burn is retried later and must not fail here.
-    async fn was_sent_within_room(&self, from: &AccountId, to: &AccountId, seq: Seq) -> bool {
+    async fn was_sent_within_room(&self, from: &AccountId, to: &AccountId, mid: Mid) -> bool {
         let conversation = placement::direct_conversation(from, to);
         let page = self
             .runtime
             .databases
-            .history(&conversation, Some(seq), None, 1)
+            .history(&conversation, Some(mid), None, 1)
             .await;
-        let is_match = |entry: &Entry| entry.seq == seq && Envelope::is_within_room(entry);
+        let is_match = |entry: &Entry| entry.mid() == mid && Envelope::is_within_room(entry);
         page.is_ok_and(|entries| entries.iter().any(is_match))
     }
 

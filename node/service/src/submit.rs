@@ -6,7 +6,7 @@ use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::transient::Relay;
-use tim_core::id::{RoomId, Seq};
+use tim_core::id::{Mid, RoomId};
 use tim_core::submit;
 
 /// An authorised command.
@@ -20,7 +20,7 @@ pub enum Prepared {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// The entry is durable.
-    Stored { seq: Seq, room: Option<RoomId> },
+    Stored { mid: Mid, room: Option<RoomId> },
     /// The content was passed to the recipients' open sessions.
     Relayed,
 }
@@ -91,7 +91,7 @@ impl Service {
                 refusal: None, entry, ..
             }) => {
                 self.runtime.metrics.accepted(operation);
-                Ok(Outcome::Stored { seq: entry.seq, room })
+                Ok(Outcome::Stored { mid: entry.mid(), room })
             }
             Some(
                 submit::Outcome::Stored {

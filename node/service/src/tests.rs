@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tim_config::NodeConfig;
 use tim_core::conversation::{Operation, Refusal, RoomOperation};
-use tim_core::id::{AccountId, DatabaseName, DeviceClass, RoomId, Seq};
+use tim_core::id::{AccountId, DatabaseName, DeviceClass, Mid, RoomId};
 use tim_core::webhook::{Failure, Kind};
 use tim_node_runtime::session::{Receiver, Sender};
 use tim_store::{Account, Event, Recipient};
@@ -52,7 +52,7 @@ async fn send(
     from: &Principal,
     to: &Principal,
     within: Option<&RoomId>,
-) -> Result<Seq, Error> {
+) -> Result<Mid, Error> {
     let relay = Command::Relay {
         to: Receiver::Account(to.account.clone()),
         within: within.cloned(),
@@ -62,7 +62,7 @@ async fn send(
     let stored = service.submit(from, direct(to, within, Operation::Message)).await;
     assert_eq!(relayed.err(), stored.clone().err());
     match stored? {
-        Outcome::Stored { seq, .. } => Ok(seq),
+        Outcome::Stored { mid, .. } => Ok(mid),
         Outcome::Relayed => panic!("not stored"),
     }
 }

@@ -150,6 +150,7 @@ fn batch(pair: &Pair, each: usize, operation: Operation) -> ConversationBatch {
             attempt: 1,
             vouched: false,
             body: Bytes::from_static(&[b'x'; PAYLOAD_BYTES]),
+            replicated: None,
         })
     };
     ConversationBatch {

@@ -151,6 +151,7 @@ fn batch(number: usize, round: u64, each: usize) -> Result<ConversationBatch> {
             attempt: 1,
             vouched: false,
             body: Bytes::from_static(&[b'x'; 64]),
+            replicated: None,
         })
     };
     let submissions = (0..count).map(|_| submission()).collect();

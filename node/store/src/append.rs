@@ -239,6 +239,7 @@ impl Transaction {
                 known,
                 targets: &erasable,
                 members: members.get(&place).map_or(&[][..], Vec::as_slice),
+                replication: None,
             };
             outcomes.push(match decide(&state, found, one.batch, now_ns) {
                 Decision::Conflict { known } => ConversationOutcome::Conflict { known },

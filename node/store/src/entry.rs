@@ -182,6 +182,7 @@ impl Database {
             too_new,
             entry: Entry {
                 seq: Seq(read::number(row, column).map_err(error)?),
+                mid: None,
                 kind: kind.unwrap_or(EntryKind::Unannounced),
                 key: MessageKey(key),
                 sender: account(secret.sender)?,

@@ -51,6 +51,7 @@ pub(crate) fn conversation_state(
         last_timestamp_ns: row.try_get_by_index::<i64>(column + 2)?,
         relations: relations.unwrap_or_default(),
         room: None,
+        replica: None,
     };
     Ok((state, relations.is_none()))
 }

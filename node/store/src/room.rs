@@ -94,6 +94,7 @@ impl Database {
             standing: standing.ok_or_else(|| damaged("unknown membership status"))?,
             windows: Windows::from_stored(secret.windows),
             applied: fields.added().unwrap_or_default(),
+            registers: None,
         })
     }
 

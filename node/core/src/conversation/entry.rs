@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::id::{AccountId, ContentHash, DeviceClass, MessageKey, Seq};
+use crate::id::{AccountId, ContentHash, DeviceClass, MessageKey, Mid, Seq};
 
 /// What kind of thing an entry is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -173,8 +173,10 @@ impl EntryKind {
 /// One numbered entry of a conversation, as stored and as delivered.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Its place; tim's `mid`.
+    /// Its place in this data centre's log.
     pub seq: Seq,
+    /// Set if the entry is an event; see [`Self::mid`].
+    pub mid: Option<Mid>,
     /// What it is.
     pub kind: EntryKind,
     /// Its identity.
@@ -194,6 +196,12 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// tim's `mid`, which is the same in every data centre.
+    #[must_use]
+    pub fn mid(&self) -> Mid {
+        self.mid.unwrap_or(self.seq.into())
+    }
+
     /// tim's `id`: the client's own if it gave one, else derived from the key.
     #[must_use]
     pub fn wire_id(&self) -> i64 {
@@ -250,6 +258,8 @@ pub struct KnownEntry {
     pub content_hash: ContentHash,
     /// Its place.
     pub seq: Seq,
+    /// See [`Entry::mid`].
+    pub mid: Option<Mid>,
     /// What it is.
     pub kind: EntryKind,
     /// Its timestamp in Unix nanoseconds.
@@ -268,6 +278,7 @@ impl KnownEntry {
             client_id: entry.client_id,
             content_hash,
             seq: entry.seq,
+            mid: entry.mid,
             kind: entry.kind,
             timestamp_ns: entry.timestamp_ns,
             audience: entry.audience.clone(),

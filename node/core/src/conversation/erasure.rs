@@ -135,6 +135,7 @@ mod tests {
     fn entry(kind: EntryKind, sender: &str, audience: &[&str]) -> Entry {
         Entry {
             seq: Seq(3),
+            mid: None,
             kind,
             key: MessageKey([1; 16]),
             sender: account(sender),

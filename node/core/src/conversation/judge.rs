@@ -1,5 +1,7 @@
 //! The decision: ids first, then rights, then numbers.
 
+mod merge;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -7,10 +9,10 @@ use bytes::Bytes;
 
 use crate::conversation::room::{self, Step};
 use crate::conversation::{
-    ConversationBatch, ConversationState, Entry, EntryKind, KnownEntry, Operation, Refusal, Relation,
-    Relations, RoomMember, RoomOperation, Side, Submission, Verdict,
+    ConversationBatch, ConversationState, Entry, EntryKind, EventRecord, EventRef, KnownEntry, Operation, Refusal, Relation,
+    Relations, Replication, RoomMember, RoomOperation, Side, Submission, Verdict,
 };
-use crate::id::{AccountId, Seq};
+use crate::id::{AccountId, Mid, Seq};
 
 /// What a transaction has to do for one conversation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,6 +25,8 @@ pub enum Decision {
         state: ConversationState,
         /// The rows of accounts in a room that are different now.
         members: Vec<RoomMember>,
+        /// The events among the new entries, in order; none without replication.
+        events: Vec<EventRecord>,
         /// Whether anything is to be written. The version was raised exactly then.
         changed: bool,
     },
@@ -43,6 +47,8 @@ pub struct Found<'a> {
     pub targets: &'a [KnownEntry],
     /// The rows of the accounts that submissions to a room concern; those without a row are left out.
     pub members: &'a [RoomMember],
+    /// Set if the cluster replicates to other data centres.
+    pub replication: Option<Replication<'a>>,
 }
 
 /// Decides a batch against the locked state of its conversation and what else was found under the lock; `now_ns` is the
@@ -63,7 +69,8 @@ pub fn decide(
         let known = batch
             .submissions
             .iter()
-            .map(|submission| find(known, submission).cloned())
+            // A matching entry does not show that an event is stored: it may be its twin.
+            .map(|submission| find(known, submission).filter(|_| submission.replicated.is_none()).cloned())
             .collect();
         return Decision::Conflict { known };
     }
@@ -77,12 +84,15 @@ pub fn decide(
         changed_members: BTreeMap::new(),
         members_max: batch.room_members_max,
         now_ns,
+        replication: found.replication,
+        events: Vec::new(),
     };
-    let verdicts = batch
+    let mut verdicts: Vec<Verdict> = batch
         .submissions
         .iter()
         .map(|submission| judge.one(known, submission))
         .collect();
+    erase_within_batch(&mut verdicts, &judge.erased);
     if judge.changed {
         judge.state.version = state.version.next();
     }
@@ -90,7 +100,19 @@ pub fn decide(
         verdicts,
         state: judge.state,
         members: judge.changed_members.into_values().collect(),
+        events: judge.events,
         changed: judge.changed,
+    }
+}
+
+/// A message and its revocation can arrive together from another data centre.
+fn erase_within_batch(verdicts: &mut [Verdict], erased: &[Seq]) {
+    for verdict in verdicts {
+        if let Verdict::Store { entry, .. } = verdict
+            && erased.contains(&entry.seq)
+        {
+            *entry = Arc::new(entry.erased());
+        }
     }
 }
 
@@ -169,6 +191,9 @@ struct Judge<'a> {
     changed_members: BTreeMap<AccountId, RoomMember>,
     members_max: u32,
     now_ns: i64,
+    replication: Option<Replication<'a>>,
+    /// The events that this batch has stored.
+    events: Vec<EventRecord>,
 }
 
 /// What an allowed operation amounts to.
@@ -178,6 +203,8 @@ struct Allowed {
     refusal: Option<Refusal>,
     /// What it changes in a room.
     step: Option<Step>,
+    /// The message that it erases, and the place of its content.
+    erases: Option<(EventRef, Seq)>,
 }
 
 impl Allowed {
@@ -187,12 +214,16 @@ impl Allowed {
             relations,
             refusal: None,
             step: None,
+            erases: None,
         }
     }
 }
 
 impl Judge<'_> {
     fn one(&mut self, known: &[KnownEntry], submission: &Arc<Submission>) -> Verdict {
+        if let Some(replicated) = &submission.replicated {
+            return self.merge(known, submission, replicated);
+        }
         if let Some(entry) = find(known, submission).or_else(|| find(&self.fresh, submission)) {
             return Verdict::Known(entry.clone());
         }
@@ -201,7 +232,13 @@ impl Judge<'_> {
                 self.changed |= submission.attempt > 1;
                 Verdict::Refuse(refusal)
             }
-            Ok(allowed) => self.store(submission, allowed),
+            Ok(allowed) => match self.replication {
+                Some(replication) => self.originate(replication.data_center, submission, allowed),
+                None => {
+                    let entry = self.entry(submission, &allowed, None);
+                    self.store(submission, allowed, entry)
+                }
+            },
         }
     }
 
@@ -222,14 +259,14 @@ impl Judge<'_> {
             Operation::AddFriend => add_friend(relations, sender, peer),
             Operation::RemoveFriend => remove_friend(relations, sender, peer),
             Operation::BlockAccount => block_account(relations, sender, peer),
-            Operation::Revoke(target) => {
-                self.erasable(submission, target, sender)?;
-                Ok(Allowed::of(EntryKind::Revoke, relations))
-            }
-            Operation::Burn(target) => {
-                self.erasable(submission, target, peer)?;
-                Ok(Allowed::of(EntryKind::Burn, relations))
-            }
+            Operation::Revoke(target) => Ok(Allowed {
+                erases: Some(self.erasable(submission, target, sender)?),
+                ..Allowed::of(EntryKind::Revoke, relations)
+            }),
+            Operation::Burn(target) => Ok(Allowed {
+                erases: Some(self.erasable(submission, target, peer)?),
+                ..Allowed::of(EntryKind::Burn, relations)
+            }),
             Operation::Room(operation) => self.in_room(operation, submission),
         }
     }
@@ -251,40 +288,80 @@ impl Judge<'_> {
             members_max: self.members_max,
         };
         let step = room::judge(&found, operation, submission)?;
-        if let RoomOperation::Revoke(target) = operation {
-            self.is_there(target, EntryKind::RoomMessage, &submission.sender)?;
-        }
+        let erases = match operation {
+            RoomOperation::Revoke(target) => {
+                Some(self.is_there(target, EntryKind::RoomMessage, &submission.sender)?)
+            }
+            _ => None,
+        };
         Ok(Allowed {
             step: Some(step),
+            erases,
             ..Allowed::of(EntryKind::Unannounced, self.state.relations)
         })
     }
 
-    /// Whether the message in a place may be erased: it is there, and of whom it has to be.
-    fn erasable(&self, submission: &Submission, target: Seq, sent_by: &AccountId) -> Result<(), Refusal> {
+    /// Whether a message may be erased: it is there, and of whom it has to be.
+    fn erasable(
+        &self,
+        submission: &Submission,
+        target: Mid,
+        sent_by: &AccountId,
+    ) -> Result<(EventRef, Seq), Refusal> {
         self.may_send(submission)?;
         self.is_there(target, EntryKind::Message, sent_by)
     }
 
-    fn is_there(&self, target: Seq, kind: EntryKind, sent_by: &AccountId) -> Result<(), Refusal> {
+    fn is_there(&self, mid: Mid, kind: EntryKind, sent_by: &AccountId) -> Result<(EventRef, Seq), Refusal> {
+        let mut events = self.known_events().filter(|known| known.event.mid == mid);
+        // A data centre that was restored from a backup may have used a `mid` twice.
+        let event = events.next().filter(|first| events.all(|other| other == *first));
+        let is_target = |entry: &&KnownEntry| match event {
+            Some(event) => entry.seq == event.content,
+            None => entry.mid.is_none() && Some(entry.seq) == mid.as_seq(),
+        };
         let message = self
             .targets
             .iter()
-            .find(|entry| entry.seq == target && entry.kind == kind)
-            .filter(|_| !self.erased.contains(&target))
+            .find(is_target)
+            .filter(|entry| entry.kind == kind && !self.erased.contains(&entry.seq))
             .ok_or(Refusal::NoSuchMessage)?;
         if message.sender == *sent_by {
-            Ok(())
+            let id = event.map_or(message.key, |known| known.event.id);
+            Ok((EventRef { mid, id }, message.seq))
         } else {
             Err(Refusal::NotTheirs)
         }
     }
 
-    fn store(&mut self, submission: &Submission, allowed: Allowed) -> Verdict {
+    /// Returns the next entry.
+    fn entry(&self, submission: &Submission, allowed: &Allowed, mid: Option<Mid>) -> Entry {
+        let step = allowed.step.as_ref();
+        let kind = step.map_or(allowed.kind, |step| step.kind);
+        let local_ns = self.now_ns.max(self.state.last_timestamp_ns.saturating_add(1));
+        Entry {
+            seq: self.state.head.next(),
+            mid,
+            kind,
+            key: submission.key,
+            sender: submission.sender.clone(),
+            sender_class: submission.sender_class,
+            client_id: submission.client_id,
+            timestamp_ns: mid.map_or(local_ns, Mid::timestamp_ns),
+            audience: step.map(|step| step.audience.clone()).unwrap_or_default(),
+            body: match (submission.operation, kind) {
+                // How a room was changed is in the room; of the entry the place is enough.
+                (Operation::Room(_), EntryKind::Unannounced) => Bytes::new(),
+                _ => submission.body.clone(),
+            },
+        }
+    }
+
+    fn store(&mut self, submission: &Submission, allowed: Allowed, entry: Entry) -> Verdict {
         let becomes_friends = allowed.relations.are_friends() && !self.state.relations.are_friends();
-        let (mut kind, mut audience, mut moves) = (allowed.kind, Vec::new(), None);
+        let mut moves = None;
         if let Some(step) = allowed.step {
-            (kind, audience, moves) = (step.kind, step.audience, step.moves);
+            moves = step.moves;
             if let Some(room) = step.room {
                 self.state.room = Some(Arc::new(room));
             }
@@ -293,30 +370,15 @@ impl Judge<'_> {
                 self.members.insert(account.clone(), member.clone());
                 self.changed_members.insert(account, member);
             }
-            if let Some(room) = self.state.room.as_mut().filter(|_| kind.is_quiet_in_room()) {
-                Arc::make_mut(room).quiet.add(self.state.head.next());
+            if let Some(room) = self.state.room.as_mut().filter(|_| entry.kind.is_quiet_in_room()) {
+                Arc::make_mut(room).quiet.add(entry.seq);
             }
         }
-        let entry = Entry {
-            seq: self.state.head.next(),
-            kind,
-            key: submission.key,
-            sender: submission.sender.clone(),
-            sender_class: submission.sender_class,
-            client_id: submission.client_id,
-            timestamp_ns: self.now_ns.max(self.state.last_timestamp_ns.saturating_add(1)),
-            audience,
-            body: match (submission.operation, kind) {
-                // How a room was changed is in the room; of the entry the place is enough.
-                (Operation::Room(_), EntryKind::Unannounced) => Bytes::new(),
-                _ => submission.body.clone(),
-            },
-        };
         self.state.head = entry.seq;
-        self.state.last_timestamp_ns = entry.timestamp_ns;
+        self.state.last_timestamp_ns = self.state.last_timestamp_ns.max(entry.timestamp_ns);
         self.state.relations = allowed.relations;
         self.changed = true;
-        let erases = submission.operation.target();
+        let erases = allowed.erases.map(|(_, seq)| seq);
         self.erased.extend(erases);
         self.fresh.push(KnownEntry::of(&entry, submission.content_hash));
         Verdict::Store {

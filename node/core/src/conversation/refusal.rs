@@ -60,6 +60,12 @@ pub enum Refusal {
     /// What is to be changed cannot be read or cannot be.
     #[error("invalid room settings")]
     Malformed,
+    /// An event from another data centre depends on one that is not stored here.
+    #[error("the event depends on a missing event")]
+    MissingDependency,
+    /// An event from another data centre is already stored.
+    #[error("the event is already stored")]
+    AlreadyReplicated,
 }
 
 impl Refusal {
@@ -67,9 +73,9 @@ impl Refusal {
     #[must_use]
     pub fn wire_code(self) -> i32 {
         match self {
-            Self::AlreadyMember | Self::AlreadyApplied => 4101,
+            Self::AlreadyMember | Self::AlreadyApplied | Self::AlreadyReplicated => 4101,
             Self::OtherwiseRelated => 4103,
-            Self::NotRelated | Self::NoSuchMessage | Self::Malformed => 4104,
+            Self::NotRelated | Self::NoSuchMessage | Self::Malformed | Self::MissingDependency => 4104,
             Self::NotFriends | Self::OwnAccount | Self::NotTheirs | Self::NotAMember | Self::NotAllowed => {
                 4105
             }

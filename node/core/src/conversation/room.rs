@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::conversation::{Operation, Relation, Submission};
-use crate::id::{AccountId, ContentHash, RoomId, Seq};
+use crate::conversation::{MemberRegisters, Operation, Relation, Submission, Write};
+use crate::id::{AccountId, ContentHash, Mid, RoomId, Seq};
 
 pub(crate) use judge::{Found, Step, judge};
 pub use quiet::{MAX_QUIET_RUNS, QuietRun, QuietRuns};
@@ -31,8 +31,8 @@ pub const MAX_MANAGERS: usize = 256;
 pub enum RoomOperation {
     /// A message to everybody in it (tim msType 3, odType 1).
     Message,
-    /// The sender takes back the message in this place (odType 2).
-    Revoke(Seq),
+    /// The sender takes back the message with this `mid` (odType 2).
+    Revoke(Mid),
     /// A new room (tim rtype 8); the body is a [`RoomCreation`]. Of the system: a mirror without members, which a room
     /// that is there becomes, too.
     Create,
@@ -58,6 +58,8 @@ pub enum RoomOperation {
     Admit,
     /// The system takes a member out of a mirror. No client can ask for it.
     Dismiss,
+    /// The system replicates the room's leaders and whether it has ended, after an account deletion changed them.
+    Restate,
 }
 
 /// What is told about a room. All of it is free for applications; `None` is "not said".
@@ -251,6 +253,8 @@ pub struct RoomMember {
     pub windows: Windows,
     /// How it has applied last, until somebody answers. Nothing where an older version wrote it, without the time.
     pub applied: Option<Applied>,
+    /// The registers that `standing` follows from, once an event has changed the row.
+    pub registers: Option<MemberRegisters>,
 }
 
 impl RoomMember {
@@ -262,6 +266,7 @@ impl RoomMember {
             standing: Standing::default(),
             windows: Windows::default(),
             applied: None,
+            registers: None,
         }
     }
 }
@@ -325,6 +330,12 @@ pub fn concerned(submission: &Submission) -> Vec<AccountId> {
     let mut accounts = vec![submission.sender.clone()];
     if submission.peer != submission.sender {
         accounts.push(submission.peer.clone());
+    }
+    for write in submission.replicated.iter().flat_map(|replicated| replicated.writes()) {
+        accounts.extend(write.member().cloned());
+        if let Write::Leaders(leaders) = write {
+            accounts.extend(leaders.accounts().cloned());
+        }
     }
     // It is in no room.
     accounts.retain(|account| *account != AccountId::system());

@@ -58,6 +58,7 @@ mod tests {
     fn entry(seq: u64, kind: EntryKind) -> Entry {
         Entry {
             seq: Seq(seq),
+            mid: None,
             kind,
             key: MessageKey([1; 16]),
             sender: account("peer"),

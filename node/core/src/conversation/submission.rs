@@ -1,10 +1,12 @@
 //! What sessions ask of a conversation.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::RoomOperation;
-use crate::id::{AccountId, ContentHash, ConversationId, DeviceClass, MessageKey, Seq};
+use super::{Replicated, RoomOperation};
+use crate::id::{AccountId, ContentHash, ConversationId, DeviceClass, MessageKey, Mid};
 
 /// What a session asks of a conversation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -21,10 +23,10 @@ pub enum Operation {
     /// No messages and no requests of the other account any more (tim rtype 7). The lists as with
     /// [`Operation::AddFriend`].
     BlockAccount,
-    /// The sender takes back the message in this place (tim odType 2). Needs friendship.
-    Revoke(Seq),
-    /// The receiver has read the message in this place, nobody shall again (tim odType 3). Needs friendship.
-    Burn(Seq),
+    /// The sender takes back the message with this `mid` (tim odType 2). Needs friendship.
+    Revoke(Mid),
+    /// The receiver has read the message with this `mid`, nobody shall again (tim odType 3). Needs friendship.
+    Burn(Mid),
     /// What is asked of a room.
     Room(RoomOperation),
     /// The system tells the peer something (tim msType 1), in the peer's system conversation. The sender is
@@ -33,9 +35,9 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// The place of the message that it erases.
+    /// The `mid` of the message that it erases.
     #[must_use]
-    pub fn target(self) -> Option<Seq> {
+    pub fn target(self) -> Option<Mid> {
         match self {
             Self::Revoke(target) | Self::Burn(target) | Self::Room(RoomOperation::Revoke(target)) => {
                 Some(target)
@@ -80,6 +82,8 @@ pub struct Submission {
     pub vouched: bool,
     /// What is stored; opaque here, unless it makes or changes a room.
     pub body: Bytes,
+    /// Set if another data centre has already decided the operation.
+    pub replicated: Option<Arc<Replicated>>,
 }
 
 impl Submission {

@@ -12,6 +12,7 @@ use crate::time::Moment;
 fn committed() -> Committed {
     let entry = Entry {
         seq: Seq(3),
+        mid: None,
         kind: EntryKind::Message,
         key: MessageKey([1; 16]),
         sender: account("a"),

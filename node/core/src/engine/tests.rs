@@ -106,6 +106,7 @@ impl Rig {
                 attempt: 0,
                 vouched: false,
                 body: bytes::Bytes::new(),
+                replicated: None,
             };
             self.post(0, Input::Submit(SENDER, submission));
         }

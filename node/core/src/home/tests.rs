@@ -32,6 +32,7 @@ fn submission(peer: &str, number: u8) -> Arc<Submission> {
         attempt: 1,
         vouched: false,
         body: Bytes::new(),
+        replicated: None,
     })
 }
 
@@ -455,6 +456,7 @@ fn stored_in_room(seq: u64, moves: Option<RoomMove>, audience: &[&str]) -> Verdi
     };
     let entry = Entry {
         seq: Seq(seq),
+        mid: None,
         kind,
         key: MessageKey([seq as u8; 16]),
         sender: account("a"),

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::conversation::Entry;
-use crate::id::{AccountId, ConversationId, Seq};
+use crate::id::{Mid, AccountId, ConversationId, Seq};
 use crate::session::backlog::Offline;
 use crate::session::conversation::Channel;
 use crate::session::machine::accepted::Owed;
@@ -129,7 +129,7 @@ impl Session {
                 let due = now.plus_ms(self.config.confirm_timeout_ms);
                 self.unconfirmed.postpone(sync_id, due);
             }
-            Event::Erased { conversation, seq } => self.erased(now, conversation, seq, effects),
+            Event::Erased { conversation, mid } => self.erased(now, conversation, mid, effects),
             Event::TooLarge => self.pass_over_large(),
             Event::OfflineRequested => self.offline_requested(now, effects),
             Event::ViewChanged { check_after_ms } => {
@@ -251,7 +251,10 @@ impl Session {
     }
 
     /// Whether the client has it or not, there is nothing left to be confirmed.
-    fn erased(&mut self, now: Moment, conversation: ConversationId, seq: Seq, effects: &mut Vec<Effect>) {
+    fn erased(&mut self, now: Moment, conversation: ConversationId, mid: Mid, effects: &mut Vec<Effect>) {
+        let Some(seq) = mid.as_seq().or_else(|| self.unconfirmed.place_of(&conversation, mid)) else {
+            return;
+        };
         let was_waiting = self.unconfirmed.forget(&conversation, seq);
         if let Some(channel) = self.channels.get_mut(&conversation) {
             channel.confirm(seq);

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::*;
 use crate::conversation::EntryKind;
 use crate::fixture::account;
-use crate::id::{DeviceClass, MessageKey};
+use crate::id::{Mid, DeviceClass, MessageKey};
 use crate::time::Moment;
 
 const CHAT: ConversationId = ConversationId([1; 16]);
@@ -20,6 +20,7 @@ const FIRST: u32 = 16;
 fn from(sender: &str, seq: u64) -> Arc<Entry> {
     Arc::new(Entry {
         seq: Seq(seq),
+        mid: None,
         kind: EntryKind::Message,
         key: MessageKey([seq as u8; 16]),
         sender: account(sender),
@@ -456,7 +457,7 @@ fn what_was_offered_alone_in_vain_lets_the_next_one_through() {
     // What was taken back is owed to nobody.
     let erased = Event::Erased {
         conversation: CHAT,
-        seq: Seq(1),
+        mid: Mid(1),
     };
     assert_eq!(rig.event(erased), [moved(0, 2)]);
 }
@@ -715,7 +716,7 @@ fn what_is_taken_back_is_not_sent_again() {
     rig.push(1..=2, 0);
     let erased = rig.event(Event::Erased {
         conversation: CHAT,
-        seq: Seq(1),
+        mid: Mid(1),
     });
     assert_eq!(erased, [moved(0, 1)], "it counts as confirmed");
     let due = rig.now + Config::default().confirm_timeout_ms;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::conversation::Entry;
-use crate::id::{ConversationId, Seq};
+use crate::id::{ConversationId, Mid, Seq};
 use crate::time::Moment;
 
 /// Numbers are positive and 31 bits wide: clients read a signed integer.
@@ -97,6 +97,13 @@ impl Unconfirmed {
     /// without it: the next one follows its confirmation.
     pub(super) fn forget(&mut self, conversation: &ConversationId, seq: Seq) -> bool {
         self.forget_where(|of, entry| of == conversation && entry.seq == seq)
+    }
+
+    /// Returns the place of the unconfirmed entry with this `mid`.
+    pub(super) fn place_of(&self, conversation: &ConversationId, mid: Mid) -> Option<Seq> {
+        let mut entries = self.frames.iter().flat_map(|frame| &frame.entries);
+        let found = entries.find(|(of, entry)| of == conversation && entry.mid() == mid);
+        found.map(|(_, entry)| entry.seq)
     }
 
     /// Stops waiting for confirmations of a conversation's entries and echoes.

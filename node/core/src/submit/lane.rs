@@ -206,6 +206,7 @@ fn own_entry(submission: &Submission, entry: &Arc<Entry>) -> Arc<Entry> {
     }
     Arc::new(Entry {
         seq: entry.seq,
+        mid: None,
         kind: entry.kind,
         key: submission.key,
         sender: submission.sender.clone(),
@@ -227,6 +228,7 @@ pub fn rebuild(submission: &Submission, known: &KnownEntry) -> Entry {
     };
     Entry {
         seq: known.seq.max(Seq(1)),
+        mid: known.mid,
         kind: known.kind,
         key: known.key,
         sender: known.sender.clone(),

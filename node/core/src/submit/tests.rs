@@ -23,12 +23,14 @@ fn submission(number: u8) -> Submission {
         attempt: 0,
         vouched: false,
         body: Bytes::new(),
+        replicated: None,
     }
 }
 
 fn entry(number: u8) -> Arc<Entry> {
     Arc::new(Entry {
         seq: Seq(u64::from(number)),
+        mid: None,
         kind: EntryKind::Message,
         key: MessageKey([number; 16]),
         sender: account("a"),
@@ -242,6 +244,7 @@ fn a_repetition_by_the_client_is_told_apart_from_one_of_ours() {
         client_id: Some(5),
         content_hash: ContentHash([1; 16]),
         seq: Seq(4),
+        mid: None,
         kind: EntryKind::Message,
         timestamp_ns: 8,
         audience: Vec::new(),

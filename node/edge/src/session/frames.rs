@@ -118,6 +118,7 @@ mod tests {
         let (body, _) = Envelope::seal(message, &Tid::of("a"), to, None);
         Arc::new(Entry {
             seq: Seq(1 << 62),
+            mid: None,
             kind,
             key: MessageKey([0xff; 16]),
             sender: AccountId::new("a").unwrap(),

@@ -356,8 +356,8 @@ impl Live {
             (None, Some(sync_id)) => following.push(Event::Confirmed(sync_id)),
             (None, None) => {}
         }
-        if let Some(seq) = Envelope::target_of(entry) {
-            following.push(Event::Erased { conversation, seq });
+        if let Some(mid) = Envelope::target_of(entry) {
+            following.push(Event::Erased { conversation, mid });
         }
     }
 

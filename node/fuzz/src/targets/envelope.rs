@@ -24,6 +24,7 @@ pub(super) fn check(input: &[u8]) {
     let account = |name| AccountId::new(name).expect("a name");
     let entry = Entry {
         seq: Seq(7),
+        mid: None,
         kind: KINDS[usize::from(*kind) % KINDS.len()],
         key: MessageKey([1; 16]),
         sender: account("alice"),

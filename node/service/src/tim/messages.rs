@@ -4,7 +4,7 @@ use super::{account, room};
 use crate::command::{Body, Command, Transient};
 use crate::error::Error;
 use tim_core::conversation::{Entry, Operation, RoomOperation};
-use tim_core::id::{AccountId, MAX_NAME_BYTES, Seq};
+use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
 use tim_node_runtime::session::{Envelope, Receiver};
 use tim_wire::structs::{message_kind, operation};
 use tim_wire::{IdScheme, Tid, TimMessage};
@@ -102,9 +102,9 @@ fn to_room(ids: &IdScheme, mut message: TimMessage) -> Result<Command, Error> {
 }
 
 /// The number of the message to revoke or burn.
-fn target(message: &TimMessage) -> Result<Seq, Error> {
+fn target(message: &TimMessage) -> Result<Mid, Error> {
     let number = message.mid.and_then(|mid| u64::try_from(mid).ok());
-    number.filter(|number| *number > 0).map(Seq).ok_or_else(|| {
+    number.filter(|number| *number > 0).map(Mid).ok_or_else(|| {
         Error::Invalid(
             "message.mid: missing; the number of the message to revoke or burn is required".to_owned(),
         )

@@ -69,7 +69,7 @@ fn message(entry: &Entry, (key, to): (&str, &str), shown_to: &AccountId) -> Valu
     let mut message = json!({
         // As text: JavaScript rounds numbers of this size.
         "id": entry.wire_id().to_string(),
-        "mid": entry.seq.0,
+        "mid": entry.mid().0,
         "from": entry.sender.as_str(),
         "deviceClass": entry.sender_class.0,
         "isApplication": entry.kind == EntryKind::Application,

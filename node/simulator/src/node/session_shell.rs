@@ -172,6 +172,7 @@ impl World {
                 _ => said.vouched,
             },
             body: Bytes::copy_from_slice(&said.tag.to_be_bytes()),
+            replicated: None,
         };
         self.nodes[node].tags.insert(key, said.tag);
         self.post(node, Input::Submit(session, submission));

@@ -142,6 +142,7 @@ impl Transaction {
                 last_timestamp_ns: last_timestamp_ns.number()?,
                 relations: relations.unwrap_or_default(),
                 room: None,
+                replica: None,
             };
             states.insert(place, state);
         }

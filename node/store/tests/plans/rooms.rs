@@ -48,6 +48,7 @@ impl Room {
             attempt: 1,
             vouched: false,
             body,
+            replicated: None,
         }
     }
 

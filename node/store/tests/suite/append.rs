@@ -3,7 +3,7 @@
 use tim_core::conversation::{
     ConversationOutcome, Entry, EntryKind, KnownEntry, Operation, Refusal, Verdict,
 };
-use tim_core::id::{ConversationId, Seq, Version};
+use tim_core::id::{Mid, ConversationId, Seq, Version};
 use tim_store::{CursorAdvance, EntriesAfter};
 
 use crate::support::{
@@ -356,7 +356,7 @@ async fn an_erased_message_leaves_its_place_and_nothing_else(engine: Engine) {
     let (sender, other) = (&pair.one, &pair.other);
     stored(&append_one(&database, pair.batch(2, vec![sent])).await);
     let before = entries(&database, pair.id).await;
-    let revoke = submission(&pair, sender, other, Operation::Revoke(Seq(3)), b"");
+    let revoke = submission(&pair, sender, other, Operation::Revoke(Mid(3)), b"");
     stored(&append_one(&database, pair.batch(3, vec![revoke])).await);
     let after = entries(&database, pair.id).await;
     let kinds: Vec<EntryKind> = after[2..].iter().map(|entry| entry.kind).collect();

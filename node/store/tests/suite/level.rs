@@ -3,7 +3,7 @@
 use tim_core::conversation::{ConversationOutcome, Operation, Refusal, SentMessages, Verdict};
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::StoredLevel;
-use tim_core::id::{Epoch, Seq};
+use tim_core::id::{Mid, Epoch, Seq};
 use tim_core::placement;
 use tim_store::{Account, Database, Deletion, EntriesAfter, HistoryQuery, Retry, StoreError};
 
@@ -172,7 +172,7 @@ async fn newer_entries_are_skipped_and_left_intact(engine: Engine) {
         [7, 5, 3]
     );
 
-    let revoke = |seq| submission(&pair, &pair.one, &pair.other, Operation::Revoke(Seq(seq)), b"");
+    let revoke = |seq| submission(&pair, &pair.one, &pair.other, Operation::Revoke(Mid(seq)), b"");
     let version = state_of(&database, &pair).await.version.0;
     let outcome = append_one(&database, pair.batch(version, vec![revoke(4), revoke(6)])).await;
     let ConversationOutcome::Done { verdicts, .. } = outcome else {

@@ -7,7 +7,7 @@ use tim_core::conversation::{
     ConversationBatch, ConversationOutcome, ConversationState, Decision, EntryKind, Found, KnownEntry,
     Operation, RoomMember, RoomOperation, Submission, Verdict, concerned, decide,
 };
-use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey, Seq, Version};
+use tim_core::id::{Mid, AccountId, ContentHash, ConversationId, MessageKey, Seq, Version};
 
 use crate::room::Room;
 use crate::support::{Engine, Fresh, NOW_NS, Pair, submission};
@@ -29,8 +29,8 @@ fn operation() -> impl Strategy<Value = Operation> {
         4 => Just(Operation::AddFriend),
         1 => Just(Operation::Application),
         1 => prop_oneof![Just(Operation::RemoveFriend), Just(Operation::BlockAccount)],
-        3 => (0_u64..12).prop_map(|seq| Operation::Revoke(Seq(seq))),
-        1 => (0_u64..12).prop_map(|seq| Operation::Burn(Seq(seq))),
+        3 => (0_u64..12).prop_map(|seq| Operation::Revoke(Mid(seq))),
+        1 => (0_u64..12).prop_map(|seq| Operation::Burn(Mid(seq))),
     ]
 }
 
@@ -78,6 +78,7 @@ impl Model {
             known: entries,
             targets: entries,
             members: &members,
+            replication: None,
         };
         let decision = decide(state, found, batch, now_ns);
         if let Decision::Apply {

@@ -70,6 +70,7 @@ impl Room {
             attempt: 1,
             vouched: false,
             body,
+            replicated: None,
         }
     }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use tim_core::conversation::Operation;
-use tim_core::id::{DeviceClass, Seq};
+use tim_core::id::{Mid, DeviceClass, Seq};
 use tim_store::{Account, Block, CursorAdvance, Keep, ListEntry, Listed, ListedConversation, Retention};
 
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, account, append_one, on_every_engine, submission};
@@ -29,7 +29,7 @@ async fn nothing_that_was_taken_away_is_left_in_a_sqlite_file() {
         sealed.push(from_hex(&hex[hex.len() - 64..]));
     }
     assert_eq!(found_in_file(&fresh, &sealed).await, [true, true]);
-    let revoke = submission(&pair, &pair.one, &pair.other, Operation::Revoke(Seq(3)), b"");
+    let revoke = submission(&pair, &pair.one, &pair.other, Operation::Revoke(Mid(3)), b"");
     append_one(&database, pair.batch(3, vec![revoke])).await;
     assert_eq!(found_in_file(&fresh, &sealed).await, [false, true]);
     let nothing = Keep {

@@ -263,6 +263,7 @@ pub(crate) fn submission(
         attempt: 1,
         vouched: false,
         body: Bytes::copy_from_slice(text),
+        replicated: None,
     }
 }
 

@@ -55,6 +55,7 @@ async fn store(cluster: &Cluster, [from, to]: &[AccountId; 2], texts: &[&str]) {
             attempt: 1,
             vouched: false,
             body: found_later(&body),
+            replicated: None,
         })
     });
     let batch = ConversationBatch {

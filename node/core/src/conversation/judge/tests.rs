@@ -3,7 +3,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::fixture::account;
-use crate::id::{ContentHash, DeviceClass, Epoch, MessageKey, Seq, Version};
+use crate::id::{Mid, ContentHash, DeviceClass, Epoch, MessageKey, Seq, Version};
 use crate::placement::direct_conversation;
 
 fn submission(from: &str, to: &str, number: u8, operation: Operation) -> Submission {
@@ -19,6 +19,7 @@ fn submission(from: &str, to: &str, number: u8, operation: Operation) -> Submiss
         attempt: 1,
         vouched: false,
         body: Bytes::from(vec![number]),
+        replicated: None,
     }
 }
 
@@ -53,6 +54,7 @@ fn apply(
         known,
         targets: known,
         members: &[],
+        replication: None,
     };
     match decide(state, found, batch, now) {
         Decision::Apply {
@@ -264,7 +266,7 @@ fn nobody_vouches_for_the_blocked() {
     let tries = [
         Operation::Message,
         Operation::Application,
-        Operation::Revoke(Seq(1)),
+        Operation::Revoke(Mid(1)),
     ];
     let tries = tries
         .into_iter()
@@ -368,13 +370,13 @@ fn a_message_is_erased_once_and_by_whom_it_belongs_to() {
     let sent = message("a", "b", 1);
     let (verdicts, state, _) = apply(&friends(), &[], &batch(0, vec![sent.clone()]), 1);
     let known = [known_of(stored(&verdicts[0]), &sent)];
-    let revoke = Operation::Revoke(Seq(1));
-    let burn = Operation::Burn(Seq(1));
+    let revoke = Operation::Revoke(Mid(1));
+    let burn = Operation::Burn(Mid(1));
     let refused = [
         (submission("b", "a", 2, revoke), Refusal::NotTheirs),
         (submission("a", "b", 3, burn), Refusal::NotTheirs),
         (
-            submission("a", "b", 4, Operation::Revoke(Seq(2))),
+            submission("a", "b", 4, Operation::Revoke(Mid(2))),
             Refusal::NoSuchMessage,
         ),
     ];
@@ -448,8 +450,8 @@ fn any_submission() -> impl Strategy<Value = Submission> {
                 4 => Operation::RemoveFriend,
                 5 => Operation::BlockAccount,
                 6 => Operation::Application,
-                7 | 8 => Operation::Revoke(Seq(u64::from(number))),
-                9 => Operation::Burn(Seq(u64::from(number))),
+                7 | 8 => Operation::Revoke(Mid(u64::from(number))),
+                9 => Operation::Burn(Mid(u64::from(number))),
                 _ => Operation::Message,
             };
             Submission {

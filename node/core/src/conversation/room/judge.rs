@@ -41,7 +41,7 @@ pub(crate) struct Step {
 }
 
 impl Step {
-    fn of(kind: EntryKind) -> Self {
+    pub(crate) fn of(kind: EntryKind) -> Self {
         Self {
             kind,
             audience: Vec::new(),
@@ -73,6 +73,8 @@ pub(crate) fn judge(
         RoomOperation::Revoke(_) => of.speak(EntryKind::RoomRevoke),
         RoomOperation::Admit => of.admit_as_said(),
         RoomOperation::Dismiss => of.dismiss(),
+        RoomOperation::Restate if *of.sender == AccountId::system() => Ok(Step::of(EntryKind::Unannounced)),
+        RoomOperation::Restate => Err(Refusal::NotAllowed),
         _ if room.is_mirror() => Err(Refusal::NotAllowed),
         RoomOperation::Create => Err(Refusal::NoSuchRoom),
         RoomOperation::Join => of.join(submission.content_hash),
@@ -185,7 +187,8 @@ impl Operation<'_> {
 
     fn by_manager(&self) -> Result<Rank, Refusal> {
         let rank = self.room.rank(self.sender);
-        if rank >= Rank::Manager && !self.room.cancelled {
+        // Concurrent changes in two data centres can leave a founder who is not a member.
+        if rank >= Rank::Manager && !self.room.cancelled && self.is_member(self.sender) {
             Ok(rank)
         } else {
             Err(Refusal::NotAllowed)

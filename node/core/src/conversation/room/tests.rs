@@ -11,7 +11,7 @@ use crate::conversation::{
     decide,
 };
 use crate::fixture::account;
-use crate::id::{ContentHash, DeviceClass, Epoch, MessageKey};
+use crate::id::{Mid, ContentHash, DeviceClass, Epoch, MessageKey};
 use crate::placement::room_conversation;
 
 const MEMBERS_MAX: u32 = 5;
@@ -88,6 +88,7 @@ impl World {
             attempt: 1,
             vouched: false,
             body,
+            replicated: None,
         };
         let known: Vec<KnownEntry> = self
             .entries
@@ -102,6 +103,7 @@ impl World {
             known: &known,
             targets: &known,
             members: &members,
+            replication: None,
         };
         let batch = ConversationBatch {
             conversation: submission.conversation,
@@ -419,14 +421,14 @@ fn a_message_is_taken_back_by_its_sender_alone() {
     let mut world = World::with_members(false);
     let said = world.done("p", "p", RoomOperation::Message);
     assert_eq!(
-        world.ask("f", "f", RoomOperation::Revoke(said.seq)),
+        world.ask("f", "f", RoomOperation::Revoke(said.mid())),
         Err(Refusal::NotTheirs)
     );
-    let revoke = world.done("p", "p", RoomOperation::Revoke(said.seq));
+    let revoke = world.done("p", "p", RoomOperation::Revoke(said.mid()));
     assert_eq!(revoke.kind, EntryKind::RoomRevoke);
     for target in [said.seq, revoke.seq, Seq(99)] {
         assert_eq!(
-            world.ask("p", "p", RoomOperation::Revoke(target)),
+            world.ask("p", "p", RoomOperation::Revoke(target.into())),
             Err(Refusal::NoSuchMessage)
         );
     }
@@ -447,7 +449,7 @@ fn any_operation() -> impl Strategy<Value = (usize, usize, RoomOperation)> {
         Ban,
         Leave,
         Cancel,
-        Revoke(Seq(4)),
+        Revoke(Mid(4)),
     ]);
     (0..7usize, 0..7usize, operation)
 }

@@ -81,6 +81,7 @@ impl Room {
                 attempt: 1,
                 vouched: false,
                 body: body.clone(),
+                replicated: None,
             }));
         }
         let batch = ConversationBatch {

@@ -11,6 +11,7 @@ fn sampled() -> TraceContext {
 fn a_trace_arrives_with_its_message() {
     let entry = Entry {
         seq: Seq(2),
+        mid: None,
         kind: EntryKind::Message,
         key: MessageKey([3; 16]),
         sender: AccountId::new("alice").unwrap(),

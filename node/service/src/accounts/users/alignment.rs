@@ -178,6 +178,7 @@ fn of_system(
         attempt: 1,
         vouched: false,
         body,
+        replicated: None,
     }
 }
 

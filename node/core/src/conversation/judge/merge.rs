@@ -1,0 +1,306 @@
+//! The decision in a cluster that replicates: local operations become events, and foreign events are merged.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::{Allowed, Judge, find};
+use crate::conversation::replica::Shared;
+use crate::conversation::room::Step;
+use crate::conversation::{
+    Applied, Baseline, Entry, EntryKind, EventHeader, EventRecord, EventRef, KnownEntry, KnownEvent, Operation,
+    Refusal, Registers, Relation, Replica, Replicated, RoomMember, RoomMove, RoomOperation, Side, Standing,
+    Submission, Verdict, Write,
+};
+use crate::id::{AccountId, DataCenterNumber, MessageKey, Mid, Seq};
+
+impl Judge<'_> {
+    /// Stores an authorised local operation as an event.
+    pub(super) fn originate(
+        &mut self,
+        origin: DataCenterNumber,
+        submission: &Submission,
+        mut allowed: Allowed,
+    ) -> Verdict {
+        let mid = Mid::next(self.now_ns, self.state.last_timestamp_ns, origin);
+        let event = EventRef {
+            mid,
+            id: submission.key,
+        };
+        let mut replica = self.take_replica();
+        let writes = self.writes_of(&replica.registers, submission, &allowed);
+        if !writes.is_empty() {
+            let member = allowed.step.as_mut().and_then(|step| step.member.as_mut());
+            let mut shared = Shared {
+                room: self.state.room.as_deref().cloned(),
+                member: member.as_ref().map(|member| self.row(&member.account)),
+            };
+            // The room's rules have checked that every new leader is a member.
+            let before = replica.registers.clone();
+            let stamped = writes.iter().map(|write| (event, write));
+            replica.registers.apply(stamped, &mut shared, |account| !before.is_absent(account));
+            if let (Some(member), Some(merged)) = (member, shared.member) {
+                member.registers = merged.registers;
+            }
+        }
+        let erases = allowed.erases;
+        let entry = self.entry(submission, &allowed, Some(mid));
+        let header = EventHeader {
+            mid,
+            deps: replica.dependencies(),
+            kind: entry.kind,
+            audience: entry.audience.clone(),
+            erases: erases.map(|(event, _)| event),
+            writes,
+        };
+        self.record(replica, submission, header, entry.seq);
+        self.store(submission, allowed, entry)
+    }
+
+    fn writes_of(&self, registers: &Registers, submission: &Submission, allowed: &Allowed) -> Vec<Write> {
+        let before = self.state.room.as_deref();
+        match (submission.operation, &allowed.step) {
+            (Operation::AddFriend | Operation::RemoveFriend | Operation::BlockAccount, _) => {
+                registers.writes_for_relations(allowed.relations)
+            }
+            (Operation::Room(RoomOperation::Restate), _) => before.map(Registers::restate).unwrap_or_default(),
+            (_, Some(step)) if step.room.is_some() || step.member.is_some() => {
+                let member = step.member.as_ref();
+                let member = member.map(|after| (self.row(&after.account), after.standing));
+                let member = member.as_ref().map(|(row, standing)| (row, *standing));
+                let after = step.room.as_ref().or(before);
+                after.map_or_else(Vec::new, |after| registers.writes_for_room(before, after, member))
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Merges what another data centre has decided. Its permissions were checked there.
+    pub(super) fn merge(&mut self, known: &[KnownEntry], submission: &Submission, of: &Replicated) -> Verdict {
+        let creates = of.writes().any(|write| matches!(write, Write::Creation(_)));
+        let is_room = matches!(submission.operation, Operation::Room(_));
+        let merged = match of {
+            _ if self.replication.is_none() => Err(Refusal::NotAllowed),
+            _ if is_room && self.state.room.is_none() && !creates => Err(Refusal::MissingDependency),
+            _ if is_room != self.state.room.is_some() && self.state.head > Seq(0) => Err(Refusal::Malformed),
+            Replicated::Event(header) => self.merge_event(known, submission, header),
+            Replicated::Baseline(baseline) => self.merge_baseline(known, submission, baseline),
+        };
+        merged.unwrap_or_else(Verdict::Refuse)
+    }
+
+    fn merge_event(
+        &mut self,
+        known: &[KnownEntry],
+        submission: &Submission,
+        header: &EventHeader,
+    ) -> Result<Verdict, Refusal> {
+        let event = EventRef {
+            mid: header.mid,
+            id: submission.key,
+        };
+        let same = find(known, submission).or_else(|| find(&self.fresh, submission));
+        if self.has(event) {
+            let stored = same.filter(|entry| (entry.key, entry.mid) == (event.id, Some(event.mid)));
+            return stored.cloned().map(Verdict::Known).ok_or(Refusal::AlreadyReplicated);
+        }
+        let twin_of = same.map(|entry| entry.seq);
+        let floor = self.state.replica.as_ref().map_or(Mid(0), |replica| replica.floor);
+        if !header.deps.iter().all(|dep| dep.mid <= floor || self.has(*dep)) {
+            return Err(Refusal::MissingDependency);
+        }
+        let kind = match twin_of {
+            Some(_) => EntryKind::Unannounced,
+            // It has expired, and may have been delivered before retention deleted it.
+            None if header.mid <= floor => EntryKind::Tombstone,
+            None => header.kind,
+        };
+        let mut replica = self.take_replica();
+        let writes: Vec<_> = header.writes.iter().map(|write| (event, write)).collect();
+        let mut allowed = self.apply_writes(&mut replica, submission, &writes, (kind, &header.audience));
+        allowed.erases = header.erases.and_then(|target| Some((target, self.message_of(target)?)));
+        let mut entry = self.entry(submission, &allowed, Some(header.mid));
+        // An entry that is silent only here keeps its body, for relaying.
+        entry.body = match kind.has_content() {
+            true => submission.body.clone(),
+            false => Bytes::new(),
+        };
+        if twin_of.is_some() {
+            (entry.key, entry.client_id) = (twin_key(event), None);
+        }
+        self.record(replica, submission, header.clone(), twin_of.unwrap_or(entry.seq));
+        Ok(self.store(submission, allowed, entry))
+    }
+
+    fn merge_baseline(
+        &mut self,
+        known: &[KnownEntry],
+        submission: &Submission,
+        baseline: &Baseline,
+    ) -> Result<Verdict, Refusal> {
+        if find(known, submission).or_else(|| find(&self.fresh, submission)).is_some() {
+            return Err(Refusal::AlreadyReplicated);
+        }
+        let mut replica = self.take_replica();
+        let writes: Vec<_> = baseline.writes.iter().map(|(stamp, write)| (*stamp, write)).collect();
+        let allowed = self.apply_writes(&mut replica, submission, &writes, (EntryKind::Unannounced, &[]));
+        replica.floor = replica.floor.max(baseline.floor);
+        self.state.replica = Some(Arc::new(replica));
+        // The next local event must win against these writes and lie above the floor.
+        let latest = writes.iter().map(|(stamp, _)| stamp.mid).fold(baseline.floor, Mid::max);
+        let entry = Entry {
+            timestamp_ns: latest.timestamp_ns(),
+            ..self.entry(submission, &allowed, None)
+        };
+        Ok(self.store(submission, allowed, entry))
+    }
+
+    /// Applies foreign writes. Returns their effect here, with a notice only if it is still true.
+    fn apply_writes(
+        &self,
+        replica: &mut Replica,
+        submission: &Submission,
+        writes: &[(EventRef, &Write)],
+        (kind, audience): (EntryKind, &[AccountId]),
+    ) -> Allowed {
+        let applicant = (kind == EntryKind::RoomApplied).then_some(&submission.sender);
+        let account = writes.iter().find_map(|(_, write)| write.member()).or(applicant);
+        let before = account.map(|account| self.row(account));
+        let is_room = matches!(submission.operation, Operation::Room(_));
+        if writes.is_empty() && before.is_none() && !kind.is_quiet_in_room() {
+            return Allowed {
+                step: is_room.then(|| Step::of(kind)),
+                ..Allowed::of(self.direct_kind(replica, submission, kind), self.state.relations)
+            };
+        }
+        let mut shared = Shared {
+            room: self.state.room.as_deref().cloned(),
+            member: before.clone(),
+        };
+        let is_member = |account: &AccountId| self.row(account).standing.is_member();
+        replica.registers.apply(writes.iter().copied(), &mut shared, is_member);
+        let standing = before.map(|row| row.standing).unwrap_or_default();
+        let step = is_room.then(|| self.room_step(shared, standing, submission, (kind, audience)));
+        Allowed {
+            step,
+            ..Allowed::of(self.direct_kind(replica, submission, kind), replica.registers.relations())
+        }
+    }
+
+    fn direct_kind(&self, replica: &Replica, submission: &Submission, kind: EntryKind) -> EntryKind {
+        let relations = replica.registers.relations();
+        let (were_friends, are_friends) = (self.state.relations.are_friends(), relations.are_friends());
+        let sender = Side::of(&submission.sender, &submission.peer);
+        let holds = match kind {
+            // The two requests crossed.
+            EntryKind::FriendRequest if are_friends && !were_friends => return EntryKind::FriendAccepted,
+            EntryKind::FriendRequest => relations.waits(sender),
+            EntryKind::FriendAccepted | EntryKind::FriendRepeated => are_friends,
+            EntryKind::FriendRemoved => !are_friends,
+            EntryKind::AccountBlocked => relations.get(sender) == Relation::Blocked,
+            _ => true,
+        };
+        if holds { kind } else { EntryKind::Unannounced }
+    }
+
+    /// Moves the member's windows at the local `seq`.
+    fn room_step(
+        &self,
+        Shared { mut room, mut member }: Shared,
+        before: Standing,
+        submission: &Submission,
+        (kind, audience): (EntryKind, &[AccountId]),
+    ) -> Step {
+        let (previous, seq) = (self.state.head, self.state.head.next());
+        let after = member.as_ref().map(|row| row.standing).unwrap_or_default();
+        let (joined, left) = (after.is_member() && !before.is_member(), before.is_member() && !after.is_member());
+        let is_told = match kind {
+            EntryKind::RoomPassed | EntryKind::RoomPulled => joined,
+            EntryKind::RoomKicked => left,
+            EntryKind::RoomRefused => before != after && !after.is_member(),
+            EntryKind::RoomApplied => after == Standing::APPLIED,
+            _ => false,
+        };
+        let mut step = match kind {
+            _ if is_told => Step {
+                audience: audience.to_vec(),
+                ..Step::of(kind)
+            },
+            _ if kind.is_quiet_in_room() => Step::of(EntryKind::Unannounced),
+            _ => Step::of(kind),
+        };
+        if let (Some(room), Some(row)) = (&mut room, &mut member) {
+            let tells_member = is_told && kind != EntryKind::RoomApplied;
+            if joined {
+                row.windows.open(previous);
+                (room.members, room.members_since) = (room.members + 1, seq);
+                step.moves = Some(RoomMove::Joined(row.account.clone()));
+            } else if left {
+                row.windows.close(if tells_member { seq } else { previous });
+                (room.members, room.members_since) = (room.members.saturating_sub(1), seq);
+                step.moves = Some(RoomMove::Left(row.account.clone()));
+            } else if tells_member {
+                row.windows.show(seq);
+            }
+            let applied = Applied {
+                words: submission.content_hash,
+                at_ns: self.now_ns,
+            };
+            row.applied = (after == Standing::APPLIED).then_some(applied);
+        }
+        Step { room, member, ..step }
+    }
+
+    fn record(&mut self, mut replica: Replica, submission: &Submission, header: EventHeader, content: Seq) {
+        let (id, mid) = (submission.key, header.mid);
+        replica.advance(EventRef { mid, id }, &header.deps);
+        self.events.push(EventRecord {
+            id,
+            operation: submission.operation,
+            peer: submission.peer.clone(),
+            header,
+            seq: self.state.head.next(),
+            content,
+            heads: replica.heads.clone(),
+        });
+        self.state.replica = Some(Arc::new(replica));
+    }
+
+    fn take_replica(&mut self) -> Replica {
+        let replica = self.state.replica.take();
+        replica.map_or_else(|| Replica::begin(&self.state), Arc::unwrap_or_clone)
+    }
+
+    fn row(&self, account: &AccountId) -> RoomMember {
+        let row = self.members.get(account).cloned();
+        row.unwrap_or_else(|| RoomMember::stranger(account.clone()))
+    }
+
+    /// Returns the events that this batch has stored, newest first, and then those that were found.
+    pub(super) fn known_events(&self) -> impl Iterator<Item = KnownEvent> {
+        let fresh = self.events.iter().rev().map(|record| KnownEvent {
+            event: record.event(),
+            content: record.content,
+        });
+        fresh.chain(self.replication.iter().flat_map(|found| found.events).copied())
+    }
+
+    fn has(&self, event: EventRef) -> bool {
+        let is_head = |replica: &Arc<Replica>| replica.heads.contains(&event);
+        self.state.replica.as_ref().is_some_and(is_head) || self.known_events().any(|known| known.event == event)
+    }
+
+    /// Returns the place of an event's message, unless it is already erased.
+    fn message_of(&self, target: EventRef) -> Option<Seq> {
+        let content = || Some(self.known_events().find(|known| known.event == target)?.content);
+        let seq = target.mid.as_seq().or_else(content)?;
+        let mut entries = self.targets.iter().chain(&self.fresh);
+        let is_message = entries.any(|entry| entry.seq == seq && entry.kind.is_message());
+        (is_message && !self.erased.contains(&seq)).then_some(seq)
+    }
+}
+
+/// Returns the key of a twin's silent entry. The event's own ID may be the key of the entry that holds the content.
+fn twin_key(event: EventRef) -> MessageKey {
+    MessageKey(xxhash_rust::xxh3::xxh3_128_with_seed(&event.id.0, event.mid.0).to_be_bytes())
+}

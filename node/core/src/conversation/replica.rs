@@ -1,0 +1,93 @@
+//! A conversation that several data centres hold: events, registers and cursor positions.
+//!
+//! Each data centre numbers entries by its own dense [`Seq`]. Between data centres an entry travels as an *event*: a
+//! [`Submission`](super::Submission) with an [`EventHeader`]. The header names the events that it depends on and the
+//! *registers* that it writes. A register holds the write with the highest [`EventRef`], so data centres that hold the same
+//! events have the same friendships and members, in whatever order the events arrived.
+//!
+//! # For the store
+//!
+//! With replication active, a transaction does the following in addition to the steps in [`crate::conversation`]:
+//!
+//! 1. Load the conversation's [`Replica`] into the state, and the events that have one of the
+//!    [`Submission::event_lookups`](super::Submission::event_lookups) as [`KnownEvent`]s.
+//! 2. Load the erasure targets: by [`Mid::as_seq`], or else at [`KnownEvent::content`].
+//! 3. Write each entry from its verdict, not from its submission, and then the replica and the [`EventRecord`]s.
+
+mod clock;
+mod cursor;
+mod event;
+mod registers;
+mod scrub;
+#[cfg(test)]
+mod tests;
+
+use serde::{Deserialize, Serialize};
+
+use super::ConversationState;
+use crate::id::{DataCenterNumber, Mid, Seq};
+use crate::mutation::Mutations;
+
+pub use cursor::{CursorPosition, CursorWalk};
+pub use event::{Baseline, EventHeader, EventRecord, EventRef, MAX_DEPENDENCIES, MalformedEvent, Replicated};
+pub(super) use registers::Shared;
+pub use registers::{Creation, Leaders, MemberRegisters, Part, Register, Registers, Write};
+
+/// The replication state of one conversation. It is stored with postcard, so fields are only added at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replica {
+    /// The entries up to here are older than replication. They have the same `seq` in every data centre.
+    pub base: Seq,
+    /// The events that no other event depends on, in ascending order.
+    pub heads: Vec<EventRef>,
+    /// The highest `mid` that retention has deleted. Dependencies up to it count as present.
+    pub floor: Mid,
+    /// The registers, except those of room members, which are in their rows.
+    pub registers: Registers,
+}
+
+impl Replica {
+    /// Returns the replica of a conversation that is about to get its first event.
+    #[must_use]
+    pub fn begin(state: &ConversationState) -> Self {
+        Self {
+            base: state.head,
+            heads: Vec::new(),
+            floor: Mid(0),
+            registers: Registers::of(state),
+        }
+    }
+
+    /// Returns the dependencies of a new local event.
+    pub(super) fn dependencies(&self) -> Vec<EventRef> {
+        let surplus = self.heads.len().saturating_sub(MAX_DEPENDENCIES);
+        self.heads[surplus..].to_vec()
+    }
+
+    /// Makes `event` a head in place of its dependencies.
+    pub(super) fn advance(&mut self, event: EventRef, deps: &[EventRef]) {
+        self.heads.retain(|head| !deps.contains(head));
+        let place = self.heads.partition_point(|head| *head < event);
+        self.heads.insert(place, event);
+    }
+}
+
+/// A stored event, as found under the conversation's lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KnownEvent {
+    /// Its identity.
+    pub event: EventRef,
+    /// See [`EventRecord::content`].
+    pub content: Seq,
+}
+
+/// What a decision needs in a cluster that replicates.
+#[derive(Debug, Clone, Copy)]
+pub struct Replication<'a> {
+    /// This data centre.
+    pub data_center: DataCenterNumber,
+    /// The stored events with the `mid`s that the submissions look up.
+    pub events: &'a [KnownEvent],
+    /// Bugs planted by the simulator.
+    pub mutations: Mutations,
+}

@@ -1,0 +1,416 @@
+//! Last-writer-wins registers, and the friendships, memberships and rooms that follow from them.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Baseline, EventRef, Replica};
+use crate::conversation::{
+    ConversationState, MAX_MANAGERS, QuietRuns, Relation, Relations, Room, RoomMember, RoomProfile, Side,
+    Standing,
+};
+use crate::id::{AccountId, Mid, RoomId, Seq};
+
+const SIDES: [Side; 2] = [Side::Smaller, Side::Larger];
+
+/// A value and the event that wrote it. A value that is older than replication has the default stamp.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Register<T> {
+    /// The value.
+    pub value: T,
+    /// The event that wrote it.
+    pub stamp: EventRef,
+}
+
+impl<T> Register<T> {
+    fn initial(value: T) -> Self {
+        let stamp = EventRef::default();
+        Self { value, stamp }
+    }
+
+    /// Keeps the later write. Returns whether that is the new one.
+    fn set(&mut self, stamp: EventRef, value: T) -> bool {
+        let wins = stamp > self.stamp;
+        if wins {
+            *self = Self { value, stamp };
+        }
+        wins
+    }
+}
+
+/// An account's participation in a room, apart from bans and blocks.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Part {
+    /// It is not in the room.
+    #[default]
+    None,
+    /// It has asked to join.
+    Applied,
+    /// It is a member.
+    Member,
+}
+
+/// The attributes of a room that never change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Creation {
+    /// See [`Room::id`].
+    pub id: RoomId,
+    /// See [`Room::private`].
+    pub private: bool,
+    /// See [`Room::created_ns`].
+    pub created_ns: i64,
+}
+
+/// The founder and the managers of a room.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leaders {
+    /// See [`Room::founder`].
+    pub founder: AccountId,
+    /// See [`Room::managers`].
+    pub managers: Vec<AccountId>,
+}
+
+impl Leaders {
+    pub(super) fn of(room: Option<&Room>) -> Self {
+        Self {
+            founder: room.map_or_else(AccountId::system, |room| room.founder.clone()),
+            managers: room.map_or_else(Vec::new, |room| room.managers.clone()),
+        }
+    }
+
+    /// Returns the founder and the managers.
+    pub fn accounts(&self) -> impl Iterator<Item = &AccountId> {
+        std::iter::once(&self.founder).chain(&self.managers)
+    }
+}
+
+/// A new value for one register.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Write {
+    /// Whether one side has added the other as a friend.
+    Added(Side, bool),
+    /// Whether one side has blocked the other.
+    Blocked(Side, bool),
+    /// An account's participation in the room.
+    Part(AccountId, Part),
+    /// Whether the room has banned an account.
+    Banned(AccountId, bool),
+    /// Whether an account has blocked the room.
+    BlocksRoom(AccountId, bool),
+    /// The room's fixed attributes.
+    Creation(Creation),
+    /// The room's founder and managers.
+    Leaders(Leaders),
+    /// The room's profile.
+    Profile(Box<RoomProfile>),
+    /// Whether the room has ended.
+    Cancelled(bool),
+}
+
+impl Write {
+    /// Returns the room member whose register this is.
+    #[must_use]
+    pub fn member(&self) -> Option<&AccountId> {
+        match self {
+            Self::Part(account, _) | Self::Banned(account, _) | Self::BlocksRoom(account, _) => Some(account),
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_valid_in(&self, is_room: bool) -> bool {
+        match self {
+            Self::Added(..) | Self::Blocked(..) => !is_room,
+            Self::Leaders(leaders) => is_room && leaders.managers.len() <= MAX_MANAGERS,
+            _ => is_room,
+        }
+    }
+}
+
+/// The registers of one account in a room.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberRegisters {
+    part: Register<Part>,
+    banned: Register<bool>,
+    blocked: Register<bool>,
+}
+
+impl MemberRegisters {
+    fn of(member: &RoomMember) -> Self {
+        member.registers.unwrap_or_else(|| Self::initial(member.standing))
+    }
+
+    fn initial(standing: Standing) -> Self {
+        let part = match standing {
+            Standing::MEMBER => Part::Member,
+            Standing::APPLIED => Part::Applied,
+            _ => Part::None,
+        };
+        Self {
+            part: Register::initial(part),
+            banned: Register::initial(standing.is_banned()),
+            blocked: Register::initial(standing.has_blocked()),
+        }
+    }
+
+    /// A ban or a block overrides participation.
+    fn standing(self) -> Standing {
+        let side = |blocks| if blocks { Relation::Blocked } else { Relation::None };
+        match (self.part.value, self.banned.value, self.blocked.value) {
+            (Part::Member, false, false) => Standing::MEMBER,
+            (Part::Applied, false, false) => Standing::APPLIED,
+            (_, banned, blocked) => Standing {
+                room: side(banned),
+                account: side(blocked),
+            },
+        }
+    }
+
+    fn stamped(self, account: &AccountId) -> [(EventRef, Write); 3] {
+        let (part, banned, blocked) = (self.part, self.banned, self.blocked);
+        [
+            (part.stamp, Write::Part(account.clone(), part.value)),
+            (banned.stamp, Write::Banned(account.clone(), banned.value)),
+            (blocked.stamp, Write::BlocksRoom(account.clone(), blocked.value)),
+        ]
+    }
+}
+
+/// The registers of a conversation. Where the value is in the [`Room`], only the stamp is here.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Registers {
+    pub(super) added: [Register<bool>; 2],
+    pub(super) blocked: [Register<bool>; 2],
+    creation: Register<()>,
+    profile: Register<()>,
+    cancelled: Register<()>,
+    pub(super) leaders: Register<Leaders>,
+    /// The accounts in `leaders` that are not members, and so have no rank.
+    pub(super) absent: Vec<AccountId>,
+}
+
+/// The room and the one member row that a set of writes applies to.
+#[derive(Debug)]
+pub(in crate::conversation) struct Shared {
+    pub(in crate::conversation) room: Option<Room>,
+    pub(in crate::conversation) member: Option<RoomMember>,
+}
+
+impl Registers {
+    pub(super) fn of(state: &ConversationState) -> Self {
+        let is = |relation| SIDES.map(|side| Register::initial(state.relations.get(side) == relation));
+        Self {
+            added: is(Relation::Added),
+            blocked: is(Relation::Blocked),
+            creation: Register::default(),
+            profile: Register::default(),
+            cancelled: Register::default(),
+            leaders: Register::initial(Leaders::of(state.room.as_deref())),
+            absent: Vec::new(),
+        }
+    }
+
+    /// A block by either side overrides both sides' additions.
+    pub(in crate::conversation) fn relations(&self) -> Relations {
+        let any_block = self.blocked.iter().any(|blocked| blocked.value);
+        SIDES.into_iter().fold(Relations::default(), |relations, side| {
+            let relation = match (self.blocked[side as usize].value, self.added[side as usize].value) {
+                (true, _) => Relation::Blocked,
+                (false, true) if !any_block => Relation::Added,
+                (false, _) => Relation::None,
+            };
+            relations.with(side, relation)
+        })
+    }
+
+    /// Only members have a rank. The first manager stands in for a founder who is not a member.
+    pub(super) fn effective_leaders(&self) -> Leaders {
+        let mut leaders = self.leaders.value.clone();
+        leaders.managers.retain(|manager| !self.absent.contains(manager));
+        if self.absent.contains(&leaders.founder) && !leaders.managers.is_empty() {
+            leaders.founder = leaders.managers.remove(0);
+        }
+        leaders
+    }
+
+    /// Returns whether an account is a leader without being a member.
+    pub(in crate::conversation) fn is_absent(&self, account: &AccountId) -> bool {
+        self.absent.contains(account)
+    }
+
+    /// Returns the writes that make the registers yield `relations`.
+    pub(in crate::conversation) fn writes_for_relations(&self, relations: Relations) -> Vec<Write> {
+        let mut writes = Vec::new();
+        for side in SIDES {
+            let relation = relations.get(side);
+            let (added, blocked) = (relation == Relation::Added, relation == Relation::Blocked);
+            if self.added[side as usize].value != added {
+                writes.push(Write::Added(side, added));
+            }
+            if self.blocked[side as usize].value != blocked {
+                writes.push(Write::Blocked(side, blocked));
+            }
+        }
+        writes
+    }
+
+    /// Returns the writes that turn the room `before` into `after`, and give a member's row a new standing.
+    pub(in crate::conversation) fn writes_for_room(
+        &self,
+        before: Option<&Room>,
+        after: &Room,
+        member: Option<(&RoomMember, Standing)>,
+    ) -> Vec<Write> {
+        let mut writes = Vec::new();
+        if before.is_none() {
+            writes.push(Write::Creation(creation(after)));
+        }
+        if before.is_none_or(|before| before.profile != after.profile) {
+            writes.push(Write::Profile(Box::new(after.profile.clone())));
+        }
+        if before.is_some_and(|before| before.cancelled != after.cancelled) {
+            writes.push(Write::Cancelled(after.cancelled));
+        }
+        // A former leader who joins again must not regain the rank that the register still lists.
+        let leaders = Leaders::of(Some(after));
+        let concerns_absent = member.is_some_and(|(row, _)| self.is_absent(&row.account));
+        if leaders != self.leaders.value && (leaders != Leaders::of(before) || concerns_absent) {
+            writes.push(Write::Leaders(leaders));
+        }
+        if let Some((row, standing)) = member {
+            let old = MemberRegisters::of(row).stamped(&row.account);
+            let new = MemberRegisters::initial(standing).stamped(&row.account);
+            let pairs = old.into_iter().zip(new);
+            writes.extend(pairs.filter_map(|((_, old), (_, new))| (old != new).then_some(new)));
+        }
+        writes
+    }
+
+    /// Returns the writes that assert a room's leaders and whether it has ended, changed or not.
+    pub(in crate::conversation) fn restate(room: &Room) -> Vec<Write> {
+        vec![Write::Leaders(Leaders::of(Some(room))), Write::Cancelled(room.cancelled)]
+    }
+
+    /// Applies writes, and updates the member's standing and the room's attributes and leaders from the result.
+    /// `is_member` answers for the accounts in a [`Write::Leaders`], as of before the writes.
+    pub(in crate::conversation) fn apply<'a>(
+        &mut self,
+        writes: impl Iterator<Item = (EventRef, &'a Write)>,
+        shared: &mut Shared,
+        is_member: impl Fn(&AccountId) -> bool,
+    ) {
+        let mut member = shared.member.as_ref().map(MemberRegisters::of).unwrap_or_default();
+        for (stamp, write) in writes {
+            match write {
+                Write::Added(side, value) => _ = self.added[*side as usize].set(stamp, *value),
+                Write::Blocked(side, value) => _ = self.blocked[*side as usize].set(stamp, *value),
+                Write::Part(_, part) => _ = member.part.set(stamp, *part),
+                Write::Banned(_, value) => _ = member.banned.set(stamp, *value),
+                Write::BlocksRoom(_, value) => _ = member.blocked.set(stamp, *value),
+                Write::Leaders(leaders) => {
+                    if self.leaders.set(stamp, leaders.clone()) {
+                        self.absent = leaders.accounts().filter(|one| !is_member(one)).cloned().collect();
+                    }
+                }
+                _ => self.apply_attribute(stamp, write, &mut shared.room),
+            }
+        }
+        if let Some(row) = &mut shared.member {
+            (row.registers, row.standing) = (Some(member), member.standing());
+            self.absent.retain(|account| *account != row.account);
+            if !row.standing.is_member() && self.leaders.value.accounts().any(|one| *one == row.account) {
+                self.absent.push(row.account.clone());
+            }
+        }
+        if let Some(room) = &mut shared.room {
+            Leaders {
+                founder: room.founder,
+                managers: room.managers,
+            } = self.effective_leaders();
+        }
+    }
+
+    fn apply_attribute(&mut self, stamp: EventRef, write: &Write, room: &mut Option<Room>) {
+        match (write, room) {
+            (Write::Creation(made), room) if self.creation.set(stamp, ()) => {
+                let room = room.get_or_insert_with(|| empty_room(made));
+                (room.private, room.created_ns) = (made.private, made.created_ns);
+            }
+            (Write::Profile(profile), Some(room)) if self.profile.set(stamp, ()) => {
+                room.profile = RoomProfile::clone(profile);
+            }
+            (Write::Cancelled(value), Some(room)) if self.cancelled.set(stamp, ()) => room.cancelled = *value,
+            _ => {}
+        }
+    }
+}
+
+impl Replica {
+    /// Returns the first part of a baseline: the conversation's own registers. Send [`Self::member_baseline`] for each row of
+    /// a room after it, and [`Self::floor_baseline`] last.
+    #[must_use]
+    pub fn baseline(&self, room: Option<&Room>) -> Baseline {
+        let registers = &self.registers;
+        let Some(room) = room else {
+            return self.deleted_writes(SIDES.into_iter().flat_map(|side| {
+                let (added, blocked) = (registers.added[side as usize], registers.blocked[side as usize]);
+                [
+                    (added.stamp, Write::Added(side, added.value)),
+                    (blocked.stamp, Write::Blocked(side, blocked.value)),
+                ]
+            }));
+        };
+        let writes = vec![
+            (registers.creation.stamp, Write::Creation(creation(room))),
+            (registers.profile.stamp, Write::Profile(Box::new(room.profile.clone()))),
+            (registers.cancelled.stamp, Write::Cancelled(room.cancelled)),
+            (registers.leaders.stamp, Write::Leaders(registers.leaders.value.clone())),
+        ];
+        Baseline { floor: Mid(0), writes }
+    }
+
+    /// Returns the part of a baseline for one member's row, unless the remaining events write all of its registers.
+    #[must_use]
+    pub fn member_baseline(&self, member: &RoomMember) -> Option<Baseline> {
+        let baseline = self.deleted_writes(member.registers?.stamped(&member.account));
+        (!baseline.writes.is_empty()).then_some(baseline)
+    }
+
+    /// Returns the last part of a baseline.
+    #[must_use]
+    pub fn floor_baseline(&self) -> Baseline {
+        Baseline {
+            floor: self.floor,
+            writes: Vec::new(),
+        }
+    }
+
+    /// Later writes are left to their events, so that members join and leave at the right entries.
+    fn deleted_writes(&self, writes: impl IntoIterator<Item = (EventRef, Write)>) -> Baseline {
+        let is_deleted = |(stamp, _): &(EventRef, Write)| (Mid::FIRST_EVENT..=self.floor).contains(&stamp.mid);
+        Baseline {
+            floor: Mid(0),
+            writes: writes.into_iter().filter(is_deleted).collect(),
+        }
+    }
+}
+
+fn creation(room: &Room) -> Creation {
+    Creation {
+        id: room.id.clone(),
+        private: room.private,
+        created_ns: room.created_ns,
+    }
+}
+
+fn empty_room(made: &Creation) -> Room {
+    Room {
+        id: made.id.clone(),
+        private: made.private,
+        founder: AccountId::system(),
+        managers: Vec::new(),
+        members: 0,
+        members_since: Seq(0),
+        quiet: QuietRuns::default(),
+        cancelled: false,
+        created_ns: made.created_ns,
+        profile: RoomProfile::default(),
+    }
+}

@@ -1,0 +1,1 @@
+//! Rules of the replication model that the simulator does not show.
