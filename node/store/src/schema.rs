@@ -366,6 +366,75 @@ pub(crate) static OUTBOX: Table = Table {
     }],
 };
 
+/// Set in `relations` once a conversation has a row in [`REPLICA`].
+pub(crate) const REPLICATED: i16 = 0x200;
+
+/// The events of replicated conversations, one per entry. `content` is the entry that holds the event's content. `listed` is 1
+/// if history shows that entry under this event's `mid`.
+pub(crate) static EVENT: Table = Table {
+    name: "tim_event",
+    code: 50,
+    columns: &[
+        column("slot", Kind::Int),
+        column("conversation", Kind::Key),
+        column("seq", Kind::Big),
+        column("mid", Kind::Big),
+        column("event", Kind::Key),
+        column("content", Kind::Big),
+        column("listed", Kind::Small),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 3,
+    layout: Layout::ByKey,
+    // Without the slot, like the indexes of `MESSAGE`. With `listed`, so that history skips notices within the index.
+    unique: &[UniqueIndex {
+        name: "tim_event_order",
+        columns: &["conversation", "mid", "event", "listed"],
+        over: Over::All,
+    }],
+};
+
+/// The heads, registers and floor of each replicated conversation, encrypted together with its ID.
+pub(crate) static REPLICA: Table = Table {
+    name: "tim_replica",
+    code: 51,
+    columns: &[
+        column("slot", Kind::Int),
+        column("conversation", Kind::Key),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 2,
+    layout: Layout::ByKey,
+    unique: &[],
+};
+
+/// The conversations, cursors and accounts that a peer data centre has not acknowledged. While a range is being copied, a
+/// cleared row gets `kind` 0 instead of being deleted.
+pub(crate) static OWED: Table = Table {
+    name: "tim_owed",
+    code: 52,
+    columns: &[
+        column("slot", Kind::Int),
+        column("subject", Kind::Key),
+        column("peer", Kind::Key),
+        column("kind", Kind::Small),
+        column("first_seq", Kind::Big),
+        column("last_seq", Kind::Big),
+        column("since_ns", Kind::Big),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 3,
+    layout: Layout::ByKey,
+    unique: &[UniqueIndex {
+        name: "tim_owed_order",
+        columns: &["peer", "kind", "since_ns", "subject"],
+        over: Over::All,
+    }],
+};
+
 /// The change table: what was written in a part of a range that is being copied. A set of keys, not a log.
 pub(crate) static CHANGE: Table = Table {
     name: "tim_change",
@@ -382,7 +451,7 @@ pub(crate) static CHANGE: Table = Table {
 };
 
 /// Every table that moves with its slots, in the order in which a repartition copies them.
-pub(crate) static MOVING: [&Table; 12] = [
+pub(crate) static MOVING: [&Table; 15] = [
     &ACCOUNT,
     &TOKEN,
     &ACCOUNT_CONVERSATION,
@@ -395,9 +464,12 @@ pub(crate) static MOVING: [&Table; 12] = [
     &ROOM,
     &ROOM_MEMBER,
     &OUTBOX,
+    &EVENT,
+    &REPLICA,
+    &OWED,
 ];
 
-/// The only lane as long as there is one data centre.
+/// The only lane: entries from other data centres are appended to the same log.
 pub(crate) const LANE: i16 = 0;
 
 impl Table {

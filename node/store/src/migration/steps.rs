@@ -29,6 +29,7 @@ pub(super) const STEPS: &[Step] = &[
     step!("m0002_outbox"),
     step!("m0003_deletion"),
     step!("m0004_account_rule"),
+    step!("m0005_replication"),
 ];
 
 impl Step {

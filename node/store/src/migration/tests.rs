@@ -14,11 +14,12 @@ use crate::transaction::summary;
 use tim_test_support::database::{Kind, Server};
 
 /// Tables that only this module's statements know: the steps alone say what they are.
-const OWN: [&str; 6] = [
+const OWN: [&str; 7] = [
     "tim_account_rule",
     "tim_binding",
     "tim_bootstrap",
     "tim_copy",
+    "tim_data_center",
     "tim_fence",
     "tim_migration",
 ];
