@@ -8,12 +8,14 @@ mod presence;
 
 use std::fmt::Write as _;
 
+use bytes::Bytes;
 use sea_orm::{QueryResult, Value};
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::{Entry, EntryKind, Operation, Room, RoomMove, RoomOperation, Submission};
-use tim_core::id::{AccountId, ConversationId, RoomId, Slot};
+use tim_core::id::{AccountId, ConversationId, DeviceClass, MessageKey, Mid, RoomId, Seq, Slot};
 use tim_core::placement;
 
+use crate::contents::Fields;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
@@ -98,6 +100,7 @@ pub enum Happened {
         /// To whom.
         to: AccountId,
         /// The message; without its body unless that is wanted.
+        #[serde(with = "StoredEntry")]
         entry: Entry,
     },
     /// An account has its first session, or none any more.
@@ -112,6 +115,7 @@ pub enum Happened {
         /// Which room.
         room: RoomId,
         /// The message; without its body unless that is wanted.
+        #[serde(with = "StoredEntry")]
         entry: Entry,
     },
     /// A room is not what it was.
@@ -123,6 +127,39 @@ pub enum Happened {
         /// Who did it.
         by: AccountId,
     },
+}
+
+impl Happened {
+    fn entry_mut(&mut self) -> Option<&mut Entry> {
+        match self {
+            Self::Message { entry, .. } | Self::RoomMessage { entry, .. } => Some(entry),
+            Self::Presence { .. } | Self::RoomChanged { .. } => None,
+        }
+    }
+
+    fn mid(&self) -> Option<Mid> {
+        match self {
+            Self::Message { entry, .. } | Self::RoomMessage { entry, .. } => entry.mid,
+            Self::Presence { .. } | Self::RoomChanged { .. } => None,
+        }
+    }
+}
+
+/// The stored form of an entry. If it has a `mid`, that follows the whole event.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Entry")]
+struct StoredEntry {
+    seq: Seq,
+    #[serde(skip)]
+    mid: Option<Mid>,
+    kind: EntryKind,
+    key: MessageKey,
+    sender: AccountId,
+    sender_class: DeviceClass,
+    client_id: Option<i64>,
+    timestamp_ns: i64,
+    audience: Vec<AccountId>,
+    body: Bytes,
 }
 
 /// What is new about a room.
@@ -219,7 +256,10 @@ impl Database {
         at_ns: i64,
         happened: &Happened,
     ) -> Result<Row, StoreError> {
-        let sealed = self.encrypt(place(&[&id]), happened)?;
+        let sealed = match happened.mid() {
+            None => self.encrypt(place(&[&id]), happened)?,
+            mid => self.encrypt(place(&[&id]), &(happened, mid))?,
+        };
         Ok(vec![
             Cell::Number(i64::from(slot.0)),
             Cell::bytes(&id),
@@ -311,7 +351,14 @@ impl Database {
         let at_ns = row.try_get_by_index::<i64>(2).map_err(error)?;
         let sealed = row.try_get_by_index::<Vec<u8>>(3).map_err(error)?;
         // One damaged row must not make the rows around it unreadable.
-        let happened = self.decrypt(place(&[&id]), sealed).ok();
+        let happened = self.open_sealed(place(&[&id]), sealed).ok().and_then(|plain| {
+            let mut fields = Fields(&plain);
+            let mut happened: Happened = fields.required().ok()?;
+            if let Some(entry) = happened.entry_mut() {
+                entry.mid = fields.added().ok()?;
+            }
+            Some(happened)
+        });
         Ok(Event {
             id,
             at_ns,
