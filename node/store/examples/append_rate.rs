@@ -1,12 +1,12 @@
 //! How many messages per second the group commit stores.
 //!
 //! ```text
-//! cargo run --profile local -p tim-store --example append_rate [-- DSN [SECONDS]]
+//! cargo run --profile local -p tim-store --example append_rate [-- DSN [SECONDS [PEERS]]]
 //! ```
 //!
 //! Without a DSN it uses a SQLite file in a temporary directory, with full sync as the nodes do. One home commits
 //! batch after batch, as a node does; payload 64 bytes, every batch over as many conversations as the first column
-//! says.
+//! says. With PEERS, it also writes the events and owed rows for so many other data centres.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,10 +15,12 @@ use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use tim_core::conversation::{ConversationBatch, ConversationOutcome, Operation, Submission};
 use tim_core::id::{
-    AccountId, ContentHash, ConversationId, DatabaseName, DeviceClass, Epoch, MessageKey, Version,
+    AccountId, ContentHash, ConversationId, DataCenterNumber, DatabaseName, DeviceClass, Epoch, MessageKey,
+    Version,
 };
 use tim_core::map::PartitionMap;
 use tim_core::placement;
+use tim_store::replication::Topology;
 use tim_store::{Database, StorageKeys, Store, StoreConfig};
 
 const PAYLOAD_BYTES: usize = 64;
@@ -44,7 +46,11 @@ async fn main() -> Result<()> {
         .next()
         .map_or(Ok(3), |text| text.parse())
         .context("SECONDS")?;
-    let database = open(&dsn).await?;
+    let peers: u8 = arguments
+        .next()
+        .map_or(Ok(0), |text| text.parse())
+        .context("PEERS")?;
+    let database = open(&dsn, peers).await?;
     report(&format!(
         "{database:?}, payload {PAYLOAD_BYTES} bytes, {seconds} s each"
     ));
@@ -56,13 +62,20 @@ async fn main() -> Result<()> {
     Ok(())
 }
 
-async fn open(dsn: &str) -> Result<Database> {
+async fn open(dsn: &str, peers: u8) -> Result<Database> {
     let name = DatabaseName::new("d0")?;
     let config = StoreConfig {
         cluster: "bench".to_owned(),
         keys: StorageKeys::single([7; 32].into())?,
     };
     let store = Store::new(config);
+    if peers > 0 {
+        store.set_topology(Topology {
+            own: DataCenterNumber(u8::MAX),
+            peers: (1..=peers).map(DataCenterNumber).collect(),
+            is_active: true,
+        });
+    }
     store.configure([(name.clone(), dsn)])?;
     let database = store.database(&name)?;
     database.prepare().await?;

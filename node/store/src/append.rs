@@ -4,13 +4,15 @@
 //! are there already, the decision, the writes, the members' cursors. The number of statements depends on neither the
 //! number of conversations nor, but for the size of an INSERT, on the number of messages.
 
+mod events;
 mod load;
 mod write;
 
 use std::collections::BTreeSet;
 
 use tim_core::conversation::{
-    BatchResult, ConversationBatch, ConversationOutcome, Decision, Found, KnownEntry, Operation, decide,
+    BatchResult, ConversationBatch, ConversationOutcome, Decision, FenceRefusal, Found, KnownEntry,
+    Operation, Replication, RoomMember, decide,
 };
 use tim_core::id::{ConversationId, Slot};
 use tim_core::placement;
@@ -20,9 +22,11 @@ use crate::dsn::Engine;
 use crate::error::{Changed, Retry, StoreError};
 use crate::fence::Access;
 use crate::keys::RowKey;
+use crate::replication::Topology;
 use crate::store::Database;
 use crate::transaction::{Backoff, Transaction};
-use load::Loaded;
+use events::Decided;
+use load::{Loaded, Target, at};
 
 /// After so many failures together every conversation gets a transaction of its own, so that one cannot hold up the
 /// others.
@@ -38,7 +42,7 @@ struct Prepared<'a> {
 
 struct PreparedMessage {
     client_key: Option<RowKey>,
-    /// The sealed part of its entry; of a room it is made with the decision.
+    /// The sealed part of its entry; of a room or an event it is made with the decision.
     sealed: Option<Vec<u8>>,
 }
 
@@ -118,7 +122,7 @@ impl Database {
     fn may_be_one_conversation(&self, error: &StoreError, failures: u32) -> bool {
         match error {
             StoreError::Contention { .. } => failures >= FAILURES_TOGETHER && self.engine() != Engine::Sqlite,
-            StoreError::Engine { .. } | StoreError::DamagedRow { .. } => true,
+            StoreError::Engine { .. } | StoreError::DamagedRow { .. } | StoreError::TooLarge { .. } => true,
             _ => false,
         }
     }
@@ -177,6 +181,7 @@ impl Database {
 
     fn prepare_batch<'a>(&self, batch: &'a ConversationBatch) -> Result<Prepared<'a>, StoreError> {
         let conversation = self.keys().conversation(&batch.conversation);
+        let replicates = self.topology().is_some();
         let messages = batch
             .submissions
             .iter()
@@ -192,6 +197,7 @@ impl Database {
                 let sealed = match submission.operation {
                     // Who is told is known only when it is decided.
                     Operation::Room(_) => None,
+                    _ if replicates => None,
                     _ => Some(self.seal_entry(&conversation, submission)?),
                 };
                 Ok(PreparedMessage { client_key, sealed })
@@ -215,58 +221,106 @@ struct Outcomes {
 
 impl Transaction {
     async fn append(&mut self, prepared: &[Prepared<'_>], now_ns: i64) -> Result<Outcomes, StoreError> {
-        let Loaded {
-            admitted,
-            states,
-            known,
-            cursors,
-        } = self.load(prepared).await?;
-        let targets = self.targets_of(prepared, &states).await?;
-        let members = self.members_of(prepared, &states).await?;
+        let topology = self.database.topology();
+        let loaded = self.load(prepared, topology.is_some()).await?;
+        let targets = self.targets_of(prepared, &loaded).await?;
+        let members = self.members_of(prepared, &loaded.states).await?;
         let mut writes = write::Writes::default();
         let mut outcomes = Vec::with_capacity(prepared.len());
         for (place, one) in prepared.iter().enumerate() {
-            if let Err(refusal) = &admitted[place] {
-                outcomes.push(ConversationOutcome::Fenced(refusal.clone()));
-                continue;
-            }
-            let locked = states.get(&place);
-            let state = locked.cloned().unwrap_or_default();
-            let known = known.get(&place).map_or(&[][..], Vec::as_slice);
-            let targets = targets.get(&place).map_or(&[][..], Vec::as_slice);
-            let erasable: Vec<KnownEntry> = targets.iter().map(|target| target.known.clone()).collect();
-            let found = Found {
-                known,
-                targets: &erasable,
-                members: members.get(&place).map_or(&[][..], Vec::as_slice),
-                replication: None,
+            let locked = Locked {
+                loaded: &loaded,
+                place,
+                targets: at(&targets, place),
+                members: at(&members, place),
+                topology: topology.as_deref(),
             };
-            outcomes.push(match decide(&state, found, one.batch, now_ns) {
+            outcomes.push(locked.decide(&self.database, one, now_ns, &mut writes)?);
+        }
+        let changed = !writes.is_empty();
+        self.write_appended(writes).await?;
+        Ok(Outcomes { outcomes, changed })
+    }
+}
+
+/// What was read for one conversation.
+struct Locked<'a> {
+    loaded: &'a Loaded,
+    place: usize,
+    targets: &'a [Target],
+    members: &'a [RoomMember],
+    topology: Option<&'a Topology>,
+}
+
+impl Locked<'_> {
+    fn decide(
+        &self,
+        database: &Database,
+        one: &Prepared<'_>,
+        now_ns: i64,
+        writes: &mut write::Writes,
+    ) -> Result<ConversationOutcome, StoreError> {
+        let (loaded, place) = (self.loaded, self.place);
+        if let Err(refusal) = &loaded.admitted[place] {
+            return Ok(ConversationOutcome::Fenced(refusal.clone()));
+        }
+        let is_replicated = loaded.replicated.contains(&place)
+            || one
+                .batch
+                .submissions
+                .iter()
+                .any(|submission| submission.replicated.is_some());
+        let topology = self
+            .topology
+            .filter(|topology| topology.is_active || is_replicated);
+        if is_replicated && topology.is_none() {
+            // An entry without an event would never reach the other data centres.
+            return Ok(ConversationOutcome::Fenced(FenceRefusal::Closing));
+        }
+        let locked = loaded.states.get(&place);
+        let erasable: Vec<KnownEntry> = self.targets.iter().map(|target| target.known.clone()).collect();
+        let found = Found {
+            known: at(&loaded.known, place),
+            targets: &erasable,
+            members: self.members,
+            replication: topology.map(|topology| Replication {
+                data_center: topology.own,
+                events: at(&loaded.events, place),
+            }),
+        };
+        Ok(
+            match decide(&locked.cloned().unwrap_or_default(), found, one.batch, now_ns) {
                 Decision::Conflict { known } => ConversationOutcome::Conflict { known },
                 Decision::Apply {
                     verdicts,
                     state,
                     members,
+                    events,
                     changed,
                 } => {
                     if changed {
-                        writes.add(&self.database, one, &verdicts, &state, locked)?;
-                        writes.add_members(&self.database, one, &state, &members)?;
-                        writes.erase(one, &verdicts, &state, targets);
-                        writes.announce(&self.database, one, &verdicts, &state)?;
+                        writes.add(database, one, &verdicts, &state, locked)?;
+                        writes.add_members(database, one, &state, &members)?;
+                        writes.erase(one, &verdicts, &state, self.targets);
+                        writes.announce(database, one, &verdicts, &state)?;
                     }
-                    let cursors = cursors.get(&place).cloned().unwrap_or_default();
+                    if let Some(topology) = topology.filter(|_| changed) {
+                        let decided = Decided {
+                            state: &state,
+                            verdicts: &verdicts,
+                            events: &events,
+                            replica_version: loaded.replica_versions.get(&place).copied().unwrap_or(0),
+                        };
+                        writes.replication.add(database, topology, one, &decided)?;
+                    }
                     ConversationOutcome::Done {
                         verdicts,
                         version: state.version,
-                        cursors,
+                        cursors: at(&loaded.cursors, place).to_vec(),
                     }
                 }
-            });
-        }
-        let changed = !writes.is_empty();
-        self.write_appended(writes).await?;
-        Ok(Outcomes { outcomes, changed })
+            },
+        )
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use sea_orm::{DbErr, QueryResult};
-use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq, Slot};
+use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Epoch, Seq, Slot};
 use tim_core::placement;
 
 use crate::admit::Admitted;
@@ -13,6 +13,7 @@ use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::projection::{Projection, Selected};
 use crate::queries::Query;
+use crate::replication::{CursorId, Subject};
 use crate::schema::MEMBER;
 use crate::statement::{Cell, KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
@@ -44,6 +45,24 @@ pub enum Advanced {
     Elsewhere(Seq),
 }
 
+/// The condition under which an existing cursor moves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rule {
+    /// It stands at [`CursorAdvance::from`].
+    Local,
+    /// It is behind [`CursorAdvance::to`], which this data centre has confirmed.
+    Foreign(DataCenterNumber),
+}
+
+impl Rule {
+    fn allows(self, position: Seq, advance: &CursorAdvance) -> bool {
+        match self {
+            Self::Local => position == advance.from,
+            Self::Foreign(_) => position <= advance.to,
+        }
+    }
+}
+
 impl Database {
     /// Moves cursors; one answer each, in order.
     ///
@@ -53,9 +72,17 @@ impl Database {
         &self,
         advances: &[CursorAdvance],
     ) -> Result<Vec<Admitted<Advanced>>, StoreError> {
-        self.transact(Access::Write, &|mut transaction| {
+        self.write_cursors(advances, Rule::Local).await
+    }
+
+    pub(crate) async fn write_cursors(
+        &self,
+        advances: &[CursorAdvance],
+        rule: Rule,
+    ) -> Result<Vec<Admitted<Advanced>>, StoreError> {
+        self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
-                let advanced = transaction.advance_cursors(advances).await?;
+                let advanced = transaction.advance_cursors(advances, rule).await?;
                 Ok((transaction, advanced))
             })
         })
@@ -85,6 +112,7 @@ impl Transaction {
     async fn advance_cursors(
         &mut self,
         advances: &[CursorAdvance],
+        rule: Rule,
     ) -> Result<Vec<Admitted<Advanced>>, StoreError> {
         let rows: Vec<MemberKey> = advances.iter().map(|advance| self.member_key(advance)).collect();
         let uses: Vec<_> = rows
@@ -100,6 +128,7 @@ impl Transaction {
         let held = self.members_held(&rows, &members);
         let mut held = held.map_err(|error| self.database.error(error))?;
         let mut writes: HashMap<MemberKey, Held> = HashMap::with_capacity(rows.len());
+        let mut moved = Vec::new();
         let answers = admitted
             .into_iter()
             .enumerate()
@@ -107,15 +136,16 @@ impl Transaction {
                 admitted?;
                 let (advance, key) = (&advances[place], rows[place]);
                 let version = match held.get(&key) {
-                    Some((position, _)) if *position != advance.from => {
+                    Some((position, _)) if !rule.allows(*position, advance) => {
                         return Ok(Advanced::Elsewhere(*position));
                     }
-                    Some(_) if advance.from == advance.to => return Ok(Advanced::Moved),
+                    Some((position, _)) if *position == advance.to => return Ok(Advanced::Moved),
                     Some((_, version)) => version + 1,
                     None => 1,
                 };
                 held.insert(key, (advance.to, version));
                 writes.insert(key, (advance.to, version));
+                moved.push(advance);
                 Ok(Advanced::Moved)
             })
             .collect();
@@ -133,7 +163,27 @@ impl Transaction {
             })
             .collect();
         self.upsert(&MEMBER, writes).await?;
+        self.owe_cursors(&moved, rule).await?;
         Ok(answers)
+    }
+
+    async fn owe_cursors(&mut self, moved: &[&CursorAdvance], rule: Rule) -> Result<(), StoreError> {
+        if self.database.topology().is_none() {
+            return Ok(());
+        }
+        let subject = |advance: &&CursorAdvance| {
+            Subject::Cursor(CursorId {
+                conversation: advance.conversation,
+                account: advance.account.clone(),
+                class: advance.class,
+            })
+        };
+        let subjects: Vec<Subject> = moved.iter().map(subject).collect();
+        let informed = match rule {
+            Rule::Local => None,
+            Rule::Foreign(from) => Some(from),
+        };
+        self.owe(&subjects, informed).await
     }
 
     fn member_key(&self, advance: &CursorAdvance) -> MemberKey {

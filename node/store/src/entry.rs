@@ -22,7 +22,7 @@ const BESIDE_BODY_BYTES: usize = 1_024;
 /// The largest body of a message that a database takes.
 pub const MAX_BODY_BYTES: usize = MAX_SEALED_BYTES - BESIDE_BODY_BYTES;
 
-/// What of an entry nobody reads without the storage key.
+/// What of an entry nobody reads without the storage key. The `mid` of an event follows it.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Secret<'a> {
     sender: &'a str,
@@ -81,7 +81,11 @@ impl Database {
             audience: entry.audience.iter().map(AccountId::as_str).collect(),
             body: &entry.body,
         };
-        self.encrypt(place(&[conversation, &entry.key.0]), &secret)
+        let keys = [conversation, &entry.key.0];
+        match entry.mid {
+            Some(_) => self.encrypt(place(&keys), &(secret, entry.mid)),
+            None => self.encrypt(place(&keys), &secret),
+        }
     }
 
     /// Reads an entry from the columns of [`read::ENTRY_COLUMNS`]. One from a newer version becomes a placeholder.
@@ -157,14 +161,13 @@ impl Database {
             plain => (plain?, None),
         };
         let system = too_new.is_some().then(AccountId::system);
+        let mut fields = Fields(&plain);
         let mut secret = match &system {
             Some(system) => Secret {
                 sender: system.as_str(),
                 ..Secret::default()
             },
-            None => Fields(&plain)
-                .required()
-                .map_err(|_| self.undecodable(&MESSAGE))?,
+            None => fields.required().map_err(|_| self.undecodable(&MESSAGE))?,
         };
         let kind = EntryKind::from_code(code).filter(|_| too_new.is_none());
         if kind.is_none() {
@@ -182,7 +185,7 @@ impl Database {
             too_new,
             entry: Entry {
                 seq: Seq(read::number(row, column).map_err(error)?),
-                mid: None,
+                mid: fields.added().map_err(|_| self.undecodable(&MESSAGE))?,
                 kind: kind.unwrap_or(EntryKind::Unannounced),
                 key: MessageKey(key),
                 sender: account(secret.sender)?,

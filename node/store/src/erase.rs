@@ -23,16 +23,17 @@ mod room;
 
 use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
-use tim_core::conversation::{ConversationState, Relations, SentMessages};
-use tim_core::id::{AccountId, ConversationId, Epoch};
+use tim_core::conversation::{ConversationState, Relations, Room, SentMessages};
+use tim_core::id::{AccountId, ConversationId, DataCenterNumber, Epoch};
 use tim_core::placement;
 
+use crate::contents::Fields;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::read;
-use crate::schema::{ACCOUNT, ACCOUNT_DELETION, CONVERSATION};
+use crate::schema::{ACCOUNT, ACCOUNT_DELETION, CONVERSATION, REPLICA, REPLICATED};
 use crate::seal::Place;
 use crate::statement::Cell;
 use crate::store::Database;
@@ -62,9 +63,11 @@ pub struct Deletion {
     pub begun_ms: i64,
     /// What becomes of what it has sent.
     pub sent: SentMessages,
+    /// Whether another data centre began it. Only that one sends webhooks.
+    pub foreign: bool,
 }
 
-/// The sealed part of the task.
+/// The sealed part of the task. `foreign` follows it if it is true.
 #[derive(Serialize, Deserialize)]
 struct Task {
     account: AccountId,
@@ -96,7 +99,7 @@ impl Database {
             Box::pin(async move {
                 let id = &wanted.account;
                 transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
-                let begun = transaction.begin_deletion(wanted, unknown_too).await?;
+                let begun = transaction.begin_deletion(wanted, unknown_too, None).await?;
                 Ok((transaction, begun))
             })
         })
@@ -131,13 +134,7 @@ impl Database {
                 transaction
                     .admit_one(&conversation.0, epoch, Access::Write)
                     .await?;
-                let found = transaction.lock_conversation(conversation).await?;
-                if let Some((state, false)) = found
-                    && state.relations != Relations::default()
-                {
-                    let row = transaction.conversation_row(conversation, &state, 0);
-                    transaction.upsert(&CONVERSATION, vec![row]).await?;
-                }
+                transaction.detach_from_chat(conversation).await?;
                 Ok((transaction, ()))
             })
         })
@@ -149,20 +146,26 @@ impl Database {
         let key = read::key(row, column).map_err(error)?;
         let begun_ms = row.try_get_by_index::<i64>(column + 1).map_err(error)?;
         let sealed = row.try_get_by_index::<Vec<u8>>(column + 2).map_err(error)?;
-        let task: Task = self.decrypt(place(&[&key]), sealed)?;
+        let plain = self.open_sealed(place(&[&key]), sealed)?;
+        let mut fields = Fields(&plain);
+        let undecodable = |_| self.undecodable(&ACCOUNT_DELETION);
+        let task: Task = fields.required().map_err(undecodable)?;
         Ok(Deletion {
             account: task.account,
             begun_ms,
             sent: task.sent,
+            foreign: fields.added().map_err(undecodable)?,
         })
     }
 }
 
 impl Transaction {
-    async fn begin_deletion(
+    /// `informed` is a data centre that already has the deletion.
+    pub(crate) async fn begin_deletion(
         &mut self,
         wanted: &Deletion,
         unknown_too: bool,
+        informed: Option<DataCenterNumber>,
     ) -> Result<Option<Deletion>, StoreError> {
         let key = self.database.keys().account(&wanted.account);
         let slot = placement::slot(wanted.account.as_bytes()).0 as i32;
@@ -194,6 +197,10 @@ impl Transaction {
             if wanted.sent > begun.sent {
                 begun.sent = wanted.sent;
                 self.write_deletion(slot, &key, &begun, version + 1).await?;
+                if self.database.account_writer().is_some() {
+                    let version = account.map_or(1, |(version, _)| version + 1);
+                    self.write_tombstone(&begun, version, informed).await?;
+                }
             }
             return Ok(Some(begun));
         }
@@ -203,16 +210,42 @@ impl Transaction {
             None => 1,
             Some((version, _)) => version + 1,
         };
-        let left = vec![
-            Cell::Number(i64::from(slot)),
-            Cell::bytes(&key),
-            Cell::Bytes(Vec::new()),
-            Cell::Bytes(Vec::new()),
-            Cell::Number(version),
-        ];
-        self.upsert(&ACCOUNT, vec![left]).await?;
+        self.write_tombstone(wanted, version, informed).await?;
         self.write_deletion(slot, &key, wanted, 1).await?;
         Ok(Some(wanted.clone()))
+    }
+
+    async fn detach_from_chat(&mut self, conversation: &ConversationId) -> Result<(), StoreError> {
+        let Some((state, false)) = self.lock_conversation(conversation).await? else {
+            return Ok(());
+        };
+        if state.relations != Relations::default() {
+            let row = self.conversation_row(conversation, &state, 0);
+            self.upsert(&CONVERSATION, vec![row]).await?;
+        }
+        // The registers of a direct conversation are reset whichever account is deleted.
+        self.scrub_replica(conversation, &state, &AccountId::system(), None)
+            .await?;
+        Ok(())
+    }
+
+    /// Removes an account from the replica of a locked conversation. Returns whether the room's leaders must be restated.
+    async fn scrub_replica(
+        &mut self,
+        conversation: &ConversationId,
+        state: &ConversationState,
+        account: &AccountId,
+        room: Option<&Room>,
+    ) -> Result<bool, StoreError> {
+        if state.replica.is_none() {
+            return Ok(false);
+        }
+        let (slot, key) = (
+            placement::slot(&conversation.0),
+            self.database.keys().conversation(conversation),
+        );
+        let differs = self.update_replica(slot, &key, |replica| replica.remove_account(account, room));
+        Ok(differs.await?.unwrap_or(false))
     }
 
     async fn write_deletion(
@@ -226,7 +259,10 @@ impl Transaction {
             account: deletion.account.clone(),
             sent: deletion.sent,
         };
-        let sealed = self.database.encrypt(place(&[key]), &task)?;
+        let sealed = match deletion.foreign {
+            true => self.database.encrypt(place(&[key]), &(task, true))?,
+            false => self.database.encrypt(place(&[key]), &task)?,
+        };
         let row = vec![
             Cell::Number(i64::from(slot)),
             Cell::bytes(key),
@@ -265,7 +301,7 @@ impl Transaction {
         length.map_err(|error| self.database.error(error))
     }
 
-    /// Locks the row of a conversation and reads it, without its room; whether it is one.
+    /// Locks the row of a conversation and reads it with its replica, but without its room; whether it is one.
     pub(crate) async fn lock_conversation(
         &self,
         conversation: &ConversationId,
@@ -279,8 +315,22 @@ impl Transaction {
         let rows = self
             .rows(summary("SELECT", CONVERSATION.name), &text, values)
             .await?;
-        let state = rows.first().map(|row| read::conversation_state(row, 0));
-        state.transpose().map_err(|error| self.database.error(error))
+        let Some(row) = rows.first() else {
+            return Ok(None);
+        };
+        let error = |error| self.database.error(error);
+        let (mut state, is_room) = read::conversation_state(row, 0).map_err(error)?;
+        if read::is_replicated(row, 3).map_err(error)? {
+            let key = self.database.keys().conversation(conversation);
+            let stored = self.replica_of(placement::slot(&conversation.0), &key).await?;
+            state.replica = Some(
+                stored
+                    .ok_or_else(|| self.database.damaged(REPLICA.name))?
+                    .replica
+                    .into(),
+            );
+        }
+        Ok(Some((state, is_room)))
     }
 
     /// The parameters of `slot = ? AND conversation = ?`.
@@ -304,7 +354,9 @@ impl Transaction {
             Cell::bytes(&self.database.keys().conversation(conversation)),
             Cell::Number(state.head.0 as i64),
             Cell::Number(state.last_timestamp_ns),
-            Cell::Number(i64::from(relations)),
+            Cell::Number(i64::from(
+                relations | state.replica.as_ref().map_or(0, |_| REPLICATED),
+            )),
             Cell::Number(state.version.next().0 as i64),
         ]
     }

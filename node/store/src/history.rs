@@ -3,11 +3,12 @@
 //! A page costs what it holds, not what lies around it: a moment is found by its place, and what is no message is passed over
 //! where it stands in long runs.
 
+mod events;
 mod search;
 mod walk;
 
 use tim_core::conversation::Entry;
-use tim_core::id::{ConversationId, Epoch, Seq};
+use tim_core::id::{ConversationId, Epoch, Mid, Seq};
 use tim_core::placement;
 
 use crate::admit::BY_CONVERSATION;
@@ -33,8 +34,8 @@ pub struct HistoryQuery {
     pub conversation: ConversationId,
     /// Epoch of its range, as the caller believes.
     pub epoch: Epoch,
-    /// Only up to this place, itself included.
-    pub up_to: Option<Seq>,
+    /// Only up to this `mid`, itself included.
+    pub up_to: Option<Mid>,
     /// Only what was stored at this time or before, in Unix nanoseconds.
     pub not_after_ns: Option<i64>,
     /// Most messages wanted; 500 is the limit.
@@ -43,8 +44,43 @@ pub struct HistoryQuery {
     pub max_bytes: usize,
 }
 
+impl HistoryQuery {
+    /// Returns what may still be read after `entries` with `bytes` in all.
+    fn remaining(&self, entries: &[Entry], bytes: usize) -> Allowance {
+        let count = u32::try_from(entries.len()).unwrap_or(MAX_ENTRIES);
+        Allowance {
+            entries: self.limit.min(MAX_ENTRIES).saturating_sub(count),
+            bytes: self.max_bytes.saturating_sub(bytes),
+            least: LEAST_MESSAGES.saturating_sub(entries.len()),
+        }
+    }
+}
+
 impl Database {
-    /// Messages newest first; notices, revoked messages and those from a newer version are left out.
+    /// Returns the entry that a client's `mid` names, unless a restored data centre has used that `mid` twice.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn entry_by_mid(
+        &self,
+        epoch: Epoch,
+        conversation: &ConversationId,
+        mid: Mid,
+    ) -> Result<Option<Entry>, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_one(&conversation.0, epoch, Access::Read)
+                    .await?;
+                let entry = transaction.entry_by_mid(conversation, mid).await?;
+                Ok((transaction, entry))
+            })
+        })
+        .await
+    }
+
+    /// Messages newest first; notices, revoked messages and those from a newer version are left out. Events come in the order
+    /// of their `mid`s, and are newer than the entries from before replication.
     ///
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database.
@@ -64,8 +100,21 @@ impl Transaction {
         self.admit_one(&query.conversation.0, query.epoch, Access::Read)
             .await?;
         let limit = query.limit.min(MAX_ENTRIES) as usize;
-        let mut walk = Walk::back_from(self.newest_place(&query).await?);
+        let (head, base) = self.head_and_base(&query.conversation).await?;
         let (mut entries, mut bytes) = (Vec::new(), 0);
+        let mut up_to = events::newest_mid(&query);
+        while base.is_some() && up_to >= Mid::FIRST_EVENT && entries.len() < limit {
+            let allowance = query.remaining(&entries, bytes);
+            let page = self.event_page(&query.conversation, up_to, allowance).await?;
+            let last = page.entries.get(allowance.entries as usize - 1);
+            up_to = last.map_or(Mid(0), |last| Mid(last.mid().0 - 1));
+            entries.extend(page.entries.into_iter().filter(|entry| entry.kind.is_message()));
+            bytes += page.bytes;
+            if page.is_full || entries.len() == limit {
+                return Ok(entries);
+            }
+        }
+        let mut walk = Walk::back_from(self.newest_place(&query, base.unwrap_or(head)).await?);
         while entries.len() < limit
             && let Some((after, until)) = walk.next_piece()
         {
@@ -74,11 +123,7 @@ impl Transaction {
                 after,
                 until,
             };
-            let allowance = Allowance {
-                entries: u32::try_from(limit - entries.len()).unwrap_or(MAX_ENTRIES),
-                bytes: query.max_bytes.saturating_sub(bytes),
-                least: LEAST_MESSAGES.saturating_sub(entries.len()),
-            };
+            let allowance = query.remaining(&entries, bytes);
             let page = self.page(&query.conversation, piece, allowance).await?;
             if let Some(last) = page.entries.last()
                 && page.entries.iter().any(|entry| !entry.kind.is_message())
@@ -99,16 +144,32 @@ impl Transaction {
         Ok(entries)
     }
 
-    /// The newest place that is asked for; 0 where there is none.
-    async fn newest_place(&self, query: &HistoryQuery) -> Result<Seq, StoreError> {
-        let text = "SELECT head FROM tim_conversation WHERE slot = ? AND conversation = ?";
-        let values = self.conversation_key(&query.conversation);
+    /// Returns a conversation's newest entry and, if it is replicated, its last entry from before replication.
+    async fn head_and_base(&self, conversation: &ConversationId) -> Result<(Seq, Option<Seq>), StoreError> {
+        let text = "SELECT head, relations FROM tim_conversation WHERE slot = ? AND conversation = ?";
+        let values = self.conversation_key(conversation);
         let rows = self
             .rows(summary("SELECT", CONVERSATION.name), text, values)
             .await?;
-        let head = rows.first().map(|row| read::number(row, 0)).transpose();
-        let head = Seq(head.map_err(|error| self.database.error(error))?.unwrap_or(0));
-        let newest = query.up_to.map_or(head, |up_to| up_to.min(head));
+        let Some(row) = rows.first() else {
+            return Ok((Seq(0), None));
+        };
+        let error = |error| self.database.error(error);
+        let head = Seq(read::number(row, 0).map_err(error)?);
+        if !read::is_replicated(row, 1).map_err(error)? {
+            return Ok((head, None));
+        }
+        let key = self.database.keys().conversation(conversation);
+        let stored = self.replica_of(placement::slot(&conversation.0), &key).await?;
+        Ok((head, stored.map(|stored| stored.replica.base)))
+    }
+
+    /// The newest place up to `head` that is asked for; 0 where there is none.
+    async fn newest_place(&self, query: &HistoryQuery, head: Seq) -> Result<Seq, StoreError> {
+        let newest = query
+            .up_to
+            .and_then(Mid::as_seq)
+            .map_or(head, |up_to| up_to.min(head));
         match query.not_after_ns {
             None => Ok(newest),
             Some(moment_ns) => self.place_at(&query.conversation, newest, moment_ns).await,

@@ -120,6 +120,19 @@ impl StorageKeys {
         self.keyed(b"device class", &[account.as_bytes(), &class.0.to_be_bytes()])
     }
 
+    /// The key of a cursor in `tim_owed`.
+    pub(crate) fn cursor(
+        &self,
+        conversation: &ConversationId,
+        account: &AccountId,
+        class: DeviceClass,
+    ) -> RowKey {
+        self.keyed(
+            b"cursor",
+            &[&conversation.0, account.as_bytes(), &class.0.to_be_bytes()],
+        )
+    }
+
     /// The key of a login token.
     pub(crate) fn token(&self, token: &[u8]) -> RowKey {
         self.keyed(b"token", &[token])

@@ -40,6 +40,7 @@ mod projection;
 mod queries;
 mod read;
 pub mod repartition;
+pub mod replication;
 pub mod retention;
 pub mod room;
 pub mod roster;
@@ -50,7 +51,7 @@ pub mod store;
 pub mod token;
 mod transaction;
 
-pub use account::{Account, AccountRow, Created, SecurityStamp};
+pub use account::{Account, AccountDigest, AccountRow, Created, Merged, SecurityStamp};
 pub use admit::Admitted;
 pub use append::batch_result;
 pub use block::{Block, BlockCursor, BlockQuery};

@@ -16,7 +16,7 @@ use crate::transaction::{Transaction, summary};
 pub(crate) const MAX_ENTRIES: u32 = 500;
 
 /// Sealed entries up to this length come with the first query: a page of [`MAX_ENTRIES`] of them takes 4 MiB.
-const SMALL_BYTES: usize = 8 << 10;
+pub(crate) const SMALL_BYTES: usize = 8 << 10;
 
 /// What entries are read for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +59,7 @@ pub(crate) struct Page {
 
 impl Allowance {
     /// How many of the entries with these lengths fit, and their bytes.
-    fn take(&self, lengths: impl IntoIterator<Item = usize>) -> (usize, usize) {
+    pub(crate) fn take(&self, lengths: impl IntoIterator<Item = usize>) -> (usize, usize) {
         let (mut count, mut bytes) = (0, 0);
         for length in lengths {
             let fits = bytes + length <= self.bytes || count < self.least;

@@ -5,7 +5,7 @@ use tim_core::conversation::{ConversationState, Relations};
 use tim_core::id::{Seq, Version};
 
 use crate::keys::RowKey;
-use crate::schema::ROOM_RELATIONS;
+use crate::schema::{REPLICATED, ROOM_RELATIONS};
 
 /// The columns of an entry, in the order that [`crate::entry`] reads.
 pub(crate) const ENTRY_COLUMNS: &str = "m.seq, m.message, m.kind, m.timestamp_ns, m.sealed";
@@ -61,8 +61,14 @@ pub(crate) fn relations(row: &QueryResult, column: usize) -> Result<Option<Relat
     decode_relations(row.try_get_by_index(column)?)
 }
 
+/// Returns whether the `relations` column marks the conversation as replicated.
+pub(crate) fn is_replicated(row: &QueryResult, column: usize) -> Result<bool, DbErr> {
+    Ok(row.try_get_by_index::<i16>(column)? & REPLICATED != 0)
+}
+
 /// [`relations`] of a stored value.
 pub(crate) fn decode_relations(stored: i16) -> Result<Option<Relations>, DbErr> {
+    let stored = stored & !REPLICATED;
     if stored == ROOM_RELATIONS {
         return Ok(None);
     }

@@ -4,11 +4,13 @@
 //! the beginning of a conversation, up to a place that is kept in `tim_trimmed`: a device that has not come so far is told
 //! that there is nothing up to there, so that a gap still means loss and nothing else.
 //!
+//! An entry stays while it is owed to another data centre. Its event is deleted with it and raises the replica's floor.
+//!
 //! Rows stay where a repartition copies their range, as its other side would keep them: the next walk takes them.
 
 use sea_orm::QueryResult;
 use tim_core::conversation::EntryKind;
-use tim_core::id::{ConversationId, Epoch, Seq, Slot};
+use tim_core::id::{ConversationId, Epoch, Mid, Seq, Slot};
 use tim_core::placement::SLOT_COUNT;
 
 use crate::error::StoreError;
@@ -16,7 +18,7 @@ use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::read;
 use crate::repartition::rows::{Behind, SlotRange, condition};
-use crate::schema::{CONVERSATION, LANE, MEMBER, MESSAGE, ROOM_RELATIONS, TRIMMED};
+use crate::schema::{CONVERSATION, EVENT, LANE, MEMBER, MESSAGE, REPLICATED, ROOM_RELATIONS, TRIMMED};
 use crate::statement::Cell;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -83,6 +85,7 @@ struct Candidate {
     head: u64,
     keep: Keep,
     is_direct: bool,
+    is_replicated: bool,
 }
 
 impl Database {
@@ -228,6 +231,7 @@ impl Transaction {
         if !self.is_quiet(slot) {
             return Ok(0);
         }
+        let last = self.last_removable(slot, candidate).await?;
         let key = || vec![candidate.slot.into(), candidate.conversation.to_vec().into()];
         let text = format!(
             "SELECT seq, timestamp_ns FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} \
@@ -243,7 +247,7 @@ impl Transaction {
             let error = |error| self.database.error(error);
             let seq = read::number(row, 0).map_err(error)?;
             let timestamp_ns = row.try_get_by_index::<i64>(1).map_err(error)?;
-            if !candidate.goes(seq, timestamp_ns, confirmed, now_ns) {
+            if seq > last || !candidate.goes(seq, timestamp_ns, confirmed, now_ns) {
                 break;
             }
             up_to = Some(seq as i64);
@@ -265,7 +269,41 @@ impl Transaction {
             Cell::Number(up_to),
         ];
         self.upsert(&TRIMMED, vec![trimmed]).await?;
+        if candidate.is_replicated {
+            self.trim_events(slot, &candidate.conversation, up_to).await?;
+        }
         Ok(removed)
+    }
+
+    /// Returns the last entry that is not owed to a peer, and locks the conversation if it is replicated.
+    async fn last_removable(&self, slot: Slot, candidate: &Candidate) -> Result<u64, StoreError> {
+        // Entries that were appended since the scan may be the conversation's first events.
+        if !candidate.is_replicated {
+            return Ok(candidate.head);
+        }
+        let text = format!(
+            "SELECT head FROM tim_conversation WHERE slot = ? AND conversation = ?{}",
+            self.row_lock()
+        );
+        let values = vec![candidate.slot.into(), candidate.conversation.to_vec().into()];
+        self.rows(summary("SELECT", CONVERSATION.name), &text, values)
+            .await?;
+        let first = self.first_owed(slot, &candidate.conversation).await?;
+        Ok(first.map_or(u64::MAX, |first| first.unsigned_abs().saturating_sub(1)))
+    }
+
+    async fn trim_events(&mut self, slot: Slot, conversation: &RowKey, up_to: i64) -> Result<(), StoreError> {
+        let text = "SELECT mid FROM tim_event WHERE slot = ? AND conversation = ? AND seq <= ?";
+        let values = vec![(slot.0 as i32).into(), conversation.to_vec().into(), up_to.into()];
+        let rows = self.rows(summary("SELECT", EVENT.name), text, values).await?;
+        let mids: Result<Vec<Mid>, _> = rows.iter().map(|row| read::number(row, 0).map(Mid)).collect();
+        let mids = mids.map_err(|error| self.database.error(error))?;
+        self.delete_events(slot, conversation, up_to).await?;
+        self.update_replica(slot, conversation, |replica| {
+            mids.into_iter().for_each(|mid| replica.floor.raise(mid))
+        })
+        .await?;
+        Ok(())
     }
 
     /// The place that every device has confirmed; an account that has confirmed nothing yet has no row.
@@ -298,7 +336,7 @@ fn candidate(
     let Some(oldest) = row.try_get_by_index::<Option<i64>>(4)? else {
         return Ok((cursor, None));
     };
-    let is_room = row.try_get_by_index::<i16>(3)? == ROOM_RELATIONS;
+    let is_room = row.try_get_by_index::<i16>(3)? & !REPLICATED == ROOM_RELATIONS;
     // Only the system writes to its conversations.
     let is_system = row.try_get_by_index::<i16>(6)? == EntryKind::System.to_code();
     let keep = match (is_room, is_system) {
@@ -315,6 +353,7 @@ fn candidate(
         head: read::number(row, 2)?,
         keep,
         is_direct: !is_room && !is_system,
+        is_replicated: read::is_replicated(row, 3)?,
     };
     let goes = candidate.goes(oldest.max(0) as u64, row.try_get_by_index(5)?, None, now_ns);
     Ok((cursor, goes.then_some(candidate)))
@@ -332,6 +371,7 @@ mod tests {
             head: 10,
             keep,
             is_direct: true,
+            is_replicated: false,
         };
         let old = with(Keep {
             age_ns: Some(100),

@@ -19,7 +19,7 @@ use crate::statement::{Cell, Row};
 use crate::store::Database;
 
 /// What of a member's row nobody reads without the storage key. What follows it came later, and may be missing: the application
-/// that waits for its answer.
+/// that waits for its answer, and the registers.
 #[derive(Debug, Serialize, Deserialize)]
 struct Secret<'a> {
     account: &'a str,
@@ -62,7 +62,11 @@ impl Database {
             account: member.account.as_str(),
             windows: member.windows.as_slice().to_vec(),
         };
-        let sealed = self.encrypt(member_place(&[conversation, &account]), &(secret, member.applied))?;
+        let keys = [conversation, &account];
+        let sealed = match member.registers {
+            Some(_) => self.encrypt(member_place(&keys), &(secret, member.applied, member.registers))?,
+            None => self.encrypt(member_place(&keys), &(secret, member.applied))?,
+        };
         Ok(vec![
             Cell::Number(i64::from(slot.0)),
             Cell::bytes(conversation),
@@ -89,12 +93,20 @@ impl Database {
         let plain = self.open_sealed(member_place(&[conversation, account]), sealed)?;
         let mut fields = Fields(&plain);
         let secret: Secret<'_> = fields.required().map_err(|_| self.undecodable(&ROOM_MEMBER))?;
+        // An application in the oldest format does not decode, and nothing follows it.
+        let (applied, registers) = match fields.added() {
+            Ok(applied) => (
+                applied,
+                fields.added().map_err(|_| self.undecodable(&ROOM_MEMBER))?,
+            ),
+            Err(_) => (None, None),
+        };
         Ok(RoomMember {
             account: AccountId::new(secret.account).map_err(|_| damaged("invalid account ID"))?,
             standing: standing.ok_or_else(|| damaged("unknown membership status"))?,
             windows: Windows::from_stored(secret.windows),
-            applied: fields.added().unwrap_or_default(),
-            registers: None,
+            applied,
+            registers,
         })
     }
 

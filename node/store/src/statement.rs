@@ -180,7 +180,9 @@ pub(crate) fn placeholders(engine: Engine, text: &str) -> String {
 }
 
 /// One column's value, whatever the engine. Cells of one column are ordered as every engine orders them.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+///
+/// A join sends cells with postcard, so variants are only added at the end.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Cell {
     /// A number.
     Number(i64),
@@ -274,6 +276,8 @@ pub(crate) enum Manner {
     Absent,
     /// None is: the statement fails.
     New,
+    /// They are updated by this conflict clause.
+    Merge(&'static str),
 }
 
 impl Manner {
@@ -302,6 +306,7 @@ impl Table {
                 )
             }
             Manner::New => self.insert(&sources),
+            Manner::Merge(clause) => format!("{} {clause}", self.insert(&sources)),
         };
         (text, self.values(rows.into_iter()))
     }
@@ -327,6 +332,7 @@ impl Table {
             Manner::Upsert => self.upsert(Engine::Sqlite, &sources),
             Manner::Absent => self.insert_absent(Engine::Sqlite, &sources),
             Manner::New => self.insert(&sources),
+            Manner::Merge(clause) => format!("{} {clause}", self.insert(&sources)),
         };
         (text, vec![keys.finish()])
     }

@@ -10,6 +10,7 @@ use tim_core::feature::FeatureGate;
 use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::map::HomePlacement;
+use tokio::sync::watch;
 use tracing::Span;
 
 use crate::connection::{Connections, Limits};
@@ -17,6 +18,7 @@ use crate::dsn::{Dsn, Engine};
 use crate::error::{DriverError, Fault, StoreError};
 use crate::keys::{RowKey, StorageKeys};
 use crate::outbox::Announce;
+use crate::replication::Topology;
 use crate::seal::{MAX_SEALED_BYTES, Place, Unsealable};
 use crate::statement::placeholders;
 use crate::transaction::{Summary, count};
@@ -36,7 +38,7 @@ pub struct StoreConfig {
 /// All databases of the cluster. Cloning is cheap.
 #[derive(Clone)]
 pub struct Store {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     databases: Arc<RwLock<BTreeMap<DatabaseName, Database>>>,
 }
 
@@ -48,6 +50,9 @@ pub(crate) struct Shared {
     pub(crate) account_rule: Option<RowKey>,
     features: FeatureGate,
     pub(crate) skipped_entries: AtomicU64,
+    pub(crate) topology: RwLock<Option<Arc<Topology>>>,
+    /// Signalled after a commit that made a conversation or an account owed.
+    pub(crate) owed: watch::Sender<()>,
 }
 
 /// One database. Cloning is cheap.
@@ -117,6 +122,8 @@ impl Store {
             account_rule,
             features: FeatureGate::default(),
             skipped_entries: AtomicU64::default(),
+            topology: RwLock::default(),
+            owed: watch::Sender::new(()),
         };
         Self {
             shared: Arc::new(shared),

@@ -50,6 +50,8 @@ pub(crate) struct Transaction {
     /// The fences taken so far.
     pub(crate) fences: Vec<Fence>,
     changes: Vec<Row>,
+    /// Whether the commit signals [`crate::Store::owed_changes`].
+    pub(crate) signals_owed: bool,
 }
 
 impl Transaction {
@@ -217,7 +219,7 @@ impl Transaction {
     }
 
     /// Writes rows; how many were touched, of those whose number counts.
-    async fn write(
+    pub(crate) async fn write(
         &self,
         table: &'static Table,
         mut rows: Vec<Row>,
@@ -248,7 +250,7 @@ impl Transaction {
         self.note_changes(table, &[noted]);
     }
 
-    fn note_changes(&mut self, table: &'static Table, rows: &[Row]) {
+    pub(crate) fn note_changes(&mut self, table: &'static Table, rows: &[Row]) {
         if !self.fences.iter().any(|fence| fence.copying) {
             return;
         }
@@ -293,13 +295,21 @@ impl Transaction {
             changes.dedup_by(|later, first| later[..3] == first[..3]);
             self.upsert_quietly(&CHANGE, changes).await?;
         }
-        let Self { inner, database, .. } = self;
+        let Self {
+            inner,
+            database,
+            signals_owed,
+            ..
+        } = self;
         let span = database.statement_span(summary("COMMIT", ""));
         database.count_statement();
         let committed = match inner {
             Inner::Server(lease) => lease.into_inner().commit().instrument(span).await,
             Inner::Sqlite(inner) => database.limited(inner.commit()).instrument(span).await,
         };
+        if signals_owed {
+            database.inner.shared.owed.send_replace(());
+        }
         committed.map_err(|error| database.commit_error(error))
     }
 
@@ -364,6 +374,7 @@ impl Database {
             database: self.clone(),
             fences: Vec::new(),
             changes: Vec::new(),
+            signals_owed: false,
         }
     }
 

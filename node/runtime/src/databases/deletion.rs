@@ -34,12 +34,19 @@ impl Databases {
         .await
     }
 
-    /// Takes an account out of a room.
-    pub async fn detach_from_room(&self, room: &RoomId, account: &AccountId) -> Result<Detached, Report> {
+    /// Takes an account out of a room; with `announce`, webhooks report it.
+    pub async fn detach_from_room(
+        &self,
+        room: &RoomId,
+        account: &AccountId,
+        announce: bool,
+    ) -> Result<Detached, Report> {
         let conversation = placement::room_conversation(room);
         self.at(&conversation.0, true, |database, epoch| async move {
             let now_ns = crate::clock::wall_ns();
-            database.detach_from_room(epoch, room, account, now_ns).await
+            database
+                .detach_from_room(epoch, room, account, now_ns, announce)
+                .await
         })
         .await
     }

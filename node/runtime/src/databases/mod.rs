@@ -20,6 +20,8 @@ mod many;
 mod map;
 mod newcomers;
 mod reads;
+mod replication;
+mod repair;
 mod rooms;
 mod roster;
 mod shown;
@@ -149,6 +151,11 @@ impl Databases {
         }
         let (database, _) = self.place(&conversation.0);
         self.troubles.refuses_writes(&database, crate::clock::now())
+    }
+
+    /// Returns whether the database that holds `id` is known to be down.
+    pub fn is_down(&self, id: &[u8]) -> bool {
+        !self.troubles.is_quiet() && self.troubles.refuses_reads(&self.place(id).0, crate::clock::now())
     }
 
     /// Whether a database answers, and what is wrong with it.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::conversation::Entry;
-use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq};
+use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Mid, Seq};
 use tim_core::session::{self, Event};
 use tim_store::{HistoryQuery, PositionQuery};
 
@@ -130,11 +130,23 @@ impl Databases {
         })
     }
 
+    /// Returns the entry that a client's `mid` names.
+    pub async fn entry_by_mid(
+        &self,
+        conversation: &ConversationId,
+        mid: Mid,
+    ) -> Result<Option<Entry>, Report> {
+        self.at(&conversation.0, false, |database, epoch| async move {
+            database.entry_by_mid(epoch, conversation, mid).await
+        })
+        .await
+    }
+
     /// A page of history, newest first.
     pub async fn history(
         &self,
         conversation: &ConversationId,
-        up_to: Option<Seq>,
+        up_to: Option<Mid>,
         not_after_ns: Option<i64>,
         limit: u32,
     ) -> Result<Vec<Entry>, Report> {

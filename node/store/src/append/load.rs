@@ -1,10 +1,12 @@
 //! What a group commit reads, under the locks it takes.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use sea_orm::{DbErr, QueryResult};
-use tim_core::conversation::{ConversationState, KnownEntry, MemberCursor, Operation, RoomMember, concerned};
-use tim_core::id::{AccountId, DeviceClass, Seq, Version};
+use tim_core::conversation::{
+    ConversationState, KnownEntry, KnownEvent, MemberCursor, Operation, RoomMember, concerned,
+};
+use tim_core::id::{AccountId, DeviceClass, Mid, Seq, Version};
 
 use super::Prepared;
 use crate::admit::{Admitted, BY_CONVERSATION};
@@ -15,7 +17,7 @@ use crate::keys::RowKey;
 use crate::projection::{Projection, Selected};
 use crate::queries::Query;
 use crate::read;
-use crate::schema::LANE;
+use crate::schema::{LANE, REPLICA, REPLICATED};
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::transaction::{Transaction, summary};
 
@@ -37,6 +39,11 @@ const CURSOR_COLUMNS: Projection<4> = Projection([
 /// Values of conversations by their place in the call.
 type ByPlace<T> = HashMap<usize, T>;
 
+/// Returns the values of one conversation.
+pub(super) fn at<T>(values: &ByPlace<Vec<T>>, place: usize) -> &[T] {
+    values.get(&place).map_or(&[], Vec::as_slice)
+}
+
 /// A message that may be erased, and the row it would become.
 pub(super) struct Target {
     pub(super) known: KnownEntry,
@@ -46,6 +53,7 @@ pub(super) struct Target {
 }
 
 /// What every group commit reads.
+#[derive(Default)]
 pub(super) struct Loaded {
     /// By place, the fence's answer.
     pub(super) admitted: Vec<Admitted<()>>,
@@ -55,29 +63,84 @@ pub(super) struct Loaded {
     pub(super) known: ByPlace<Vec<KnownEntry>>,
     /// The cursors of the accounts that submissions name.
     pub(super) cursors: ByPlace<Vec<MemberCursor>>,
+    /// The conversations whose row says that they are replicated.
+    pub(super) replicated: HashSet<usize>,
+    /// The versions of their replicas.
+    pub(super) replica_versions: ByPlace<i64>,
+    /// The stored events that submissions look up.
+    pub(super) events: ByPlace<Vec<KnownEvent>>,
+}
+
+impl Loaded {
+    /// Returns the entries that a conversation's submissions may erase.
+    fn erasure_targets(&self, one: &Prepared<'_>, place: usize) -> BTreeSet<Seq> {
+        let submissions = &one.batch.submissions;
+        let mids: BTreeSet<Mid> = submissions
+            .iter()
+            .filter_map(|one| one.operation.target())
+            .collect();
+        let events = at(&self.events, place)
+            .iter()
+            .filter(|known| mids.contains(&known.event.mid));
+        let mut targets: BTreeSet<Seq> = events.map(|known| known.content).collect();
+        targets.extend(mids.iter().filter_map(|mid| mid.as_seq()));
+        // An event of this batch can turn out to be the twin of a stored message.
+        let mut arriving = submissions.iter().filter_map(|submission| submission.event());
+        if arriving.any(|(event, _)| mids.contains(&event.mid)) {
+            targets.extend(at(&self.known, place).iter().map(|known| known.seq));
+        }
+        targets
+    }
 }
 
 impl Transaction {
     /// Takes the fences, locks the rows of conversations in key order, and reads what nearly every decision needs.
-    pub(super) async fn load(&mut self, prepared: &[Prepared<'_>]) -> Result<Loaded, StoreError> {
+    pub(super) async fn load(
+        &mut self,
+        prepared: &[Prepared<'_>],
+        replicates: bool,
+    ) -> Result<Loaded, StoreError> {
         let uses: Vec<_> = prepared.iter().map(|one| (one.slot, one.batch.epoch)).collect();
-        let (admitted, [conversations, by_message, by_client, cursors]) = self
+        let (admitted, [conversations, by_message, by_client, cursors, replicas, events]) = self
             .admit_and_read(&uses, Access::Write, |transaction, is_read| {
                 let (by_message, by_client) = transaction.known_queries(prepared, is_read);
                 let conversations = transaction.conversation_query(prepared, is_read);
                 let cursors = transaction.cursor_query(prepared, is_read);
-                [conversations, by_message, by_client, cursors]
+                let may_have_events = |place: usize| replicates && is_read(place);
+                let places = (0..prepared.len()).filter(|place| may_have_events(*place));
+                let replicas = transaction.replica_query(conversation_keys(prepared, places));
+                let events = transaction.event_query(prepared, &may_have_events);
+                [conversations, by_message, by_client, cursors, replicas, events]
             })
             .await?;
         let known: Vec<QueryResult> = by_message.into_iter().chain(by_client).collect();
-        Ok(Loaded {
+        let mut loaded = Loaded {
             admitted,
-            states: self.states_of(prepared, &conversations).await?,
             known: self.known_entries(prepared, &known)?,
             cursors: self
                 .cursors(prepared, &cursors)
                 .map_err(|error| self.database.error(error))?,
-        })
+            events: self.known_events(&events)?,
+            ..Loaded::default()
+        };
+        self.load_states(prepared, &conversations, &mut loaded).await?;
+        for row in &replicas {
+            let place = self.database.index_of(row)?;
+            if let Some(state) = loaded.states.get_mut(&place) {
+                let stored = self.database.replica_at(&prepared[place].conversation, row, 1)?;
+                state.replica = Some(stored.replica.into());
+                loaded.replica_versions.insert(place, stored.version);
+            }
+        }
+        if replicates
+            && !loaded
+                .replicated
+                .iter()
+                .all(|place| loaded.replica_versions.contains_key(place))
+        {
+            return Err(self.database.damaged(REPLICA.name));
+        }
+        Ok(loaded)
     }
 
     fn conversation_query(
@@ -107,32 +170,37 @@ impl Transaction {
     }
 
     /// Conversations without a row are left out.
-    async fn states_of(
+    async fn load_states(
         &self,
         prepared: &[Prepared<'_>],
         rows: &[QueryResult],
-    ) -> Result<ByPlace<ConversationState>, StoreError> {
-        let (mut states, rooms) = self
-            .read_states(rows)
+        loaded: &mut Loaded,
+    ) -> Result<(), StoreError> {
+        let rooms = self
+            .read_states(rows, loaded)
             .map_err(|error| self.database.error(error))?;
         let keys = conversation_keys(prepared, rooms);
         let found = self.rooms_by(keys, |place| prepared[place].conversation).await?;
         for (place, room) in found {
-            if let Some(state) = states.get_mut(&place) {
+            if let Some(state) = loaded.states.get_mut(&place) {
                 state.room = Some(room.into());
             }
         }
-        Ok(states)
+        Ok(())
     }
 
-    /// Decodes conversation rows. Also returns the places of the rooms among them.
-    fn read_states(&self, rows: &[QueryResult]) -> Result<(ByPlace<ConversationState>, Vec<usize>), DbErr> {
+    /// Decodes conversation rows. Returns the places of the rooms among them.
+    fn read_states(&self, rows: &[QueryResult], loaded: &mut Loaded) -> Result<Vec<usize>, DbErr> {
         let rows = STATE_COLUMNS.read(self.engine(), rows)?;
-        let mut states = HashMap::with_capacity(rows.len());
+        loaded.states.reserve(rows.len());
         let mut rooms = Vec::new();
         for [place, head, version, last_timestamp_ns, relations] in rows {
             let place = place.number()?;
-            let relations = read::decode_relations(relations.number()?)?;
+            let relations: i16 = relations.number()?;
+            if relations & REPLICATED != 0 {
+                loaded.replicated.insert(place);
+            }
+            let relations = read::decode_relations(relations)?;
             if relations.is_none() {
                 rooms.push(place);
             }
@@ -144,9 +212,9 @@ impl Transaction {
                 room: None,
                 replica: None,
             };
-            states.insert(place, state);
+            loaded.states.insert(place, state);
         }
-        Ok((states, rooms))
+        Ok(rooms)
     }
 
     /// The rows of the accounts that what is asked of rooms concerns: not of everybody in them.
@@ -254,20 +322,15 @@ impl Transaction {
     pub(super) async fn targets_of(
         &self,
         prepared: &[Prepared<'_>],
-        states: &ByPlace<ConversationState>,
+        loaded: &Loaded,
     ) -> Result<ByPlace<Vec<Target>>, StoreError> {
         let mut keys = KeyRows::new();
         for (place, one) in prepared
             .iter()
             .enumerate()
-            .filter(|(place, _)| states.contains_key(place))
+            .filter(|(place, _)| loaded.states.contains_key(place))
         {
-            let targets = one
-                .batch
-                .submissions
-                .iter()
-                .map(|submission| submission.operation.target());
-            for seq in targets.flatten() {
+            for seq in loaded.erasure_targets(one, place) {
                 keys.row()
                     .number(place as i64)
                     .number(i64::from(one.slot.0))

@@ -1,14 +1,15 @@
 //! What a group commit writes.
 
 use tim_core::conversation::{ConversationState, EntryKind, RoomMember, Verdict};
-use tim_core::id::{MessageKey, Seq};
+use tim_core::id::{AccountId, ContentHash, MessageKey, Seq};
 
 use super::Prepared;
+use super::events::EventWrites;
 use super::load::Target;
 use crate::error::StoreError;
 use crate::keys::RowKey;
 use crate::outbox::Stored;
-use crate::schema::{CONVERSATION, LANE, MESSAGE, OUTBOX, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
+use crate::schema::{CONVERSATION, LANE, MESSAGE, OUTBOX, REPLICATED, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
 use crate::statement::{Cell, Row};
 use crate::store::Database;
 use crate::transaction::Transaction;
@@ -23,6 +24,7 @@ pub(super) struct Writes {
     rooms: Vec<Row>,
     members: Vec<Row>,
     events: Vec<Row>,
+    pub(super) replication: EventWrites,
 }
 
 impl Writes {
@@ -45,6 +47,7 @@ impl Writes {
             Some(_) => ROOM_RELATIONS,
             None => i16::from(state.relations.to_byte()),
         };
+        let relations = relations | state.replica.as_ref().map_or(0, |_| REPLICATED);
         let rows = match before {
             None => &mut self.first,
             Some(_) => &mut self.again,
@@ -68,8 +71,12 @@ impl Writes {
                 continue;
             };
             let sealed = match &message.sealed {
-                Some(sealed) => sealed.clone(),
-                None => {
+                Some(sealed) if state.replica.is_none() => sealed.clone(),
+                // The hash would identify what a deleted account has sent.
+                _ if entry.kind == EntryKind::Tombstone && entry.sender == AccountId::system() => {
+                    database.seal_decided(&one.conversation, entry, ContentHash::default())?
+                }
+                _ => {
                     let hash = one.batch.submissions[place].content_hash;
                     database.seal_decided(&one.conversation, entry, hash)?
                 }
@@ -79,7 +86,7 @@ impl Writes {
                 Columns {
                     seq: entry.seq,
                     key: entry.key,
-                    client_key: message.client_key,
+                    client_key: entry.client_id.and(message.client_key),
                     kind: entry.kind,
                     timestamp_ns: entry.timestamp_ns,
                     sealed,
@@ -115,7 +122,8 @@ impl Writes {
         state: &ConversationState,
     ) -> Result<(), StoreError> {
         for (verdict, submission) in verdicts.iter().zip(&one.batch.submissions) {
-            if let Verdict::Store { entry, moves, .. } = verdict {
+            // The origin of a replicated submission has sent its webhook.
+            if let (Verdict::Store { entry, moves, .. }, None) = (verdict, &submission.replicated) {
                 let stored = Stored {
                     submission,
                     entry,
@@ -213,6 +221,6 @@ impl Transaction {
         if !writes.tombstones.is_empty() {
             self.upsert(&MESSAGE, writes.tombstones).await?;
         }
-        Ok(())
+        self.write_events(writes.replication).await
     }
 }

@@ -1,14 +1,14 @@
 //! Erasing what a deleted account has sent, a bounded piece of a conversation at a time.
 
 use sea_orm::QueryResult;
-use tim_core::id::{ConversationId, Epoch, Seq};
+use tim_core::id::{AccountId, ConversationId, Epoch, Seq};
 use tim_core::placement;
 
 use super::Deletion;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::read::{ENTRY_COLUMN_COUNT, ENTRY_COLUMNS};
-use crate::schema::{LANE, MESSAGE};
+use crate::schema::{EVENT, LANE, MESSAGE};
 use crate::statement::{Cell, Row};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -78,7 +78,41 @@ impl Transaction {
         if !changed.is_empty() {
             self.upsert(&MESSAGE, changed).await?;
         }
+        if state.replica.is_some() {
+            self.scrub_events(conversation, &deletion.account, (behind, until))
+                .await?;
+        }
         Ok(Some(until))
+    }
+
+    async fn scrub_events(
+        &mut self,
+        conversation: &ConversationId,
+        account: &AccountId,
+        (behind, until): (Seq, Seq),
+    ) -> Result<(), StoreError> {
+        let text = format!(
+            "SELECT {} FROM tim_event WHERE slot = ? AND conversation = ? AND seq > ? AND seq <= ?",
+            EVENT.column_list()
+        );
+        let mut values = self.conversation_key(conversation);
+        values.extend([behind.0 as i64, until.0 as i64].map(sea_orm::Value::from));
+        let rows = self.rows(summary("SELECT", EVENT.name), &text, values).await?;
+        let (slot, key) = (
+            placement::slot(&conversation.0),
+            self.database.keys().conversation(conversation),
+        );
+        let mut changed = Vec::new();
+        for row in &rows {
+            let (record, is_listed, version) = self.database.stored_event(&key, row)?;
+            if let Some(left) = record.without_account(account) {
+                changed.push(
+                    self.database
+                        .record_row((slot, &key), &left, is_listed, version + 1)?,
+                );
+            }
+        }
+        self.upsert(&EVENT, changed).await
     }
 
     /// The parameters of "of the conversation and behind the place".

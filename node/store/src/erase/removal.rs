@@ -8,7 +8,7 @@ use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
 use crate::schema::{
     ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, CONVERSATION, LANE, MEMBER, MESSAGE,
-    ROOM_MEMBER, TRIMMED,
+    OWED, REPLICA, ROOM_MEMBER, TRIMMED,
 };
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -172,9 +172,9 @@ impl Transaction {
 
     async fn remove_conversation(&self, conversation: &ConversationId) -> Result<Removal, StoreError> {
         // Whoever would write to it waits, and finds it gone.
-        if self.lock_conversation(conversation).await?.is_none() {
+        let Some((state, _)) = self.lock_conversation(conversation).await? else {
             return Ok(Removal::Done);
-        }
+        };
         let key = || self.conversation_key(conversation);
         let text = format!(
             "SELECT MAX(seq) FROM (SELECT seq FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} \
@@ -185,7 +185,18 @@ impl Transaction {
         let last = last.transpose().map_err(|error| self.database.error(error))?;
         if let Some(last) = last.flatten() {
             self.delete_entries(conversation, last).await?;
+            if state.replica.is_some() {
+                let key = self.database.keys().conversation(conversation);
+                self.delete_events(placement::slot(&conversation.0), &key, last)
+                    .await?;
+            }
             return Ok(Removal::Some);
+        }
+        if state.replica.is_some() {
+            for (table, column) in [(&REPLICA, "conversation"), (&OWED, "subject")] {
+                let text = format!("DELETE FROM {} WHERE slot = ? AND {column} = ?", table.name);
+                self.run(summary("DELETE", table.name), &text, key()).await?;
+            }
         }
         for table in [&MEMBER, &TRIMMED, &CONVERSATION] {
             let text = format!("DELETE FROM {} WHERE slot = ? AND conversation = ?", table.name);

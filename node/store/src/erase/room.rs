@@ -22,13 +22,16 @@ const PAGE_ROWS: usize = 1_000;
 pub enum Detached {
     /// It has none any more.
     Done,
+    /// It has none any more, and the replicated room has another founder or has ended. The caller submits
+    /// [`tim_core::conversation::RoomOperation::Restate`]; until then a repeated call returns this again.
+    Restate,
     /// Who was to have the room instead has just left it: look again.
     Again,
 }
 
 impl Database {
     /// Takes an account out of a room, whatever it was to it. A room that it founded goes to the manager, or else the
-    /// member, who has been in it for longest, and ends where nobody is left. The events of it are stored with it; `now_ns` is the
+    /// member, who has been in it for longest, and ends where nobody is left. With `announce`, its webhook events are stored with it; `now_ns` is the
     /// wall clock in Unix nanoseconds.
     ///
     /// # Errors
@@ -39,6 +42,7 @@ impl Database {
         room: &RoomId,
         account: &AccountId,
         now_ns: i64,
+        announce: bool,
     ) -> Result<Detached, StoreError> {
         let conversation = placement::room_conversation(room);
         let successor = self.successor(epoch, &conversation, account).await?;
@@ -49,7 +53,7 @@ impl Database {
                     .admit_one(&conversation.0, epoch, Access::Write)
                     .await?;
                 let done = transaction
-                    .detach_from_room(conversation, (account, successor), now_ns)
+                    .detach_from_room(conversation, (account, successor), announce.then_some(now_ns))
                     .await?;
                 Ok((transaction, done))
             })
@@ -135,7 +139,7 @@ impl Transaction {
         &mut self,
         id: &ConversationId,
         (account, successor): (&AccountId, Option<&AccountId>),
-        now_ns: i64,
+        announce_ns: Option<i64>,
     ) -> Result<Detached, StoreError> {
         let Some((state, true)) = self.lock_conversation(id).await? else {
             return Ok(Detached::Done);
@@ -147,18 +151,13 @@ impl Transaction {
             .number(0)
             .number(i64::from(slot.0))
             .bytes(&conversation);
-        let room = self
-            .rooms_by(keys, |_| conversation)
-            .await?
-            .pop()
-            .map(|(_, room)| room);
+        let Some((_, room)) = self.rooms_by(keys, |_| conversation).await?.pop() else {
+            return Ok(Detached::Done);
+        };
         let members = self.rows_of(id, &conversation, account, successor).await?;
         let row = members.iter().find(|member| member.account == *account);
         let was_member = row.is_some_and(|row| row.standing.is_member());
         let version = state.version.next().0 as i64;
-        let Some(room) = room else {
-            return Ok(Detached::Done);
-        };
         let hands_over = room.founder == *account && !room.cancelled;
         let fits = |successor: &AccountId| {
             let of = members.iter().find(|member| member.account == *successor);
@@ -171,8 +170,12 @@ impl Transaction {
         let left = room.without_account(account, was_member, successor.filter(|_| others), state.head);
         let stands =
             row.is_some_and(|row| row.standing != Standing::default() || row.windows != Windows::default());
+        let done = match self.scrub_replica(id, &state, account, Some(&left)).await? {
+            true => Detached::Restate,
+            false => Detached::Done,
+        };
         if left == room && !stands {
-            return Ok(Detached::Done);
+            return Ok(done);
         }
         let changed = self.conversation_row(id, &state, ROOM_RELATIONS);
         self.upsert(&CONVERSATION, vec![changed]).await?;
@@ -183,6 +186,9 @@ impl Transaction {
             let changed = self.database.member_row(slot, &conversation, &nothing, version)?;
             self.upsert(&ROOM_MEMBER, vec![changed]).await?;
         }
+        let Some(now_ns) = announce_ns else {
+            return Ok(done);
+        };
         let events = self.database.events_of_departure(&Departure {
             account,
             was_member,
@@ -194,7 +200,7 @@ impl Transaction {
         if !events.is_empty() {
             self.insert_new(&OUTBOX, events).await?;
         }
-        Ok(Detached::Done)
+        Ok(done)
     }
 
     async fn rows_of(

@@ -1,0 +1,191 @@
+//! The additional reads and writes of a group commit in a cluster that replicates.
+//!
+//! It reads replicas and, for foreign events and erasures, stored events. It writes events, replicas and owed rows. Each of these
+//! is one statement for the whole batch.
+
+use std::collections::{BTreeSet, HashMap};
+
+use sea_orm::QueryResult;
+use tim_core::conversation::{ConversationState, EventRecord, EventRef, KnownEvent, Verdict};
+use tim_core::id::{Mid, Seq, Slot};
+
+use super::Prepared;
+use crate::error::StoreError;
+use crate::keys::RowKey;
+use crate::queries::Query;
+use crate::replication::owed::Marks;
+use crate::replication::rows::{KNOWN_COLUMNS, signed};
+use crate::replication::{Subject, Topology};
+use crate::schema::{EVENT, REPLICA};
+use crate::statement::{KeyRows, Row};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// A message that a client sent to two data centres, and that arrived here for the second time.
+struct Twin {
+    slot: Slot,
+    conversation: RowKey,
+    event: EventRef,
+    seq: Seq,
+    content: Seq,
+}
+
+/// The replication rows of all conversations of a batch.
+#[derive(Default)]
+pub(super) struct EventWrites {
+    events: Vec<Row>,
+    replicas: Vec<Row>,
+    marks: Marks,
+    twins: Vec<Twin>,
+}
+
+/// What was decided for one conversation.
+pub(super) struct Decided<'a> {
+    pub(super) state: &'a ConversationState,
+    pub(super) verdicts: &'a [Verdict],
+    pub(super) events: &'a [EventRecord],
+    /// The version of the stored replica; 0 without one.
+    pub(super) replica_version: i64,
+}
+
+impl EventWrites {
+    pub(super) fn add(
+        &mut self,
+        database: &Database,
+        topology: &Topology,
+        one: &Prepared<'_>,
+        decided: &Decided<'_>,
+    ) -> Result<(), StoreError> {
+        let Some(replica) = &decided.state.replica else {
+            return Ok(());
+        };
+        let (id, version) = (&one.batch.conversation, signed(decided.state.version.0));
+        let replica_version = version.max(decided.replica_version + 1);
+        self.replicas
+            .push(database.replica_row((id, &one.conversation), replica, replica_version)?);
+        let messages = decided.verdicts.iter().filter_map(|verdict| match verdict {
+            Verdict::Store { entry, .. } if entry.kind.is_message() => Some(entry.seq),
+            _ => None,
+        });
+        let messages: BTreeSet<Seq> = messages.collect();
+        for record in decided.events {
+            let is_listed = messages.contains(&record.seq);
+            self.events.push(database.record_row(
+                (one.slot, &one.conversation),
+                record,
+                is_listed,
+                version,
+            )?);
+            if record.content != record.seq && record.content > replica.base {
+                self.twins.push(Twin {
+                    slot: one.slot,
+                    conversation: one.conversation,
+                    event: record.event(),
+                    seq: record.seq,
+                    content: record.content,
+                });
+            }
+        }
+        let owed = topology.peers.iter().filter_map(|peer| {
+            let mut lacking = decided
+                .events
+                .iter()
+                .filter(|record| record.header.mid.origin() != *peer);
+            let first = lacking.next()?;
+            Some((*peer, first.seq, lacking.next_back().unwrap_or(first).seq))
+        });
+        self.marks.add(database, &Subject::Conversation(*id), owed)
+    }
+}
+
+impl Transaction {
+    /// Looks for the stored events that the submissions repeat, depend on or erase.
+    pub(super) fn event_query(
+        &self,
+        prepared: &[Prepared<'_>],
+        is_read: &dyn Fn(usize) -> bool,
+    ) -> Option<Query> {
+        let mut keys = KeyRows::new();
+        for (index, one) in prepared.iter().enumerate().filter(|(index, _)| is_read(*index)) {
+            let submissions = one.batch.submissions.iter();
+            let mids: BTreeSet<Mid> = submissions
+                .flat_map(|submission| submission.event_lookups())
+                .collect();
+            for mid in mids {
+                keys.row()
+                    .number(index as i64)
+                    .bytes(&one.conversation)
+                    .number(signed(mid.0));
+            }
+        }
+        self.events_by_mid(KNOWN_COLUMNS, keys)
+    }
+
+    pub(super) fn known_events(
+        &self,
+        rows: &[QueryResult],
+    ) -> Result<HashMap<usize, Vec<KnownEvent>>, StoreError> {
+        let mut events: HashMap<usize, Vec<KnownEvent>> = HashMap::new();
+        for row in rows {
+            let event = self.database.known_event(row, 1)?;
+            events
+                .entry(self.database.index_of(row)?)
+                .or_default()
+                .push(event);
+        }
+        Ok(events)
+    }
+
+    pub(super) async fn write_events(&mut self, writes: EventWrites) -> Result<(), StoreError> {
+        self.insert_new(&EVENT, writes.events).await?;
+        self.upsert(&REPLICA, writes.replicas).await?;
+        for twin in &writes.twins {
+            self.list_lower_twin(twin).await?;
+        }
+        // Last, because a sender that settles these rows waits for their locks.
+        self.write_marks(writes.marks).await
+    }
+
+    /// Makes history list a message under its twin's `mid` if that is lower. Twins occur only after a failover.
+    async fn list_lower_twin(&mut self, twin: &Twin) -> Result<(), StoreError> {
+        let select = |filter: &str| {
+            let columns = EVENT.column_list();
+            format!(
+                "SELECT {columns} FROM tim_event WHERE slot = ? AND conversation = ? AND seq >= ?{filter} ORDER BY seq LIMIT 1"
+            )
+        };
+        let from = |seq: Seq| {
+            vec![
+                (twin.slot.0 as i32).into(),
+                twin.conversation.to_vec().into(),
+                signed(seq.0).into(),
+            ]
+        };
+        let mut values: Vec<sea_orm::Value> = from(twin.content);
+        values.push(signed(twin.content.0).into());
+        let what = summary("SELECT", EVENT.name);
+        let mut rows = self
+            .rows(what, &select(" AND content = ? AND listed = 1"), values)
+            .await?;
+        match rows
+            .first()
+            .map(|row| self.database.known_event(row, 3))
+            .transpose()?
+        {
+            Some(listed) if listed.event > twin.event => {}
+            _ => return Ok(()),
+        }
+        rows.extend(self.rows(what, &select(""), from(twin.seq)).await?);
+        let mut swapped = Vec::new();
+        for row in &rows {
+            let (record, is_listed, version) = self.database.stored_event(&twin.conversation, row)?;
+            swapped.push(self.database.record_row(
+                (twin.slot, &twin.conversation),
+                &record,
+                !is_listed,
+                version + 1,
+            )?);
+        }
+        self.upsert(&EVENT, swapped).await
+    }
+}

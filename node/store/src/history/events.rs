@@ -1,0 +1,120 @@
+//! The replicated part of a history, which is ordered by `mid` and ID in every data centre.
+
+use sea_orm::QueryResult;
+use tim_core::conversation::{Entry, EntryKind};
+use tim_core::id::{ConversationId, DataCenterNumber, Mid, Seq};
+
+use super::HistoryQuery;
+use crate::error::StoreError;
+use crate::page::{Allowance, Page, Piece, Reading, SMALL_BYTES};
+use crate::read::ENTRY_COLUMN_COUNT;
+use crate::replication::rows::{KNOWN_COLUMNS, signed};
+use crate::schema::{EVENT, LANE};
+use crate::statement::{KeyRows, join};
+use crate::transaction::{Transaction, summary};
+
+/// Returns the highest `mid` of an event that a query asks for.
+pub(super) fn newest_mid(query: &HistoryQuery) -> Mid {
+    let by_time = query.not_after_ns.map_or(Mid::MAX, |moment_ns| {
+        let tick = Mid::next(moment_ns, i64::MIN, DataCenterNumber(0));
+        // Within a tick, a timestamp grows with the number of the data centre.
+        u64::try_from(moment_ns.saturating_sub(tick.timestamp_ns()))
+            .map_or(Mid(0), |number| Mid(tick.0 + number.min(u8::MAX.into())))
+    });
+    by_time.min(query.up_to.unwrap_or(Mid::MAX))
+}
+
+impl Transaction {
+    /// Reads the messages up to a `mid`, newest first.
+    pub(super) async fn event_page(
+        &self,
+        conversation: &ConversationId,
+        up_to: Mid,
+        allowance: Allowance,
+    ) -> Result<Page, StoreError> {
+        let key = self.database.keys().conversation(conversation);
+        let text = format!(
+            "SELECT m.seq, m.message, m.kind, m.timestamp_ns, \
+             CASE WHEN LENGTH(m.sealed) <= {SMALL_BYTES} THEN m.sealed END, LENGTH(m.sealed), {KNOWN_COLUMNS} \
+             FROM tim_event e {join} tim_message m ON m.slot = e.slot AND m.conversation = e.conversation \
+             AND m.lane = {LANE} AND m.seq = e.content \
+             WHERE e.conversation = ? AND e.mid <= ? AND e.listed = 1 AND m.kind IN ({}, {}) \
+             ORDER BY e.mid DESC, e.event DESC LIMIT ?",
+            EntryKind::Message.to_code(),
+            EntryKind::RoomMessage.to_code(),
+            join = join(self.engine()),
+        );
+        let values = vec![
+            key.to_vec().into(),
+            signed(up_to.0).into(),
+            i64::from(allowance.entries).into(),
+        ];
+        self.order_by_index().await?;
+        let rows = self.rows(summary("SELECT", EVENT.name), &text, values).await?;
+        let length = |row: &QueryResult| {
+            Ok(usize::try_from(self.length(row, ENTRY_COLUMN_COUNT)?).unwrap_or_default())
+        };
+        let lengths = rows
+            .iter()
+            .map(length)
+            .collect::<Result<Vec<usize>, StoreError>>()?;
+        let (count, bytes) = allowance.take(lengths.iter().copied());
+        let mut entries = Vec::with_capacity(count);
+        for (row, length) in rows.iter().zip(lengths).take(count) {
+            let known = self.database.known_event(row, ENTRY_COLUMN_COUNT + 1)?;
+            let entry = match length {
+                ..=SMALL_BYTES => Some(self.database.entry(&key, row, 0)?),
+                _ => self.entry_at(conversation, known.content).await?,
+            };
+            // The entry of a twin has the identity of the event that arrived first.
+            entries.extend(entry.map(|entry| Entry {
+                mid: Some(known.event.mid),
+                key: known.event.id,
+                timestamp_ns: known.event.mid.timestamp_ns(),
+                ..entry
+            }));
+        }
+        Ok(Page {
+            entries,
+            bytes,
+            is_full: count < rows.len(),
+        })
+    }
+
+    pub(super) async fn entry_by_mid(
+        &self,
+        conversation: &ConversationId,
+        mid: Mid,
+    ) -> Result<Option<Entry>, StoreError> {
+        if let Some(seq) = mid.as_seq() {
+            return Ok(self
+                .entry_at(conversation, seq)
+                .await?
+                .filter(|entry| entry.mid.is_none()));
+        }
+        let mut keys = KeyRows::new();
+        let key = self.database.keys().conversation(conversation);
+        keys.row().number(0).bytes(&key).number(signed(mid.0));
+        match &self.rows_found(self.events_by_mid(KNOWN_COLUMNS, keys)).await?[..] {
+            [row] => {
+                self.entry_at(conversation, self.database.known_event(row, 1)?.content)
+                    .await
+            }
+            _ => Ok(None),
+        }
+    }
+
+    async fn entry_at(&self, conversation: &ConversationId, seq: Seq) -> Result<Option<Entry>, StoreError> {
+        let piece = Piece {
+            reading: Reading::Delivery,
+            after: Seq(seq.0.saturating_sub(1)),
+            until: seq,
+        };
+        let allowance = Allowance {
+            entries: 1,
+            bytes: 0,
+            least: 1,
+        };
+        Ok(self.page(conversation, piece, allowance).await?.entries.pop())
+    }
+}

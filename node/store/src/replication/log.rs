@@ -1,0 +1,350 @@
+//! Reads the event logs of many conversations at once.
+//!
+//! Logs are dense, so a range becomes one key row per entry. MySQL would scan a whole conversation for a range in a join.
+
+use std::collections::{BTreeSet, HashMap};
+
+use sea_orm::QueryResult;
+use tim_core::border::shipping::{LogEvent, LogRange, Page};
+use tim_core::conversation::{EventRef, Replica};
+use tim_core::id::{ConversationId, Epoch, Seq, Slot};
+use tim_core::placement;
+
+use super::rows::{BY_SEQ, KNOWN_COLUMNS, RECORD_COLUMNS, signed};
+use crate::admit::{Admitted, BY_CONVERSATION, Wanted};
+use crate::dsn::Engine;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::page::SMALL_BYTES;
+use crate::queries::Query;
+use crate::read;
+use crate::schema::{CONVERSATION, EVENT, LANE};
+use crate::seal::MAX_SEALED_BYTES;
+use crate::statement::{KeyColumn, KeyRows, join, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// The most events in one read.
+const MAX_EVENTS: u64 = 1_024;
+
+// The columns of `events_at`.
+const ENTRY: usize = 1;
+const LENGTH: usize = ENTRY + read::ENTRY_COLUMN_COUNT;
+const RECORD: usize = LENGTH + 1;
+
+/// The extent of a conversation's log.
+#[derive(Debug)]
+pub(super) struct Log {
+    pub(super) slot: Slot,
+    pub(super) key: RowKey,
+    pub(super) head: Seq,
+    /// Retention has deleted the entries up to here.
+    trimmed: Seq,
+    /// An error if its row is damaged.
+    pub(super) replica: Result<Option<Replica>, StoreError>,
+}
+
+impl Log {
+    /// Returns the last entry that is older than replication.
+    pub(super) fn base(&self) -> Seq {
+        match &self.replica {
+            Ok(replica) => replica.as_ref().map_or(self.head, |replica| replica.base),
+            Err(_) => Seq(0),
+        }
+    }
+
+    /// Returns whether an event counts as present without a row.
+    pub(super) fn covers(&self, event: &EventRef) -> bool {
+        matches!(&self.replica, Ok(Some(replica)) if replica.floor.covers(event.mid))
+    }
+
+    fn has_head(&self, event: &EventRef) -> bool {
+        matches!(&self.replica, Ok(Some(replica)) if replica.heads.contains(event))
+    }
+
+    /// Adds the key row of an entry; see [`BY_SEQ`].
+    pub(super) fn add_key<'a>(&self, keys: &'a mut KeyRows, index: usize, seq: u64) -> &'a mut KeyRows {
+        let row = keys.row().number(index as i64).number(i64::from(self.slot.0));
+        row.bytes(&self.key).number(signed(seq))
+    }
+}
+
+/// An entry to read: the index of its range, its log, and its `seq`.
+type Selected<'a> = (usize, &'a Log, u64);
+
+impl Database {
+    /// Reads the first events of each range: at most 1,024 in all, and about `max_bytes`. The first event is always read.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn read_logs(
+        &self,
+        ranges: &[(LogRange, Epoch)],
+        max_bytes: usize,
+    ) -> Result<Vec<Page>, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let pages = transaction.read_logs(ranges, max_bytes).await?;
+                Ok((transaction, pages))
+            })
+        })
+        .await
+    }
+
+    /// Returns for each conversation whether all of the events are stored or were deleted by retention.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn has_events(
+        &self,
+        wanted: &[((ConversationId, Vec<EventRef>), Epoch)],
+    ) -> Result<Vec<Admitted<bool>>, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let present = transaction.has_events(wanted).await?;
+                Ok((transaction, present))
+            })
+        })
+        .await
+    }
+
+    fn log_event(&self, id: ConversationId, log: &Log, row: &QueryResult) -> Result<LogEvent, StoreError> {
+        let record = self.event_record(&log.key, row, RECORD)?;
+        let (entry, hash) = self.hashed_entry(&log.key, row, ENTRY)?;
+        Ok(LogEvent {
+            submission: record.to_submission(id, &entry, hash),
+            seq: record.seq,
+            heads: record.heads,
+        })
+    }
+}
+
+impl Transaction {
+    /// Takes the fences of conversations for reading, and reads the extent of their logs.
+    pub(super) async fn logs(
+        &mut self,
+        conversations: Vec<(ConversationId, Epoch)>,
+    ) -> Result<Vec<Admitted<Log>>, StoreError> {
+        let wanted = conversations.iter().map(|(id, epoch)| Wanted {
+            slot: placement::slot(&id.0),
+            epoch: *epoch,
+            keys: [self.database.keys().conversation(id)],
+        });
+        let wanted: Vec<Wanted<1>> = wanted.collect();
+        let (rows, admitted) = self.admit_each::<(), 1>(&wanted, Self::log_query).await?;
+        let empty = |wanted: &Wanted<1>| Log {
+            slot: wanted.slot,
+            key: wanted.keys[0],
+            head: Seq(0),
+            trimmed: Seq(0),
+            replica: Ok(None),
+        };
+        let logs = admitted.into_iter().zip(&wanted);
+        let mut logs: Vec<_> = logs
+            .map(|(admitted, one)| admitted.map(|()| empty(one)))
+            .collect();
+        for row in &rows {
+            let error = |error| self.database.error(error);
+            let Ok(log) = &mut logs[self.database.index_of(row)?] else {
+                continue;
+            };
+            log.head = Seq(read::number(row, 1).map_err(error)?);
+            let trimmed = row.try_get_by_index::<Option<i64>>(2).map_err(error)?;
+            log.trimmed = Seq(trimmed.map_or(0, i64::unsigned_abs));
+            if row.try_get_by_index::<Option<i64>>(4).map_err(error)?.is_some() {
+                let stored = self.database.replica_at(&log.key, row, 3);
+                log.replica = stored.map(|stored| Some(stored.replica));
+            }
+        }
+        Ok(logs)
+    }
+
+    fn log_query(&self, keys: KeyRows) -> Option<Query> {
+        Query::over(keys, summary("SELECT", CONVERSATION.name), || {
+            format!(
+                "SELECT k.place, c.head, t.up_to, r.sealed, r.version FROM {keys} \
+                 {join} tim_conversation c ON c.slot = k.slot AND c.conversation = k.conversation \
+                 LEFT JOIN tim_trimmed t ON t.slot = c.slot AND t.conversation = c.conversation \
+                 LEFT JOIN tim_replica r ON r.slot = c.slot AND r.conversation = c.conversation",
+                keys = key_rows(self.engine(), &BY_CONVERSATION),
+                join = join(self.engine()),
+            )
+        })
+    }
+
+    async fn read_logs(
+        &mut self,
+        ranges: &[(LogRange, Epoch)],
+        max_bytes: usize,
+    ) -> Result<Vec<Page>, StoreError> {
+        let conversations = ranges.iter().map(|(range, epoch)| (range.conversation, *epoch));
+        let logs = self.logs(conversations.collect()).await?;
+        let mut pages = Vec::with_capacity(ranges.len());
+        let mut selected: Vec<Selected<'_>> = Vec::new();
+        for (index, ((range, _), log)) in ranges.iter().zip(&logs).enumerate() {
+            let Ok(log) = log else {
+                pages.push(Page::Moved);
+                continue;
+            };
+            let start = range.from.max(log.base().max(log.trimmed).next()).0;
+            let count = range.to.0.saturating_sub(range.from.0).saturating_add(1);
+            let count = count.min(MAX_EVENTS - selected.len() as u64);
+            pages.push(match &log.replica {
+                Err(error) => unreadable(error),
+                Ok(_) if start > log.head.0 => end_of(log),
+                Ok(_) => {
+                    let end = (start + count).min(log.head.0 + 1);
+                    selected.extend((start..end).map(|seq| (index, log, seq)));
+                    Page::Skipped
+                }
+            });
+        }
+        let mut rows = self.events_at(&selected, SMALL_BYTES).await?;
+        // Baselines take a `seq` without being events, so a range can lie entirely between events.
+        let found: BTreeSet<usize> = rows.iter().map(|(selected, _)| selected.0).collect();
+        let mut lasts = selected.clone();
+        lasts.reverse();
+        lasts.dedup_by_key(|(index, ..)| *index);
+        let mut next = Vec::new();
+        for (index, log, last) in lasts.into_iter().filter(|(index, ..)| !found.contains(index)) {
+            match self.event_after(log, last).await? {
+                Some(seq) => next.push((index, log, seq)),
+                None => pages[index] = end_of(log),
+            }
+        }
+        rows.extend(self.events_at(&next, SMALL_BYTES).await?);
+        for ((index, log, _), row) in self.within_bytes(rows, max_bytes).await? {
+            let event = self.database.log_event(ranges[index].0.conversation, log, &row);
+            match (&mut pages[index], event) {
+                (Page::Unreadable, _) => {}
+                (page, Err(error)) => *page = unreadable(&error),
+                (Page::Events(events), Ok(event)) => events.push(event),
+                (page, Ok(event)) => *page = Page::Events(vec![event]),
+            }
+        }
+        Ok(pages)
+    }
+
+    /// Sorts rows, cuts them off at the byte limit, and reads the large entries among the rest.
+    async fn within_bytes<'a>(
+        &self,
+        mut rows: Vec<(Selected<'a>, QueryResult)>,
+        max_bytes: usize,
+    ) -> Result<Vec<(Selected<'a>, QueryResult)>, StoreError> {
+        let order = |((index, _, seq), _): &(Selected<'_>, QueryResult)| (*index, *seq);
+        rows.sort_by_key(order);
+        let (mut kept, mut large, mut bytes) = (Vec::new(), Vec::new(), 0);
+        for (selected, row) in rows {
+            let length = usize::try_from(self.length(&row, LENGTH)?).unwrap_or_default();
+            if bytes > 0 && bytes + length > max_bytes {
+                break;
+            }
+            bytes += length;
+            if length > SMALL_BYTES {
+                large.push(selected);
+            } else {
+                kept.push((selected, row));
+            }
+        }
+        kept.extend(self.events_at(&large, 2 * MAX_SEALED_BYTES).await?);
+        kept.sort_by_key(order);
+        Ok(kept)
+    }
+
+    /// Reads events with the entries that hold their content. Of an entry above `inline_bytes` it reads only the length.
+    async fn events_at<'a>(
+        &self,
+        selected: &[Selected<'a>],
+        inline_bytes: usize,
+    ) -> Result<Vec<(Selected<'a>, QueryResult)>, StoreError> {
+        let mut keys = KeyRows::new();
+        for (position, (_, log, seq)) in selected.iter().enumerate() {
+            log.add_key(&mut keys, position, *seq)
+                .number(signed(log.trimmed.0));
+        }
+        let query = Query::over(keys, summary("SELECT", EVENT.name), || {
+            let columns = [&BY_SEQ[..], &[KeyColumn::Number("trimmed")]].concat();
+            let holds_content = format!(
+                "m.slot = e.slot AND m.conversation = e.conversation AND m.lane = {LANE} \
+                 AND m.seq = CASE WHEN e.content > k.trimmed THEN e.content ELSE e.seq END"
+            );
+            let entry = match self.engine() {
+                // In a plain join, PostgreSQL reads the whole conversation for each event and then compares `seq`.
+                Engine::Postgres => format!(
+                    "CROSS JOIN LATERAL (SELECT * FROM tim_message m WHERE {holds_content} LIMIT 1) m"
+                ),
+                engine => format!("{} tim_message m ON {holds_content}", join(engine)),
+            };
+            format!(
+                "SELECT k.place, m.seq, m.message, m.kind, m.timestamp_ns, \
+                 CASE WHEN LENGTH(m.sealed) <= {inline_bytes} THEN m.sealed END, LENGTH(m.sealed), {RECORD_COLUMNS} \
+                 FROM {keys} {join} tim_event e ON e.slot = k.slot AND e.conversation = k.conversation AND e.seq = k.seq \
+                 {entry}",
+                keys = key_rows(self.engine(), &columns),
+                join = join(self.engine()),
+            )
+        });
+        let rows = self.rows_found(query).await?.into_iter();
+        rows.map(|row| Ok((selected[self.database.index_of(&row)?], row)))
+            .collect()
+    }
+
+    async fn event_after(&self, log: &Log, seq: u64) -> Result<Option<u64>, StoreError> {
+        let text =
+            "SELECT seq FROM tim_event WHERE slot = ? AND conversation = ? AND seq > ? ORDER BY seq LIMIT 1";
+        let values = vec![
+            (log.slot.0 as i32).into(),
+            log.key.to_vec().into(),
+            signed(seq).into(),
+        ];
+        let rows = self.rows(summary("SELECT", EVENT.name), text, values).await?;
+        let next = rows.first().map(|row| read::number(row, 0)).transpose();
+        next.map_err(|error| self.database.error(error))
+    }
+
+    async fn has_events(
+        &mut self,
+        wanted: &[((ConversationId, Vec<EventRef>), Epoch)],
+    ) -> Result<Vec<Admitted<bool>>, StoreError> {
+        let conversations = wanted.iter().map(|((id, _), epoch)| (*id, *epoch));
+        let logs = self.logs(conversations.collect()).await?;
+        let mut missing: HashMap<usize, Vec<EventRef>> = HashMap::new();
+        let mut keys = KeyRows::new();
+        for (index, (((_, events), _), log)) in wanted.iter().zip(&logs).enumerate() {
+            let Ok(log) = log else { continue };
+            for event in events
+                .iter()
+                .filter(|event| !log.covers(event) && !log.has_head(event))
+            {
+                keys.row()
+                    .number(index as i64)
+                    .bytes(&log.key)
+                    .number(signed(event.mid.0));
+                missing.entry(index).or_default().push(*event);
+            }
+        }
+        for row in self.rows_found(self.events_by_mid(KNOWN_COLUMNS, keys)).await? {
+            let found = self.database.known_event(&row, 1)?.event;
+            let of_conversation = missing.entry(self.database.index_of(&row)?).or_default();
+            of_conversation.retain(|event| *event != found);
+        }
+        let is_complete = |index| missing.get(&index).is_none_or(Vec::is_empty);
+        let logs = logs.into_iter().enumerate();
+        Ok(logs.map(|(index, log)| log.map(|_| is_complete(index))).collect())
+    }
+}
+
+fn end_of(log: &Log) -> Page {
+    let replica = log.replica.as_ref().ok().and_then(Option::as_ref);
+    Page::End(replica.map(|replica| replica.heads.clone()).unwrap_or_default())
+}
+
+fn unreadable(error: &StoreError) -> Page {
+    tracing::warn!(
+        code = error.cause().code,
+        "cannot read an event: {}",
+        error.report()
+    );
+    Page::Unreadable
+}

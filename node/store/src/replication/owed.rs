@@ -1,0 +1,131 @@
+//! Owed rows: the conversations, cursors and accounts that a peer has not acknowledged.
+//!
+//! There is one row per peer and subject, however many messages it stands for. A row is marked in the transaction that changes
+//! its subject, and cleared only if it has not been marked since the sender read it.
+
+mod clear;
+mod list;
+mod mark;
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde::{Deserialize, Serialize};
+use tim_core::id::{ConversationId, DataCenterNumber, Seq, Slot};
+use tim_core::placement;
+
+use super::CursorId;
+use crate::keys::RowKey;
+use crate::store::Database;
+
+pub use list::{Backlog, MAX_OWED_LISTED, OwedOrder, OwedQuery};
+pub(crate) use mark::Marks;
+pub use mark::Resend;
+
+/// `kind` of a row that was cleared while its range was being copied.
+const CLEARED: i16 = 0;
+
+/// The thing that is owed. It is stored with postcard, so variants are only added at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Subject {
+    /// The events of a conversation.
+    Conversation(ConversationId),
+    /// A delivery cursor.
+    Cursor(CursorId),
+    /// An account's record. A deleted account has no ID, so it is named by its row.
+    Account {
+        /// Its slot.
+        slot: Slot,
+        /// Its keyed ID, which is the same in all data centres.
+        key: [u8; 16],
+    },
+}
+
+/// The kinds of [`Subject`], which are listed separately.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OwedKind {
+    /// [`Subject::Conversation`].
+    Conversation = 1,
+    /// [`Subject::Cursor`].
+    Cursor = 2,
+    /// [`Subject::Account`].
+    Account = 3,
+}
+
+/// An owed row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Owed {
+    /// The thing that is owed.
+    pub subject: Subject,
+    /// The first owed entry of a conversation. 0 asks for a baseline and the whole log.
+    pub first: Seq,
+    /// The last owed entry of a conversation.
+    pub last: Seq,
+    /// Since when it is owed, in Unix nanoseconds.
+    pub since_ns: i64,
+    key: OwedKey,
+    version: i64,
+}
+
+/// A position in a listing of owed rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OwedPosition {
+    since_ns: i64,
+    subject: RowKey,
+}
+
+/// The primary key of an owed row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct OwedKey {
+    slot: Slot,
+    subject: RowKey,
+    peer: RowKey,
+}
+
+impl Owed {
+    /// Returns the position after which [`OwedOrder::Oldest`] continues.
+    #[must_use]
+    pub fn position(&self) -> OwedPosition {
+        OwedPosition {
+            since_ns: self.since_ns,
+            subject: self.key.subject,
+        }
+    }
+}
+
+impl Subject {
+    fn kind(&self) -> OwedKind {
+        match self {
+            Self::Conversation(_) => OwedKind::Conversation,
+            Self::Cursor(_) => OwedKind::Cursor,
+            Self::Account { .. } => OwedKind::Account,
+        }
+    }
+
+    fn slot(&self) -> Slot {
+        match self {
+            Self::Conversation(conversation) | Self::Cursor(CursorId { conversation, .. }) => {
+                placement::slot(&conversation.0)
+            }
+            Self::Account { slot, .. } => *slot,
+        }
+    }
+}
+
+impl Database {
+    fn subject_key(&self, subject: &Subject) -> RowKey {
+        match subject {
+            Subject::Conversation(conversation) => self.keys().conversation(conversation),
+            Subject::Cursor(id) => self.keys().cursor(&id.conversation, &id.account, id.class),
+            Subject::Account { key, .. } => *key,
+        }
+    }
+}
+
+fn peer_key(peer: DataCenterNumber) -> RowKey {
+    u128::from(peer.0).to_be_bytes()
+}
+
+fn wall_ns() -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(now.as_nanos()).unwrap_or(i64::MAX)
+}

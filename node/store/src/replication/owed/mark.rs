@@ -1,0 +1,186 @@
+//! Marks subjects as owed, with one statement and without reading their rows first.
+
+use std::collections::BTreeMap;
+
+use tim_core::id::{DataCenterNumber, Seq, Slot};
+
+use super::{OwedKey, OwedKind, Subject, peer_key, wall_ns};
+use crate::admit::BY_CONVERSATION;
+use crate::dsn::Engine;
+use crate::error::StoreError;
+use crate::fence::{Access, Fence};
+use crate::queries::Query;
+use crate::read;
+use crate::replication::rows::{place, signed};
+use crate::schema::{CONVERSATION, OWED};
+use crate::statement::{Cell, KeyRows, Manner, Row, join, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// Widens an owed row, or replaces a cleared one.
+const WIDEN: &str = "ON CONFLICT (slot, subject, peer) DO UPDATE SET \
+    first_seq = CASE WHEN tim_owed.kind = 0 OR excluded.first_seq < tim_owed.first_seq \
+    THEN excluded.first_seq ELSE tim_owed.first_seq END, \
+    last_seq = CASE WHEN tim_owed.kind = 0 OR excluded.last_seq > tim_owed.last_seq \
+    THEN excluded.last_seq ELSE tim_owed.last_seq END, \
+    since_ns = CASE WHEN tim_owed.kind = 0 THEN excluded.since_ns ELSE tim_owed.since_ns END, \
+    kind = excluded.kind, version = tim_owed.version + 1";
+
+/// MySQL assigns from left to right, so `kind` follows the assignments that read it.
+const WIDEN_MYSQL: &str = "ON DUPLICATE KEY UPDATE \
+    first_seq = IF(kind = 0, VALUES(first_seq), LEAST(first_seq, VALUES(first_seq))), \
+    last_seq = IF(kind = 0, VALUES(last_seq), GREATEST(last_seq, VALUES(last_seq))), \
+    since_ns = IF(kind = 0, VALUES(since_ns), since_ns), \
+    kind = VALUES(kind), version = version + 1";
+
+/// How much of a conversation [`Database::mark_owed`] makes owed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Resend {
+    /// The newest entry. The sender goes back from there if the peer lacks more.
+    Heads,
+    /// A baseline and the whole log.
+    Everything,
+}
+
+/// The rows that a transaction marks.
+#[derive(Debug, Default)]
+pub(crate) struct Marks {
+    rows: BTreeMap<OwedKey, Row>,
+    is_urgent: bool,
+}
+
+impl Marks {
+    /// Makes `subject` owed to each peer, with the first and last owed entry.
+    pub(crate) fn add(
+        &mut self,
+        database: &Database,
+        subject: &Subject,
+        peers: impl IntoIterator<Item = (DataCenterNumber, Seq, Seq)>,
+    ) -> Result<(), StoreError> {
+        let (slot, key, now_ns) = (subject.slot(), database.subject_key(subject), wall_ns());
+        for (peer, first, last) in peers {
+            let peer = peer_key(peer);
+            let row = vec![
+                Cell::Number(i64::from(slot.0)),
+                Cell::bytes(&key),
+                Cell::bytes(&peer),
+                Cell::Number(subject.kind() as i64),
+                Cell::Number(signed(first.0)),
+                Cell::Number(signed(last.0)),
+                Cell::Number(now_ns),
+                Cell::Bytes(database.encrypt(place(&OWED, &[&key, &peer]), subject)?),
+                // A row that is deleted and marked again must not repeat a version that a sender has read.
+                Cell::Number(now_ns),
+            ];
+            self.rows.insert(
+                OwedKey {
+                    slot,
+                    subject: key,
+                    peer,
+                },
+                row,
+            );
+            self.is_urgent |= subject.kind() != OwedKind::Cursor;
+        }
+        Ok(())
+    }
+}
+
+impl Database {
+    /// Makes subjects owed to one peer. Skips those whose range this database does not accept writes for.
+    ///
+    /// # Errors
+    /// Any of the database. Safe to repeat.
+    pub async fn mark_owed(
+        &self,
+        peer: DataCenterNumber,
+        subjects: &[Subject],
+        resend: Resend,
+    ) -> Result<(), StoreError> {
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                let slots: Vec<Slot> = subjects.iter().map(Subject::slot).collect();
+                transaction.take(&slots).await?;
+                let heads = transaction.heads_of(subjects).await?;
+                let mut marks = Marks::default();
+                for (subject, head) in subjects.iter().zip(heads) {
+                    if transaction.writable_fence(subject.slot()).is_some() {
+                        let first = if resend == Resend::Heads { head } else { Seq(0) };
+                        marks.add(self, subject, [(peer, first, head)])?;
+                    }
+                }
+                transaction.write_marks(marks).await?;
+                Ok((transaction, ()))
+            })
+        })
+        .await
+    }
+}
+
+impl Transaction {
+    /// Makes cursors or accounts owed to all peers but `except`, if replication is active. The caller holds their fences.
+    pub(crate) async fn owe(
+        &mut self,
+        subjects: &[Subject],
+        except: Option<DataCenterNumber>,
+    ) -> Result<(), StoreError> {
+        let Some(topology) = self.database.topology().filter(|topology| topology.is_active) else {
+            return Ok(());
+        };
+        let mut marks = Marks::default();
+        for subject in subjects {
+            let peers = topology.peers.iter().filter(|peer| Some(**peer) != except);
+            marks.add(&self.database, subject, peers.map(|peer| (*peer, Seq(0), Seq(0))))?;
+        }
+        self.write_marks(marks).await
+    }
+
+    pub(crate) async fn write_marks(&mut self, marks: Marks) -> Result<(), StoreError> {
+        let is_copied = |key: &OwedKey| self.fences.iter().any(|fence| fence.notes_changes(key.slot));
+        let copied: Vec<OwedKey> = marks.rows.keys().copied().filter(is_copied).collect();
+        let clause = match self.engine() {
+            Engine::MySql => WIDEN_MYSQL,
+            Engine::Sqlite | Engine::Postgres => WIDEN,
+        };
+        self.signals_owed |= marks.is_urgent;
+        self.write(&OWED, marks.rows.into_values().collect(), Manner::Merge(clause))
+            .await?;
+        // A change record needs the row's new version, which only the database knows.
+        let written: Vec<Row> = self.lock_owed(&copied).await?.into_values().collect();
+        self.note_changes(&OWED, &written);
+        Ok(())
+    }
+
+    /// Returns the held fence of a slot, if it accepts writes.
+    pub(super) fn writable_fence(&self, slot: Slot) -> Option<&Fence> {
+        let fence = self.fences.iter().find(|fence| fence.covers(slot));
+        fence.filter(|fence| fence.admits(slot, fence.epoch, Access::Write).is_ok())
+    }
+
+    /// Returns the head of each conversation, and 0 for other subjects.
+    async fn heads_of(&self, subjects: &[Subject]) -> Result<Vec<Seq>, StoreError> {
+        let mut keys = KeyRows::new();
+        for (index, subject) in subjects.iter().enumerate() {
+            if subject.kind() == OwedKind::Conversation {
+                keys.row()
+                    .number(index as i64)
+                    .number(i64::from(subject.slot().0))
+                    .bytes(&self.database.subject_key(subject));
+            }
+        }
+        let query = Query::over(keys, summary("SELECT", CONVERSATION.name), || {
+            format!(
+                "SELECT k.place, c.head FROM {keys} {join} tim_conversation c \
+                 ON c.slot = k.slot AND c.conversation = k.conversation",
+                keys = key_rows(self.engine(), &BY_CONVERSATION),
+                join = join(self.engine()),
+            )
+        });
+        let mut heads = vec![Seq(0); subjects.len()];
+        for row in self.rows_found(query).await? {
+            let head = read::number(&row, 1).map_err(|error| self.database.error(error))?;
+            heads[self.database.index_of(&row)?] = Seq(head);
+        }
+        Ok(heads)
+    }
+}
