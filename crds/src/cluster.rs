@@ -1,5 +1,6 @@
 //! `TimCluster`: the desired shape of one cluster, and what is known of it.
 
+mod data_center;
 mod databases;
 mod network;
 mod pod;
@@ -7,12 +8,13 @@ mod presence;
 mod status;
 mod storage;
 
+pub use data_center::{DataCenter, DataCenterMember, DataCenterSecret, DataCenterState, DataCenterStatus};
 pub use databases::{
     Config, ConfigSecret, Database, Partitioning, PartitioningMode, Range, RepartitionDefaults, SecretKey,
 };
 pub use network::{
-    ADMIN_PORT, CLIENT_PORT, CertificateSecret, IpBlock, LabelMatch, Listener, ListenerName, NetworkPeer,
-    NetworkPolicy, PEER_PORT, Service, ServiceType, Tls, TlsMode,
+    ADMIN_PORT, BORDER_PORT, CLIENT_PORT, CertificateSecret, IpBlock, LabelMatch, Listener, ListenerName,
+    NetworkPeer, NetworkPolicy, PEER_PORT, Service, ServiceType, Tls, TlsMode,
 };
 pub use pod::{Disruption, Drain, DrainTimeout, Pod, Resources, Telemetry};
 pub use presence::{Presence, Redis, UrlSecret};
@@ -64,7 +66,10 @@ pub const REPLICAS_MAX: i32 = 1000;
     ),
     validation = Rule::new("quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || has(oldSelf.status) && has(oldSelf.status.storageSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storageSize)) >= 0").message(Message::Expression(
         "'TIM-C104 storage.size cannot shrink (from ' + oldSelf.spec.storage.size + ' to ' + self.spec.storage.size + '): volumes only grow. try: size: ' + (has(oldSelf.status) && has(oldSelf.status.storageSize) ? oldSelf.status.storageSize : oldSelf.spec.storage.size)".into()
-    )).field_path(".spec.storage.size")
+    )).field_path(".spec.storage.size"),
+    validation = Rule::new("has(self.spec.dataCenter) || !has(oldSelf.spec.dataCenter) || !has(oldSelf.status) || !has(oldSelf.status.dataCenters)").message(
+        "TIM-C104 dataCenter cannot be removed once nodes have run with it. try: retire the other members"
+    ).field_path(".spec.dataCenter")
 )]
 #[x_kube(
     validation = Rule::new("self.replicas >= 0").message(Message::Expression("'TIM-C102 replicas must be 0 or more (is %d)'.format([self.replicas])".into())),
@@ -76,6 +81,9 @@ pub const REPLICAS_MAX: i32 = 1000;
     ).field_path(".clusterId"),
     validation = Rule::new("!has(self.partitioning) || !has(self.partitioning.layout) || self.partitioning.layout.all(r, has(self.databases) && self.databases.exists(d, d.name == r.database))").message(
         "TIM-C108 partitioning.layout: every range must name one of spec.databases"
+    ),
+    validation = Rule::new("has(self.dataCenter) || self.listeners.all(l, l.name != 'border')").message(
+        "TIM-C102 listeners: border has no effect without dataCenter"
     ),
     validation = Rule::new("self.drain.timeoutSeconds + 30 <= self.pod.terminationGracePeriodSeconds").message(Message::Expression(
         "'TIM-C109 drain.timeoutSeconds + 30 must be at most pod.terminationGracePeriodSeconds (%d + 30 > %d), or Kubernetes may kill a draining node'.format([self.drain.timeoutSeconds, self.pod.terminationGracePeriodSeconds])".into()
@@ -106,13 +114,14 @@ pub struct TimClusterSpec {
     #[serde(default, skip_serializing_if = "Config::is_empty")]
     pub config: Config,
 
-    /// Client and admin listeners.
+    /// Client, admin and border listeners. One that is left out has its default port.
     #[serde(default = "network::default_listeners")]
-    #[schemars(length(max = 2))]
+    #[schemars(length(max = 3))]
     #[x_kube(
         merge_strategy = ListMerge::Map(vec!["name".into()]),
         validation = Rule::new("self.all(l, l.port != 5083)").message("TIM-C102 listeners: port 5083 is reserved for peer traffic; choose another port"),
-        validation = Rule::new("size(self) < 2 || self[0].port != self[1].port").message("TIM-C102 listeners: two listeners cannot share a port"),
+        validation = Rule::new("self.all(l, self.exists_one(other, other.port == l.port))").message("TIM-C102 listeners: two listeners cannot share a port"),
+        validation = Rule::new("self.all(l, l.name != 'border' || !l.tls)").message("TIM-C102 listeners: border always uses mutual TLS derived from link.key; remove tls and certificateSecretRef"),
         validation = Rule::new("self.all(l, !has(l.certificateSecretRef) || l.tls)").message("TIM-C102 listeners: certificateSecretRef requires tls: true")
     )]
     pub listeners: Vec<Listener>,
@@ -151,6 +160,10 @@ pub struct TimClusterSpec {
     /// The store for online sessions. By default, the nodes keep them in memory. A change triggers a rolling restart.
     #[serde(default, skip_serializing_if = "Presence::is_empty")]
     pub presence: Presence,
+
+    /// Replication with the clusters of other data centres.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_center: Option<DataCenter>,
 
     /// A NetworkPolicy for the nodes.
     #[serde(default)]

@@ -164,3 +164,57 @@
 - name: repartition defaults in Manual mode
   message: "TIM-C102 partitioning.defaults has no effect without mode: Declarative"
   spec: {partitioning: {defaults: {rowsPerSecond: 5}}}
+- name: data centre renamed
+  message: "TIM-C104 dataCenter.name cannot be changed: stored messages carry the member's number. try: a new TimCluster"
+  old: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}]}}
+  spec: {dataCenter: {name: west, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}]}}
+- name: resync lowered
+  message: "TIM-C104 dataCenter.resync cannot be lowered"
+  old: {dataCenter: {name: east, secretRef: {name: dc}, resync: 1, members: [{name: east, number: 1}, {name: west, number: 2}]}}
+  spec: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}]}}
+- name: data centre that is not a member
+  message: "TIM-C102 dataCenter.name must be a member that is not retired. try: list it in members, or delete the TimCluster of a retired data centre"
+  spec: {dataCenter: {name: north, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}]}}
+- name: data centre that is retired
+  message: "TIM-C102 dataCenter.name must be a member that is not retired. try: list it in members, or delete the TimCluster of a retired data centre"
+  spec: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1, retired: true}, {name: west, number: 2}]}}
+- name: nine data centres
+  message: "TIM-C102 dataCenter.members: at most 8 may be in service. try: retire one first"
+  spec: {dataCenter: {name: d1, secretRef: {name: dc}, members: [{name: d1, number: 1}, {name: d2, number: 2}, {name: d3, number: 3}, {name: d4, number: 4}, {name: d5, number: 5}, {name: d6, number: 6}, {name: d7, number: 7}, {name: d8, number: 8}, {name: d9, number: 9}]}}
+- name: member number twice
+  message: "TIM-C102 dataCenter.members: two members cannot share a number"
+  spec: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 1}]}}
+- name: member removed
+  message: "TIM-C104 dataCenter.members: a member cannot be removed, renamed or renumbered. try: retired: true"
+  old: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}, {name: north, number: 3}]}}
+  spec: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}]}}
+- name: member renumbered
+  message: "TIM-C104 dataCenter.members: a member cannot be removed, renamed or renumbered. try: retired: true"
+  old: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}]}}
+  spec: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 7}]}}
+- name: retirement undone
+  message: "TIM-C104 dataCenter.members: retirement cannot be undone. try: add a member with a new name and number"
+  old: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2, retired: true}]}}
+  spec: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}]}}
+- name: new member with a low number
+  message: "TIM-C104 dataCenter.members: a new member needs a higher number than all existing ones"
+  old: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: north, number: 3}]}}
+  spec: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}, {name: north, number: 3}]}}
+- name: border listener without data centres
+  message: "TIM-C102 listeners: border has no effect without dataCenter"
+  spec: {listeners: [{name: border, port: 5084}]}
+- name: border listener with TLS settings
+  message: "TIM-C102 listeners: border always uses mutual TLS derived from link.key; remove tls and certificateSecretRef"
+  spec: {listeners: [{name: border, port: 5084, tls: true}], dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}]}}
+- name: one data centre
+  local: spec.dataCenter.members has 1 entries; at least 2 are needed
+  server: "spec.dataCenter.members in body should have at least 2 items"
+  spec: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}]}}
+- name: member number beyond 255
+  local: spec.dataCenter.members[1].number must be at most 255 (is 256)
+  server: "spec.dataCenter.members[1].number in body should be less than or equal to 255"
+  spec: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 256}]}}
+- name: member name twice
+  local: 'spec.dataCenter.members[1]: duplicate name "east"'
+  server: 'spec.dataCenter.members[1]: Duplicate value: {"name":"east"}'
+  spec: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: east, number: 2}]}}

@@ -88,6 +88,30 @@ fn mutable_fields_of_a_repartition_can_change() -> anyhow::Result<()> {
 }
 
 #[test]
+fn data_centre_can_be_added_retired_and_withdrawn_until_nodes_report_it() -> anyhow::Result<()> {
+    let cluster = |members: &str| -> anyhow::Result<TimCluster> {
+        let members = format!("[{{name: east, number: 1}}, {members}]");
+        let spec = format!("dataCenter: {{name: east, secretRef: {{name: dc}}, members: {members}}}");
+        Ok(TimCluster::new("east", serde_yaml::from_str(&spec)?))
+    };
+    let change = |old, new| tim_crds::document::Origin::default().check_change::<TimCluster>(old, new);
+    let alone = TimCluster::new("east", serde_yaml::from_str("{}")?);
+    let two = cluster("{name: west, number: 2}")?;
+    let three = cluster("{name: west, number: 2, address: 'west.example:5084'}, {name: north, number: 9}")?;
+    let survivor = cluster("{name: west, number: 2, retired: true}")?;
+    for (old, new) in [(&alone, &two), (&two, &three), (&two, &survivor), (&two, &alone)] {
+        change(old, new)?;
+    }
+    let mut reported = two.clone();
+    reported.status = Some(serde_yaml::from_str(
+        "dataCenters: [{name: west, state: Joining, since: '2026-12-26T00:00:00Z'}]",
+    )?);
+    let refused = change(&reported, &alone).expect_err("refused").to_string();
+    assert!(refused.contains("dataCenter cannot be removed"), "{refused}");
+    Ok(())
+}
+
+#[test]
 fn every_code_is_in_the_catalogue() -> anyhow::Result<()> {
     for case in bad_specs()? {
         if let Some(message) = &case.message {

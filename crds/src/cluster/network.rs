@@ -12,6 +12,8 @@ pub const CLIENT_PORT: u16 = 5080;
 pub const ADMIN_PORT: u16 = 5082;
 /// Port of peers: gRPC over TCP, gossip over UDP. Not a setting.
 pub const PEER_PORT: u16 = 5083;
+/// Default port for other data centres.
+pub const BORDER_PORT: u16 = 5084;
 
 /// A listener on every node.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -41,6 +43,7 @@ impl Listener {
         let port = match name {
             ListenerName::Client => CLIENT_PORT,
             ListenerName::Admin => ADMIN_PORT,
+            ListenerName::Border => BORDER_PORT,
         };
         Self {
             name,
@@ -77,17 +80,20 @@ pub enum ListenerName {
     Client,
     /// Health, readiness, status and metrics.
     Admin,
+    /// Replication traffic from other data centres.
+    Border,
 }
 
 impl ListenerName {
     /// All of them.
-    pub const ALL: [Self; 2] = [Self::Client, Self::Admin];
+    pub const ALL: [Self; 3] = [Self::Client, Self::Admin, Self::Border];
 
     /// The word in the resource, and of the section in the nodes' configuration.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Client => "client",
             Self::Admin => "admin",
+            Self::Border => "border",
         }
     }
 }

@@ -4,6 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::DataCenterStatus;
 use crate::{Condition, Time};
 
 /// Observed state of the cluster.
@@ -79,6 +80,11 @@ pub struct TimClusterStatus {
     /// Expiry and renewal of node certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificates: Option<Certificates>,
+    /// Replication to each other data centre, as the nodes last reported it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
+    pub data_centers: Vec<DataCenterStatus>,
 }
 
 /// Summary of the cluster state.
