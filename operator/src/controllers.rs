@@ -186,6 +186,10 @@ fn uses(cluster: &TimCluster, secret: &PartialObjectMeta<Secret>) -> bool {
             .iter()
             .any(|reference| reference.name == name)
         || spec.certificate_secrets().any(|(_, reference)| reference == name)
+        || spec
+            .data_center
+            .as_ref()
+            .is_some_and(|data_center| data_center.secret_ref.name == name)
         || tim_plan::names::databases_secret(&cluster.name_any()) == name
         || tim_plan::names::is_config_secret(&cluster.name_any(), &name)
         || tim_plan::SecretKind::ALL

@@ -15,7 +15,6 @@ use tim_catalogue::{Report, kubernetes};
 use tim_crds::{TimCluster, labels};
 use tim_plan::SecretKind;
 use tim_plan::action::ObjectId;
-use tim_plan::names;
 use tim_plan::observed::{Certificate, Secrets};
 use tim_plan::ownership::{Ownership, controller_reference, missing_prune_protection};
 use tim_plan::trust::{
@@ -23,6 +22,7 @@ use tim_plan::trust::{
     OPERATOR_CERTIFICATE_FILE, OPERATOR_KEY_FILE, STORAGE_KEY_FILE, TrustError, certificate_file, inspect,
     key_file, new_administrator_token, new_key_ring, new_storage_key,
 };
+use tim_plan::{data_centers, names};
 use zeroize::Zeroizing;
 
 /// The Secrets of one cluster, as they were last read.
@@ -33,6 +33,7 @@ pub(crate) struct ClusterSecrets {
     cluster_id: String,
     found: BTreeMap<SecretKind, Secret>,
     foreign: BTreeSet<SecretKind>,
+    data_center_problem: Option<Report>,
 }
 
 impl ClusterSecrets {
@@ -42,6 +43,7 @@ impl ClusterSecrets {
         let api = Api::<Secret>::namespaced(context.client.clone(), &namespace);
         let mut found = BTreeMap::new();
         let mut foreign = BTreeSet::new();
+        let mut storage_key = None;
         for kind in SecretKind::ALL {
             let name = names::secret(&cluster.name_any(), kind);
             let Some(mut secret) = api
@@ -56,6 +58,9 @@ impl ClusterSecrets {
                 kind,
                 SecretKind::Cluster | SecretKind::Storage | SecretKind::Administrator
             );
+            if kind == SecretKind::Storage {
+                storage_key = take_storage_key(&mut secret);
+            }
             if read_only {
                 // Only the nodes need the content. Keep it out of the cache.
                 secret.data = None;
@@ -74,7 +79,10 @@ impl ClusterSecrets {
                 foreign.insert(kind);
             }
         }
+        let shared = shared_secret(&api, cluster).await?;
+        let own = storage_key.as_ref().map(|key| key.as_slice());
         Ok(Self {
+            data_center_problem: data_centers::check_secret(cluster, shared.as_ref(), own).err(),
             namespace,
             cluster: cluster.name_any(),
             cluster_id: cluster.cluster_id(),
@@ -109,6 +117,7 @@ impl ClusterSecrets {
                 .and_then(|authority| authority.not_after().ok()),
             certificates,
             operator_certificate: vouched(&Holder::Operator, operator),
+            data_center_problem: self.data_center_problem.clone(),
         }
     }
 
@@ -152,7 +161,13 @@ impl ClusterSecrets {
     ) -> Result<(), Failure> {
         let data = match kind {
             SecretKind::Cluster => texts([(KEY_RING_FILE, new_key_ring().map_err(trust)?.as_str())]),
-            SecretKind::Storage => texts([(STORAGE_KEY_FILE, new_storage_key().map_err(trust)?.as_str())]),
+            SecretKind::Storage => {
+                let shared = shared_secret(&self.api(context), cluster).await?;
+                let keys = data_centers::check_secret(cluster, shared.as_ref(), None)
+                    .map_err(|report| Failure::Trust(report.to_string()))?;
+                let key = keys.map_or_else(new_storage_key, |keys| Ok(keys.storage));
+                texts([(STORAGE_KEY_FILE, key.map_err(trust)?.as_str())])
+            }
             SecretKind::Authority => {
                 let authority = Authority::new(&self.cluster_id, Timestamp::now()).map_err(trust)?;
                 texts([
@@ -326,6 +341,20 @@ impl ClusterSecrets {
             ..Secret::default()
         }
     }
+}
+
+/// Reads the Secret of `spec.dataCenter.secretRef`.
+async fn shared_secret(api: &Api<Secret>, cluster: &TimCluster) -> Result<Option<Secret>, Failure> {
+    let Some(data_center) = &cluster.spec.data_center else {
+        return Ok(None);
+    };
+    let name = &data_center.secret_ref.name;
+    let secret = api.get_opt(name).await;
+    secret.map_err(Failure::api(format!("read Secret {name}")))
+}
+
+fn take_storage_key(secret: &mut Secret) -> Option<Zeroizing<Vec<u8>>> {
+    Some(Zeroizing::new(secret.data.as_mut()?.remove(STORAGE_KEY_FILE)?.0))
 }
 
 fn texts<'text>(files: impl IntoIterator<Item = (&'text str, &'text str)>) -> BTreeMap<String, ByteString> {

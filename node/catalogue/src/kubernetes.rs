@@ -158,6 +158,42 @@ pub static CONTAINER_FAILING: Cause = Cause {
     severity: Severity::Retried,
 };
 
+/// The Secret that the data centres share is missing or incomplete.
+pub static DATA_CENTER_SECRET_UNUSABLE: Cause = Cause {
+    code: "TIM-K114",
+    name: "data_center_secret_unusable",
+    reason: "DataCenterSecretUnusable",
+    what: "The Secret of spec.dataCenter.secretRef cannot be used.",
+    why: "It does not exist, or storage.key or link.key is missing or is not 32 bytes in base64.",
+    meaning: "Running nodes are unaffected. No nodes are added or replaced.",
+    remedy: "apply the output of tim secret datacenters in every data centre",
+    severity: Severity::Retried,
+};
+
+/// The shared Secret has a different storage key than the cluster.
+pub static STORAGE_KEY_DIFFERS: Cause = Cause {
+    code: "TIM-K115",
+    name: "storage_key_differs",
+    reason: "StorageKeyDiffers",
+    what: "The Secret of spec.dataCenter.secretRef has a different storage key than this cluster.",
+    why: "The Secret was generated without --cluster, or this cluster was first created without spec.dataCenter.",
+    meaning: "The cluster keeps its key and its data. No nodes are added or replaced.",
+    remedy: "for the first data centre, apply the output of tim secret datacenters --cluster NAME everywhere; any other must be recreated with empty databases and without its Secret NAME-storage",
+    severity: Severity::Stays,
+};
+
+/// Replication to another data centre is interrupted or delayed.
+pub static DATA_CENTER_NOT_IN_SYNC: Cause = Cause {
+    code: "TIM-K116",
+    name: "data_center_not_in_sync",
+    reason: "DataCenterNotInSync",
+    what: "Another data centre is unreachable, behind or still joining.",
+    why: "It is stopped, the link is cut or slow, or the handshake was refused.",
+    meaning: "Chat continues here. Messages for that data centre are stored and sent when it is connected.",
+    remedy: "run tim status in both data centres; if the other one is destroyed, set retired: true on its member",
+    severity: Severity::Retried,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &API_UNREACHABLE,
@@ -173,4 +209,7 @@ pub(crate) static ALL: &[&Cause] = &[
     &POD_REFUSED,
     &PROGRESS_DEADLINE,
     &CONTAINER_FAILING,
+    &DATA_CENTER_SECRET_UNUSABLE,
+    &STORAGE_KEY_DIFFERS,
+    &DATA_CENTER_NOT_IN_SYNC,
 ];

@@ -134,7 +134,9 @@ fn secrets(observed: &Observed, actions: &mut Vec<Action>) {
         SecretKind::Administrator,
     ] {
         let absent = !observed.secrets.present.contains(&kind) && !observed.secrets.foreign.contains(&kind);
-        let allowed = kind != SecretKind::Storage || !problems::has_been_made(observed);
+        // A data centre copies its storage key from the shared Secret.
+        let allowed = kind != SecretKind::Storage
+            || !problems::has_been_made(observed) && observed.secrets.data_center_problem.is_none();
         if absent && allowed {
             actions.push(Action::CreateSecret(kind));
         }

@@ -1,10 +1,11 @@
 //! What nodes are asked and answer over their control API, in the words of the plans.
 
 use jiff::Timestamp;
+use tim_crds::cluster::DataCenterState;
 use tim_crds::repartition::RepartitionPhase as Phase;
 use tim_proto::control::v1::{
-    Cause, NodeState, Repartition, RepartitionOperation, RepartitionPhase, StartRepartitionRequest,
-    StatusReply, UpdateRepartitionRequest,
+    self as control, Cause, DataCenterPeer, NodeState, Repartition, RepartitionOperation, RepartitionPhase,
+    StartRepartitionRequest, StatusReply, UpdateRepartitionRequest,
 };
 
 use crate::observed::{NodeReport, ReportedDrain, ReportedRange, ReportedState};
@@ -44,6 +45,12 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
             })
             .collect(),
         map_version: map.version,
+        data_centers: reply
+            .data_center
+            .iter()
+            .flat_map(|own| &own.peers)
+            .filter_map(|peer| Some((peer.name.clone(), data_center_state(peer)?)))
+            .collect(),
         leader: group.leader,
         voters: group.voters,
         applied_index: group.applied_index,
@@ -63,6 +70,18 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
             .into_iter()
             .filter_map(|database| database.cause.map(pair))
             .collect(),
+    }
+}
+
+/// Returns the state that a node reports for another data centre, or `None` if this version does not know it.
+pub fn data_center_state(peer: &DataCenterPeer) -> Option<DataCenterState> {
+    match peer.state() {
+        control::DataCenterState::Unspecified => None,
+        control::DataCenterState::InSync => Some(DataCenterState::InSync),
+        control::DataCenterState::Behind => Some(DataCenterState::Behind),
+        control::DataCenterState::Joining => Some(DataCenterState::Joining),
+        control::DataCenterState::Unreachable => Some(DataCenterState::Unreachable),
+        control::DataCenterState::Retired => Some(DataCenterState::Retired),
     }
 }
 

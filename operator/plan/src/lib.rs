@@ -15,6 +15,7 @@ pub mod action;
 pub mod cluster;
 pub mod condition;
 pub mod control_api;
+pub mod data_centers;
 pub mod databases;
 pub mod intent;
 pub mod layout;

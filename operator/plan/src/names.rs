@@ -37,6 +37,11 @@ pub fn admin_service(cluster: &str) -> String {
     format!("{cluster}-admin")
 }
 
+/// The Service for other data centres.
+pub fn border_service(cluster: &str) -> String {
+    format!("{cluster}-border")
+}
+
 /// The ConfigMap in which earlier releases kept node.toml. It stays unchanged while a pod mounts it.
 pub fn legacy_config_map(cluster: &str) -> String {
     format!("{cluster}-config")

@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf};
 use serde_json::Value as Json;
 use tim_catalogue::{Report, configuration};
 use tim_config::NodeConfig;
-use tim_crds::{TimCluster, cluster::ListenerName};
+use tim_crds::{
+    TimCluster,
+    cluster::{DataCenter, ListenerName},
+};
 use toml::{Table, Value, value::Array};
 
 use crate::{names, trust};
@@ -17,6 +20,8 @@ pub struct Surroundings {
     pub client: SocketAddr,
     /// Address of the admin listener.
     pub admin: SocketAddr,
+    /// Address of the border listener. Unused without `spec.dataCenter`.
+    pub border: SocketAddr,
     /// Address for peers.
     pub peer: SocketAddr,
     /// Where other nodes may be, `host:port`.
@@ -27,6 +32,8 @@ pub struct Surroundings {
     pub keyring_file: PathBuf,
     /// The storage key.
     pub storage_key_file: PathBuf,
+    /// The link key. Unused without `spec.dataCenter`.
+    pub link_key_file: PathBuf,
     /// The first administrator's token; none: where a node looks for it by itself.
     pub administrator_token_file: Option<PathBuf>,
     /// Folder of certificates.
@@ -52,7 +59,7 @@ pub struct NodePlace {
 }
 
 /// Keys that the substrate or the spec's own fields decide; `config.inline` cannot set them.
-const RESERVED: [&str; 16] = [
+const RESERVED: [&str; 21] = [
     "node.name",
     "node.cluster_id",
     "node.data_directory",
@@ -69,6 +76,11 @@ const RESERVED: [&str; 16] = [
     "storage.dsn_directory",
     "partitioning.layout",
     "presence.redis.url_file",
+    "listeners.border",
+    "data_center.name",
+    "data_center.resync",
+    "data_center.link_key_file",
+    "data_center.members",
 ];
 
 /// Names of the databases of a cluster, in the order of the spec.
@@ -84,7 +96,7 @@ pub fn databases(cluster: &TimCluster) -> Vec<String> {
         .collect()
 }
 
-/// Renders `node.toml`.
+/// Renders `node.toml`. The caller first fills in the members' addresses with [`crate::data_centers::with_endpoints`].
 ///
 /// # Errors
 /// `config.inline` has an unknown key (`TIM-C101`), a value of the wrong form, or a reserved key (`TIM-C102`). Nothing
@@ -94,6 +106,9 @@ pub fn render(cluster: &TimCluster, surroundings: &Surroundings) -> Result<Strin
     if cluster.spec.presence.redis.is_some() {
         let file = surroundings.redis_url_file.display().to_string();
         merge(&mut table, placed("presence.redis.url_file", file.into()));
+    }
+    if let Some(data_center) = &cluster.spec.data_center {
+        merge(&mut table, data_center_sections(data_center, surroundings));
     }
     let inline = inline(cluster)?;
     if let Some(key) = RESERVED.iter().find(|key| holds(&inline, key)) {
@@ -281,10 +296,35 @@ fn own(cluster: &TimCluster, surroundings: &Surroundings) -> Table {
     whole
 }
 
+fn data_center_sections(data_center: &DataCenter, surroundings: &Surroundings) -> Table {
+    let members = data_center.members.iter().map(|member| {
+        let mut entry = table([
+            ("name", member.name.clone().into()),
+            ("number", i64::from(member.number).into()),
+            ("retired", member.retired.into()),
+        ]);
+        for (key, value) in [("address", &member.address), ("client_url", &member.client_url)] {
+            entry.extend(value.clone().map(|value| (key.to_owned(), value.into())));
+        }
+        Value::Table(entry)
+    });
+    let link_key_file = surroundings.link_key_file.display().to_string();
+    let section = table([
+        ("name", data_center.name.clone().into()),
+        ("resync", i64::from(data_center.resync).into()),
+        ("link_key_file", link_key_file.into()),
+        ("members", Value::Array(members.collect())),
+    ]);
+    let mut sections = placed("listeners.border", surroundings.border.to_string().into());
+    sections.insert("data_center".into(), section.into());
+    sections
+}
+
 fn listener(cluster: &TimCluster, surroundings: &Surroundings, name: ListenerName) -> Value {
     let address = match name {
         ListenerName::Client => surroundings.client,
         ListenerName::Admin => surroundings.admin,
+        ListenerName::Border => surroundings.border,
     };
     let mut listener = table([
         ("address", address.to_string().into()),
@@ -394,11 +434,13 @@ mod tests {
         Surroundings {
             client: any(5080),
             admin: any(5082),
+            border: any(5084),
             peer: any(5083),
             seeds: vec!["chat-nodes:5083".into()],
             data_directory: "/data".into(),
             keyring_file: "/k/keyring.toml".into(),
             storage_key_file: "/s/storage.key".into(),
+            link_key_file: "/l/link.key".into(),
             administrator_token_file: Some("/a/token".into()),
             tls_directory: "/tls".into(),
             dsn_directory: "/dsn".into(),

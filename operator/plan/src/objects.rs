@@ -4,6 +4,7 @@
 //! operator means. A hash of each stands in its annotation: an unchanged object is not written again.
 
 mod config;
+mod data_center;
 mod databases;
 mod listener_certificates;
 mod meta;
@@ -61,6 +62,8 @@ pub mod paths {
     pub const ZONE: &str = "/etc/tim/zone";
     /// Directory of the Redis URL.
     pub const REDIS: &str = "/etc/tim/redis";
+    /// Directory of the link key.
+    pub const LINK: &str = "/etc/tim/link";
     /// The node's volume.
     pub const DATA: &str = "/var/lib/tim";
     /// The program.
@@ -112,6 +115,7 @@ pub fn desired(
         Ok(files) => made.extend(files.map(|files| config::secret(&source, &files))),
         Err(report) => problem = Some(report),
     }
+    made.extend(services::border(&source));
     made.extend(policy::network_policy(&source));
     let workload = stateful_set::stateful_set(&source).unwrap_or_else(|report| {
         problem.get_or_insert(report);

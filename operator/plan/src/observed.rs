@@ -7,7 +7,11 @@ use std::{
 
 use jiff::Timestamp;
 use tim_catalogue::Report;
-use tim_crds::{TimCluster, TimRepartition, cluster::ListenerName, repartition::RepartitionPhase};
+use tim_crds::{
+    TimCluster, TimRepartition,
+    cluster::{DataCenterState, ListenerName},
+    repartition::RepartitionPhase,
+};
 
 use crate::action::{Action, ObjectId, SecretKind};
 
@@ -104,6 +108,8 @@ pub struct Secrets {
     pub certificates: BTreeMap<String, Certificate>,
     /// The operator's own.
     pub operator_certificate: Option<Certificate>,
+    /// Why the Secret of `spec.dataCenter` cannot be used; see [`crate::data_centers::check_secret`].
+    pub data_center_problem: Option<Report>,
 }
 
 /// A certificate.
@@ -277,6 +283,8 @@ pub struct NodeReport {
     pub open_databases: Vec<String>,
     /// The source and target of the unfinished repartition that it knows of.
     pub repartition_databases: Vec<String>,
+    /// The state of each other data centre, by name.
+    pub data_centers: Vec<(String, DataCenterState)>,
 }
 
 /// The state a node reports.

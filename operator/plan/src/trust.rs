@@ -10,7 +10,8 @@ mod keys;
 mod tests;
 
 pub use authority::{Authority, Holder, Leaf, inspect};
-pub use keys::{new_administrator_token, new_key_ring, new_storage_key};
+pub(crate) use keys::decode_key;
+pub use keys::{new_administrator_token, new_key_ring, new_link_key, new_storage_key};
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
@@ -21,6 +22,8 @@ use crate::observed::Certificate;
 pub const KEY_RING_FILE: &str = "keyring.toml";
 /// File with the storage key.
 pub const STORAGE_KEY_FILE: &str = "storage.key";
+/// File with the key from which the data centres derive their mutual TLS.
+pub const LINK_KEY_FILE: &str = "link.key";
 /// The first administrator's token, in the Secret and at the node.
 pub const ADMINISTRATOR_TOKEN_FILE: &str = "token";
 /// File with the authority's certificates: the present one first, then those that leaves may still lean on.

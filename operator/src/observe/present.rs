@@ -30,6 +30,7 @@ pub(super) async fn read(
         ObjectId::new("Service", names::nodes_service(&name)),
         ObjectId::new("Service", names::client_service(&name)),
         ObjectId::new("Service", names::admin_service(&name)),
+        ObjectId::new("Service", names::border_service(&name)),
         ObjectId::new("Secret", names::databases_secret(&name)),
         ObjectId::new("ConfigMap", names::legacy_config_map(&name)),
     ] {

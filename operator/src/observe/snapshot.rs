@@ -106,10 +106,13 @@ impl Snapshot {
     }
 
     fn has_name_conflict(&self, cluster: &TimCluster) -> bool {
-        // The operator needs neither name unless the spec asks for a NetworkPolicy.
+        // Some names are needed only if the spec asks for the object.
         let is_needed = |id: &ObjectId| match id.kind.as_str() {
             "ConfigMap" => false,
             "NetworkPolicy" => cluster.spec.network_policy.enabled,
+            "Service" if id.name == names::border_service(&cluster.name_any()) => {
+                cluster.spec.data_center.is_some()
+            }
             _ => true,
         };
         let needed = self.objects.iter().filter(|(id, _)| is_needed(id));

@@ -155,6 +155,9 @@ pub(super) fn has_been_made(observed: &Observed) -> bool {
 }
 
 fn secrets(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
+    if let Some(report) = &observed.secrets.data_center_problem {
+        problems.push(Problem::blocking(Area::Spec, report.clone()));
+    }
     let storage_key = SecretKind::Storage;
     if !observed.secrets.present.contains(&storage_key) && has_been_made(observed) {
         let name = names::secret(&intent.name, storage_key);

@@ -1,6 +1,7 @@
 //! What is said about a cluster: counts, nodes, conditions, and one word with a reason for humans.
 
 mod conditions;
+mod data_centers;
 mod nodes;
 mod phase;
 
@@ -100,6 +101,7 @@ pub(super) fn build(
         partitions: partitions(observed, before.partitions),
         layout_plan: work.layout.status.clone(),
         certificates: certificates_of(observed, intent),
+        data_centers: data_centers::of(observed, &before.data_centers),
     }
 }
 

@@ -76,10 +76,11 @@ fn node_toml(cluster: &TimCluster) -> Result<String, Report> {
     let any = |port| SocketAddr::from((Ipv4Addr::UNSPECIFIED, port));
     let namespace = cluster.metadata.namespace.as_deref().unwrap_or("default");
     render(
-        cluster,
+        &super::data_center::with_service_addresses(cluster),
         &Surroundings {
             client: any(cluster.spec.listener(ListenerName::Client).port),
             admin: any(cluster.spec.listener(ListenerName::Admin).port),
+            border: any(cluster.spec.listener(ListenerName::Border).port),
             peer: any(PEER_PORT),
             seeds: vec![format!(
                 "{}.{namespace}.svc:{PEER_PORT}",
@@ -88,6 +89,7 @@ fn node_toml(cluster: &TimCluster) -> Result<String, Report> {
             data_directory: paths::DATA.into(),
             keyring_file: format!("{}/{}", paths::CLUSTER, trust::KEY_RING_FILE).into(),
             storage_key_file: format!("{}/{}", paths::STORAGE, trust::STORAGE_KEY_FILE).into(),
+            link_key_file: format!("{}/{}", paths::LINK, trust::LINK_KEY_FILE).into(),
             administrator_token_file: None,
             tls_directory: paths::TLS.into(),
             dsn_directory: paths::DATABASES.into(),

@@ -9,7 +9,7 @@ use tim_crds::{
 };
 
 use super::{
-    CONTAINER, Source, ZONE_VOLUME, config, listener_certificates,
+    CONTAINER, Source, ZONE_VOLUME, config, data_center, listener_certificates,
     meta::{all_labels, selector_labels},
     overlay, paths, presence, requests,
 };
@@ -129,6 +129,9 @@ fn container(source: &Source<'_>) -> Value {
         },
         "volumeMounts": mounts(source),
     });
+    if let Some(ports) = container["ports"].as_array_mut() {
+        ports.extend(data_center::port(source));
+    }
     if !spec.pod.resources.is_empty() {
         container["resources"] = json!(spec.pod.resources);
     }
@@ -215,7 +218,10 @@ fn mounts(source: &Source<'_>) -> Value {
     };
     let certificates = listener_certificates::mounts(source);
     let mounts = mounts.into_iter().map(mount).chain(certificates);
-    mounts.chain(presence::mount(source)).collect()
+    let optional = presence::mount(source)
+        .into_iter()
+        .chain(data_center::mount(source));
+    mounts.chain(optional).collect()
 }
 
 fn volumes(source: &Source<'_>) -> Value {
@@ -268,5 +274,6 @@ fn volumes(source: &Source<'_>) -> Value {
     }
     volumes.extend(listener_certificates::volumes(source));
     volumes.extend(presence::volume(source));
+    volumes.extend(data_center::volume(source));
     volumes.into()
 }

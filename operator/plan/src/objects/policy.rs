@@ -54,6 +54,16 @@ pub(super) fn network_policy(source: &Source<'_>) -> Option<Value> {
         "namespaceSelector": {},
         "podSelector": {"matchLabels": {labels::LABEL_NAME: labels::MANAGER}},
     });
+    let mut ingress = vec![
+        clients,
+        json!({"from": [nodes], "ports": [{"port": PEER_PORT, "protocol": "TCP"}, {"port": PEER_PORT, "protocol": "UDP"}]}),
+        json!({"from": [operator], "ports": [{"port": PEER_PORT, "protocol": "TCP"}]}),
+        json!({"from": [{"namespaceSelector": {}}], "ports": [{"port": port(ListenerName::Admin), "protocol": "TCP"}]}),
+    ];
+    if source.cluster.spec.data_center.is_some() {
+        // The source addresses of other sites are unknown. Mutual TLS authenticates them.
+        ingress.push(json!({"ports": [{"port": port(ListenerName::Border), "protocol": "TCP"}]}));
+    }
     Some(json!({
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
@@ -61,12 +71,7 @@ pub(super) fn network_policy(source: &Source<'_>) -> Option<Value> {
         "spec": {
             "podSelector": {"matchLabels": selector_labels(source)},
             "policyTypes": ["Ingress"],
-            "ingress": [
-                clients,
-                {"from": [nodes], "ports": [{"port": PEER_PORT, "protocol": "TCP"}, {"port": PEER_PORT, "protocol": "UDP"}]},
-                {"from": [operator], "ports": [{"port": PEER_PORT, "protocol": "TCP"}]},
-                {"from": [{"namespaceSelector": {}}], "ports": [{"port": port(ListenerName::Admin), "protocol": "TCP"}]},
-            ],
+            "ingress": ingress,
         },
     }))
 }

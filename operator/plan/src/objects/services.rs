@@ -57,6 +57,17 @@ pub(super) fn admin(source: &Source<'_>) -> Value {
     )
 }
 
+/// For other data centres. It includes unready nodes, because a data centre becomes ready only after it has exchanged
+/// data with its peers.
+pub(super) fn border(source: &Source<'_>) -> Option<Value> {
+    source.cluster.spec.data_center.as_ref()?;
+    let name = names::border_service(&source.intent.name);
+    // "tls" tells service meshes and load balancers to pass the connection through.
+    let mut service = of_listener(source, &name, ListenerName::Border, "border", "tls");
+    service["spec"]["publishNotReadyAddresses"] = true.into();
+    Some(service)
+}
+
 fn of_listener(
     source: &Source<'_>,
     name: &str,

@@ -35,6 +35,20 @@ pub fn new_storage_key() -> Result<Zeroizing<String>, TrustError> {
     Ok(text)
 }
 
+/// Generates the text of `link.key`, which has the format of a storage key.
+///
+/// # Errors
+/// The system's random number generator failed.
+pub fn new_link_key() -> Result<Zeroizing<String>, TrustError> {
+    new_storage_key()
+}
+
+/// Decodes `storage.key` or `link.key` as a node does. Returns `None` if it is malformed.
+pub(crate) fn decode_key(text: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+    let key = Zeroizing::new(STANDARD.decode(text.trim_ascii()).ok()?);
+    (key.len() == KEY_BYTES).then_some(key)
+}
+
 /// A new token for the first administrator, one line.
 ///
 /// # Errors

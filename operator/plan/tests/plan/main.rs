@@ -1,5 +1,6 @@
 //! The planner against a model of Kubernetes.
 
+mod data_centers;
 mod databases;
 mod failures;
 mod layouts;

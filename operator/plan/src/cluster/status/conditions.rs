@@ -19,7 +19,7 @@ use crate::{
 const STARTING: SignedDuration = SignedDuration::from_secs(60);
 
 pub(super) fn of(picture: &Picture<'_>, before: &[Condition]) -> Vec<Condition> {
-    let judgements = vec![
+    let mut judgements = vec![
         ready(picture),
         available(picture),
         progressing("Progressing", picture),
@@ -34,6 +34,7 @@ pub(super) fn of(picture: &Picture<'_>, before: &[Condition]) -> Vec<Condition> 
         progressing("Reconciling", picture),
         stalled(picture),
     ];
+    judgements.extend(super::data_centers::in_sync(picture.observed));
     merge(
         before,
         judgements,
