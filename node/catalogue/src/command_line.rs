@@ -111,15 +111,15 @@ pub static BUILD_FAILED: Cause = Cause {
     severity: Severity::Stays,
 };
 
-/// The manifests must contain exactly one TimCluster.
+/// The manifests do not contain the TimCluster to start.
 pub static NOT_ONE_CLUSTER: Cause = Cause {
     code: "TIM-L110",
     name: "not_one_cluster",
     reason: "NotOneCluster",
-    what: "The manifests must contain exactly one TimCluster.",
-    why: "tim up runs one cluster at a time.",
+    what: "The manifests do not contain the TimCluster to start.",
+    why: "They contain no TimCluster, or none with the requested name.",
     meaning: "Nothing was changed.",
-    remedy: "put each TimCluster in its own file and start it with tim up FILE",
+    remedy: "specify a manifest that contains it",
     severity: Severity::Stays,
 };
 

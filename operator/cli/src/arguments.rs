@@ -13,7 +13,7 @@ pub use repartition::{
 pub use verbs::{
     AccountsAction, AccountsArguments, ChatArguments, ClientLanguage, CompletionArguments, DownArguments,
     ExplainArguments, HelpArguments, LogsArguments, ManArguments, RecoverArguments, ScaleArguments,
-    StatusArguments, UpArguments, UrlArguments, Verb, WaitFor,
+    SecretArguments, SecretType, StatusArguments, UpArguments, UrlArguments, Verb, WaitFor,
 };
 
 use crate::output::OutputFormat;
@@ -31,7 +31,7 @@ Examples
   tim scale chat --replicas 5    add nodes (or edit the manifest, which tim up watches)
   tim split chat --at 262144     split a partition online
 
-status, scale, split, move, merge, repartition and recover also work on Kubernetes:
+status, scale, split, move, merge, repartition, recover and secret also work on Kubernetes:
 kubectl tim status chat -n chat, or tim --context prod status chat.
 Exit codes: tim help exit-codes. Error codes: tim explain TIM-N104.";
 

@@ -159,6 +159,7 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
             let target = target::choose(global, plugin).await?;
             verbs::recover::run(terminal, target.as_ref(), global.timeout, &recover).await
         }
+        Verb::Secret(secret) => verbs::secret::run(terminal, global, plugin, &secret).await,
         Verb::Chat(chat) => Box::pin(chat::run(terminal, global, &chat)).await,
         Verb::Url(url) => verbs::url::run(terminal, global, &url).await,
         Verb::Accounts(accounts) => Box::pin(verbs::accounts::run(terminal, global, &accounts)).await,

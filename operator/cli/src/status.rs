@@ -3,6 +3,7 @@
 //! A target gathers an [`Observation`]; [`verdict::judge`] says what it means, from what was observed and never from an
 //! earlier phase; [`document`] is what programs get and [`screen`] what people see.
 
+pub mod data_centers;
 pub mod document;
 pub mod observation;
 pub mod room;

@@ -18,11 +18,12 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::status::Observation;
 use async_trait::async_trait;
+use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use serde_json::Value;
 use std::time::Duration;
 use tim_catalogue::command_line;
-use tim_crds::TimRepartition;
+use tim_crds::{TimCluster, TimRepartition};
 use tim_plan::observed::RepartitionSummary;
 use tim_proto::control::v1::Cause;
 
@@ -37,6 +38,16 @@ pub struct Estimate {
     pub obstacle: Option<Cause>,
 }
 
+/// A cluster and its keys.
+pub struct ClusterKeys {
+    /// The object.
+    pub cluster: TimCluster,
+    /// The text of its storage key, if that exists.
+    pub storage_key: Option<Vec<u8>>,
+    /// The Secret of `spec.dataCenter`, if that exists.
+    pub shared: Option<Secret>,
+}
+
 /// Clusters somewhere.
 #[async_trait]
 pub trait Target: Send + Sync {
@@ -46,6 +57,8 @@ pub trait Target: Send + Sync {
     async fn clusters(&self) -> Outcome<Vec<String>>;
     /// The cluster as it is now.
     async fn observe(&self, cluster: &str) -> Outcome<Observation>;
+    /// Reads the cluster's keys.
+    async fn keys(&self, cluster: &str) -> Outcome<ClusterKeys>;
     /// Refuses if nobody would carry a change out.
     async fn check_changeable(&self, cluster: &str) -> Outcome<()>;
     /// What [`Target::scale`] would send, for people to see beforehand; nothing where nothing is sent.
@@ -128,7 +141,7 @@ fn pick_cluster(known: &[String], name: Option<&str>) -> Outcome<String> {
         (None, []) => unknown("no clusters found".into()),
         (None, _) => Err(
             Failure::usage(format!("multiple clusters found; specify one of: {list}"))
-                .remedy("pass the name as an argument to tim down or tim status, or as --cluster NAME to other subcommands"),
+                .remedy("add --cluster NAME"),
         ),
     }
 }

@@ -11,6 +11,7 @@ pub mod man;
 pub mod recover;
 pub mod repartition;
 pub mod scale;
+pub mod secret;
 pub mod status;
 pub mod up;
 pub mod url;

@@ -3,6 +3,7 @@
 //! ```text
 //! .tim/objects/KIND/NAME.yaml          what is wanted, as `kubectl get -o yaml` would show it
 //! .tim/objects/KIND/NAME.status.yaml   what is known of it
+//! .tim/ports.json                      ports of clusters that start together or replicate
 //! .tim/CLUSTER.lock                    held by the process that runs the cluster
 //! .tim/CLUSTER/{tls,certificates,keys,dsn,data,logs}
 //! .tim/CLUSTER/nodes/NODE/             configuration, certificate, volume and process of one node
@@ -43,6 +44,11 @@ impl LocalDirectory {
     /// Where the objects are.
     pub fn objects(&self) -> PathBuf {
         self.root.join("objects")
+    }
+
+    /// The ports reserved for each cluster's first node.
+    pub fn reservations(&self) -> PathBuf {
+        self.root.join("ports.json")
     }
 
     /// The folder of one cluster.
@@ -92,6 +98,16 @@ impl ClusterDirectory {
         self.keys().join("administrator.token")
     }
 
+    /// The storage key.
+    pub fn storage_key(&self) -> PathBuf {
+        self.keys().join(tim_plan::trust::STORAGE_KEY_FILE)
+    }
+
+    /// The copy of the data centres' link key that nodes read.
+    pub fn link_key(&self) -> PathBuf {
+        self.keys().join(tim_plan::trust::LINK_KEY_FILE)
+    }
+
     /// One file per database that holds its DSN.
     pub fn dsn(&self) -> PathBuf {
         self.root.join("dsn")
@@ -132,11 +148,6 @@ impl ClusterDirectory {
         NodeDirectory {
             root: self.nodes().join(node),
         }
-    }
-
-    /// Passwords of the accounts that `tim chat` made here.
-    pub fn chat_accounts(&self) -> PathBuf {
-        self.root.join("chat-accounts.json")
     }
 }
 

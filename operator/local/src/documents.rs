@@ -1,6 +1,8 @@
 //! The user's files: read, checked, and applied to the objects as `kubectl apply` would.
 
 use crate::changes::{FieldChange, between_clusters};
+use crate::data_centers;
+use crate::directory::LocalDirectory;
 use crate::file::FileError;
 use crate::objects::{Applied, ObjectError, ObjectStore, last_applied};
 use k8s_openapi::ByteString;
@@ -33,11 +35,13 @@ pub enum SourceError {
     Objects(#[from] ObjectError),
 }
 
-/// The files of one cluster.
+/// The files of one or more clusters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Source {
     /// In the order in which they are read.
     pub files: Vec<PathBuf>,
+    /// The cluster that [`Source::load`] returns.
+    pub cluster: Option<String>,
     /// A number of nodes that the command line set instead of the file's, and the file's number then: as long as the file
     /// says the same, the command line's holds.
     pub replicas: Option<ReplicasOverride>,
@@ -52,10 +56,10 @@ pub struct ReplicasOverride {
     pub file: Option<i32>,
 }
 
-/// What the files hold.
+/// What the files hold for one cluster.
 #[derive(Debug, Clone)]
 pub struct Loaded {
-    /// The one cluster.
+    /// The cluster.
     pub cluster: TimCluster,
     /// Where it was written.
     pub origin: Origin,
@@ -79,61 +83,82 @@ pub struct AppliedSource {
 }
 
 impl Source {
-    /// Reads and checks the files.
+    /// Reads and checks the files, and returns the cluster that [`Source::cluster`] names, or else the first one.
     ///
     /// # Errors
     /// See [`SourceError`].
     pub fn load(&self) -> Result<Loaded, SourceError> {
+        let all = self.load_all()?;
+        let names: Vec<String> = all.iter().map(|loaded| loaded.cluster.name_any()).collect();
+        let wanted = self.cluster.as_deref();
+        let found = all
+            .into_iter()
+            .find(|loaded| wanted.is_none_or(|name| name == loaded.cluster.name_any()));
+        let Some(mut loaded) = found else {
+            let (files, name) = (self.file_names(", "), wanted.unwrap_or_default());
+            let observed = format!("{files}: no TimCluster named {name}. Known: {}", names.join(", "));
+            return Err(refused(&command_line::NOT_ONE_CLUSTER, observed));
+        };
+        if let Some(replicas) = self.replicas
+            && replicas
+                .file
+                .is_none_or(|file| file == loaded.cluster.spec.replicas)
+        {
+            loaded.cluster.spec.replicas = replicas.wanted;
+        }
+        Ok(loaded)
+    }
+
+    /// Reads and checks the files, and returns all clusters in their order. There is at least one.
+    ///
+    /// # Errors
+    /// See [`SourceError`].
+    pub fn load_all(&self) -> Result<Vec<Loaded>, SourceError> {
         let mut clusters = Vec::new();
-        let mut loaded = Partial::default();
+        let mut shared = Partial::default();
         for path in &self.files {
             let file = path.display().to_string();
             let text = tim_config::text::read(path).map_err(|error| unreadable(&file, &error))?;
             let documents = document::read(&file, &text)?;
-            loaded.skipped.extend(documents.skipped);
+            shared.skipped.extend(documents.skipped);
             for document in documents.objects {
                 match document.object {
                     Object::Cluster(cluster) => clusters.push((*cluster, document.origin)),
                     Object::Repartition(repartition) => {
-                        loaded.repartitions.push((*repartition, document.origin))
+                        shared.repartitions.push((*repartition, document.origin))
                     }
-                    Object::Secret(secret) => loaded.add_secret(secret)?,
+                    Object::Secret(secret) => shared.add_secret(secret)?,
                 }
             }
         }
-        let (cluster, origin) = self.only_one(clusters)?;
-        crate::inline::check(&cluster, &origin).map_err(Problems::from)?;
-        let Partial {
-            repartitions,
-            secrets,
-            skipped,
-        } = loaded;
-        Ok(Loaded {
-            cluster,
-            origin,
-            repartitions,
-            secrets,
-            skipped,
-        })
+        self.check_names(&clusters)?;
+        let names: Vec<String> = clusters.iter().map(|(cluster, _)| cluster.name_any()).collect();
+        let with_related = |(cluster, origin): (TimCluster, Origin)| {
+            crate::inline::check(&cluster, &origin).map_err(Problems::from)?;
+            let mut repartitions = shared.repartitions.clone();
+            // Each supervisor applies only its own cluster's repartitions.
+            repartitions.retain(|(repartition, _)| {
+                let owner = &repartition.spec.cluster_ref.name;
+                *owner == cluster.name_any() || !names.contains(owner)
+            });
+            Ok(Loaded {
+                cluster,
+                origin,
+                repartitions,
+                secrets: shared.secrets.clone(),
+                skipped: shared.skipped.clone(),
+            })
+        };
+        clusters.into_iter().map(with_related).collect()
     }
 
-    fn only_one(&self, mut clusters: Vec<(TimCluster, Origin)>) -> Result<(TimCluster, Origin), SourceError> {
-        let files = self
-            .files
-            .iter()
-            .map(|file| file.display().to_string())
-            .collect::<Vec<_>>()
-            .join(", ");
-        if clusters.len() == 1
-            && let Some((mut cluster, origin)) = clusters.pop()
-        {
-            if let Some(replicas) = self.replicas
-                && replicas.file.is_none_or(|file| file == cluster.spec.replicas)
-            {
-                cluster.spec.replicas = replicas.wanted;
-            }
-            return Ok((cluster, origin));
-        }
+    fn file_names(&self, separator: &str) -> String {
+        let names: Vec<String> = self.files.iter().map(|file| file.display().to_string()).collect();
+        names.join(separator)
+    }
+
+    fn check_names(&self, clusters: &[(TimCluster, Origin)]) -> Result<(), SourceError> {
+        let files = self.file_names(", ");
         if clusters.is_empty() {
             let report = Report::new(
                 &command_line::NOT_ONE_CLUSTER,
@@ -143,30 +168,22 @@ impl Source {
                 "specify a manifest with kind: TimCluster, or run tim up without a file to use an example";
             return Err(SourceError::Refused(report.with_remedy(remedy)));
         }
-        let names: Vec<String> = clusters
-            .iter()
-            .map(|(cluster, _)| {
-                let namespace = cluster.namespace();
-                namespace.map_or_else(
-                    || cluster.name_any(),
-                    |namespace| format!("{namespace}/{}", cluster.name_any()),
-                )
-            })
-            .collect();
-        let first = clusters[0].0.name_any();
-        if clusters.iter().all(|(cluster, _)| cluster.name_any() == first) {
-            let observed = format!(
-                "{files}: {} have the same name, and local clusters have no namespaces",
-                names.join(" and ")
-            );
-            return Err(refused(&command_line::NAMES_COLLIDE, observed));
+        let qualified = |cluster: &TimCluster| match cluster.namespace() {
+            Some(namespace) => format!("{namespace}/{}", cluster.name_any()),
+            None => cluster.name_any(),
+        };
+        for (index, (cluster, _)) in clusters.iter().enumerate() {
+            let mut earlier = clusters[..index].iter().map(|(other, _)| other);
+            if let Some(other) = earlier.find(|other| other.name_any() == cluster.name_any()) {
+                let observed = format!(
+                    "{files}: {} and {} have the same name, and local clusters have no namespaces",
+                    qualified(other),
+                    qualified(cluster)
+                );
+                return Err(refused(&command_line::NAMES_COLLIDE, observed));
+            }
         }
-        let observed = format!(
-            "{files}: found {} TimClusters ({})",
-            clusters.len(),
-            names.join(", ")
-        );
-        Err(refused(&command_line::NOT_ONE_CLUSTER, observed))
+        Ok(())
     }
 
     /// Changes whenever one of the files does; for watching.
@@ -219,6 +236,30 @@ impl Loaded {
         Ok(())
     }
 
+    /// Returns the Secret of `spec.dataCenter`, if the files define it.
+    pub fn data_center_secret(&self) -> Option<StoredSecret> {
+        let name = &self.cluster.spec.data_center.as_ref()?.secret_ref.name;
+        self.secrets
+            .iter()
+            .find(|secret| secret.name == *name)
+            .map(stored)
+    }
+
+    /// Checks the Secret of `spec.dataCenter` against the cluster's storage key. A missing Secret is generated later.
+    ///
+    /// # Errors
+    /// The Secret is malformed or has another storage key.
+    pub fn check_keys(&self, directory: &LocalDirectory) -> Result<(), SourceError> {
+        let secret = match self.data_center_secret() {
+            Some(secret) => Some(secret),
+            None => data_centers::stored_secret(directory, &self.cluster)?,
+        };
+        if secret.is_some() {
+            data_centers::check(directory, &self.cluster, secret.as_ref())?.map_err(SourceError::Refused)?;
+        }
+        Ok(())
+    }
+
     /// What applying would change in the cluster; nothing if it would be made anew.
     ///
     /// # Errors
@@ -243,12 +284,7 @@ impl Loaded {
             store.apply(&stored(secret), |_, _| {})?;
         }
         let mut document = self.cluster;
-        let files = source
-            .files
-            .iter()
-            .map(|file| file.display().to_string())
-            .collect::<Vec<_>>()
-            .join("\n");
+        let files = source.file_names("\n");
         document.annotations_mut().insert(ANNOTATION_SOURCE.into(), files);
         let mut kept_databases = Vec::new();
         let cluster = store.apply(&document, |present: &TimCluster, wanted: &mut TimCluster| {

@@ -58,6 +58,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let source = Source {
             files: vec![directory.path().join("chat.yaml")],
+            cluster: None,
             replicas: None,
         };
         for (inline, code, line, key) in [

@@ -5,6 +5,7 @@ use crate::file::{FileError, Readers, create_folder, write_if_changed};
 use crate::node_record::{Life, Ports};
 use crate::port;
 use crate::process::{ProcessId, start_detached};
+use crate::reservations::{Placement, required_border_port};
 use crate::trust::TrustFiles;
 use jiff::Timestamp;
 use serde_json::json;
@@ -14,6 +15,7 @@ use std::process::Child;
 use tim_catalogue::{Report, command_line};
 use tim_crds::TimCluster;
 use tim_crds::cluster::ListenerName;
+use tim_plan::data_centers::{Endpoints, with_endpoints};
 use tim_plan::node_config::{NodePlace, Surroundings, render};
 
 /// A log larger than this is put aside when its node starts.
@@ -39,6 +41,7 @@ pub struct Launcher {
     first_client_port: Option<u16>,
     further_configuration: Vec<PathBuf>,
     certificates: BTreeMap<ListenerName, PathBuf>,
+    placement: Placement,
 }
 
 /// Ports that a node got instead of those it should have, and why.
@@ -59,6 +62,7 @@ impl Launcher {
             first_client_port,
             further_configuration: Vec::new(),
             certificates: BTreeMap::new(),
+            placement: Placement::default(),
         }
     }
 
@@ -72,13 +76,18 @@ impl Launcher {
         self.certificates = folders;
     }
 
+    /// Sets the reserved ports and the data centres' addresses for new processes.
+    pub fn use_placement(&mut self, placement: Placement) {
+        self.placement = placement;
+    }
+
     /// The program that nodes run.
     pub fn program(&self) -> &Path {
         &self.program
     }
 
     /// Ports for the node of that ordinal: those it had if they are free, else those of the spec for the first node, else
-    /// any free ones. `taken` are ports of other nodes.
+    /// any free ones. `taken` are ports of other nodes. A reservation replaces the ports that the first node had.
     ///
     /// # Errors
     /// The port of `--port` is taken, or no port is free.
@@ -92,6 +101,14 @@ impl Launcher {
         let mut notes = Vec::new();
         let mut avoid = taken.clone();
         let first = ordinal == 0;
+        avoid.extend(&self.placement.others);
+        let before = match self.placement.own {
+            Some(reserved) if first => Some(reserved),
+            reserved => {
+                avoid.extend(reserved.into_iter().flat_map(Ports::all));
+                before
+            }
+        };
         let insisted = self.first_client_port.filter(|_| first);
         if let Some(port) = insisted
             && !port::is_free(port)
@@ -119,7 +136,45 @@ impl Launcher {
         if !notes.is_empty() && first {
             notes.push("set --port to require a specific port".into());
         }
-        Ok((Ports { client, admin, peer }, notes))
+        let border = self.border_port(cluster, first, before, &mut avoid)?;
+        Ok((
+            Ports {
+                client,
+                admin,
+                peer,
+                border,
+            },
+            notes,
+        ))
+    }
+
+    fn border_port(
+        &self,
+        cluster: &TimCluster,
+        is_first: bool,
+        before: Option<Ports>,
+        avoid: &mut BTreeSet<u16>,
+    ) -> Result<Option<u16>, LaunchError> {
+        if self.placement.data_center.is_none() {
+            return Ok(None);
+        }
+        match required_border_port(cluster).filter(|_| is_first) {
+            Some(port) if port::is_free(port) => Ok(Some(port)),
+            Some(port) => Err(LaunchError::Refused(
+                Report::new(
+                    &command_line::PORT_TAKEN,
+                    format!("border port {}", used_by(port)),
+                )
+                .with_remedy("free the port, or change this member's address or the border listener's port"),
+            )),
+            None => pick(
+                before.and_then(|ports| ports.border),
+                None,
+                avoid,
+                &mut Vec::new(),
+            )
+            .map(Some),
+        }
     }
 
     /// Writes the node's configuration.
@@ -138,11 +193,13 @@ impl Launcher {
         let surroundings = Surroundings {
             client: port::loopback(ports.client),
             admin: port::loopback(ports.admin),
+            border: port::loopback(ports.border.unwrap_or(0)),
             peer: port::loopback(ports.peer),
             seeds,
             data_directory: folder.volume(),
             keyring_file: self.trust.key_ring(),
             storage_key_file: self.trust.storage_key(),
+            link_key_file: self.directory.link_key(),
             administrator_token_file: Some(self.trust.administrator_token()),
             tls_directory: self.trust.node_directory(),
             dsn_directory: self.directory.dsn(),
@@ -153,7 +210,9 @@ impl Launcher {
                 advertise_host: "127.0.0.1".into(),
             }),
         };
-        let text = render(&for_this_machine(cluster), &surroundings).map_err(LaunchError::Refused)?;
+        let mut cluster = for_this_machine(cluster);
+        cluster.spec.data_center.clone_from(&self.placement.data_center);
+        let text = render(&cluster, &surroundings).map_err(LaunchError::Refused)?;
         write_if_changed(&folder.config(), text.as_bytes(), Readers::Everyone)?;
         Ok(())
     }
@@ -196,11 +255,13 @@ pub(crate) fn configuration_problem(cluster: &TimCluster) -> Option<Report> {
     let surroundings = Surroundings {
         client: nowhere,
         admin: nowhere,
+        border: nowhere,
         peer: nowhere,
         seeds: Vec::new(),
         data_directory: PathBuf::new(),
         keyring_file: PathBuf::new(),
         storage_key_file: PathBuf::new(),
+        link_key_file: "link.key".into(),
         administrator_token_file: None,
         tls_directory: PathBuf::new(),
         dsn_directory: PathBuf::new(),
@@ -209,7 +270,12 @@ pub(crate) fn configuration_problem(cluster: &TimCluster) -> Option<Report> {
         certificates: BTreeMap::new(),
         node: None,
     };
-    render(&for_this_machine(cluster), &surroundings).err()
+    // Only validated, never connected to.
+    let cluster = with_endpoints(&for_this_machine(cluster), |_| Endpoints {
+        border: port::loopback(1).to_string(),
+        client: port::loopback(1).to_string(),
+    });
+    render(&cluster, &surroundings).err()
 }
 
 /// Names the program in its present form: a rebuilt one is another image.

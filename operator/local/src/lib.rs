@@ -6,6 +6,7 @@
 pub mod certificates;
 pub mod changes;
 pub mod control;
+pub mod data_centers;
 pub mod databases;
 pub mod directory;
 pub mod documents;
@@ -21,6 +22,7 @@ pub mod poller;
 pub mod port;
 mod presence;
 pub mod process;
+pub mod reservations;
 pub mod runner;
 pub mod supervisor;
 pub mod trust;

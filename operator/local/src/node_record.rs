@@ -17,6 +17,18 @@ pub struct Ports {
     pub admin: u16,
     /// Peers and control, TCP and UDP.
     pub peer: u16,
+    /// Other data centres. Absent without `spec.dataCenter`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub border: Option<u16>,
+}
+
+impl Ports {
+    /// All of them.
+    pub fn all(self) -> impl Iterator<Item = u16> {
+        [self.client, self.admin, self.peer]
+            .into_iter()
+            .chain(self.border)
+    }
 }
 
 /// One life of a node's process.

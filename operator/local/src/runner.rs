@@ -13,6 +13,7 @@ use crate::event::Event;
 use crate::file::FileError;
 use crate::launch::{LaunchError, Launcher, port_taken};
 use crate::node_record::{Life, NodeRecord};
+use crate::reservations::Placement;
 use nix::sys::signal::Signal;
 use restart::Restarts;
 use std::collections::{BTreeMap, BTreeSet};
@@ -193,6 +194,11 @@ impl Runner {
         self.launcher.use_certificates(folders);
     }
 
+    /// Sets the reserved ports and the data centres' addresses for new processes.
+    pub fn use_placement(&mut self, placement: Placement) {
+        self.launcher.use_placement(placement);
+    }
+
     /// Forgets the volume of a node that does not run.
     ///
     /// # Errors
@@ -279,12 +285,7 @@ impl Runner {
 
     fn taken_ports(&self, but: u32) -> BTreeSet<u16> {
         let others = self.nodes.iter().filter(|(ordinal, _)| **ordinal != but);
-        others
-            .flat_map(|(_, node)| {
-                let ports = node.record.ports;
-                [ports.client, ports.admin, ports.peer]
-            })
-            .collect()
+        others.flat_map(|(_, node)| node.record.ports.all()).collect()
     }
 
     fn note_launch_failure(&mut self, ordinal: u32, error: LaunchError) {

@@ -286,7 +286,7 @@ impl Supervisor {
         let Some(source) = &mut self.source else {
             return;
         };
-        match source.look(&self.store) {
+        match source.look(&self.settings.directory) {
             None | Some(Ok(None)) => {}
             Some(Ok(Some(event))) => self.say(event),
             Some(Err(error)) => self.say(Event::Refused {

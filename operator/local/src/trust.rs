@@ -17,8 +17,8 @@ use tim_plan::SecretKind;
 use tim_plan::observed::{Certificate, Secrets};
 use tim_plan::trust::{
     AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, Holder, KEY_RING_FILE, OPERATOR_CERTIFICATE_FILE,
-    OPERATOR_KEY_FILE, STORAGE_KEY_FILE, TrustError, certificate_file, inspect, key_file,
-    new_administrator_token, new_key_ring, new_storage_key,
+    OPERATOR_KEY_FILE, TrustError, certificate_file, inspect, key_file, new_administrator_token,
+    new_key_ring, new_storage_key,
 };
 use zeroize::Zeroizing;
 
@@ -59,7 +59,7 @@ impl TrustFiles {
 
     /// The storage key.
     pub fn storage_key(&self) -> PathBuf {
-        self.directory.keys().join(STORAGE_KEY_FILE)
+        self.directory.storage_key()
     }
 
     /// The first administrator's token.

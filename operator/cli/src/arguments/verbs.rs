@@ -14,7 +14,9 @@ Columns
   ACK P99      p99 acknowledgement latency of those messages
   LAG          Raft log entries (partition map changes) known to any node but not yet applied by this one
   SIZE         size of the whole database, measured within the last minute
-  COMMIT P99   p99 group commit latency on the slowest node, over the last 10 s";
+  COMMIT P99   p99 group commit latency on the slowest node, over the last 10 s
+  OWED         conversations, cursors and accounts with changes that a data centre has not confirmed
+  OLDEST       age of the oldest such change";
 
 /// What a line of `tim accounts import` is.
 const IMPORT_LINES: &str = "\
@@ -26,11 +28,12 @@ Existing accounts are not modified, so it is safe to rerun an import.";
 /// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Start a local cluster
+    /// Start local clusters
     #[command(before_help = "\
 Examples
   tim up                               use the previous manifest, or examples/chat.yaml
   tim up my.yaml --port 6000           use my.yaml, with client port 6000 on the first node
+  tim up examples/datacenters.yaml     start those of the manifest's clusters that are stopped
   tim up --detach                      run in the background; stop with tim down
   tim up --fresh                       start with empty databases
   tim up my.yaml --dry-run             validate the manifest and show what would change")]
@@ -39,6 +42,7 @@ Examples
     #[command(before_help = "\
 Examples
   tim down                             stop the cluster in the current directory
+  tim down --all                       stop all clusters in the current directory
   tim down chat --dir ~/work           stop the cluster named chat in ~/work")]
     Down(DownArguments),
     /// Show cluster health, nodes and partitions
@@ -97,6 +101,13 @@ Examples
   kubectl tim recover chat -n chat     recover a cluster on Kubernetes
 Clients stay connected. The partition map and a running repartition are kept.")]
     Recover(RecoverArguments),
+    /// Print the Secret that several data centres share
+    #[command(before_help = "\
+Examples
+  tim secret datacenters > chat-dc.yaml                   generate keys for new data centres
+  kubectl tim secret datacenters --cluster chat -n chat   keep the keys of an existing cluster
+Apply the same output at every site. It contains the key that decrypts the databases.")]
+    Secret(SecretArguments),
     /// Chat from the terminal
     #[command(before_help = "\
 Examples
@@ -172,16 +183,19 @@ Examples
 /// `tim up`.
 #[derive(Debug, Clone, Args)]
 pub struct UpArguments {
-    /// Manifests containing one TimCluster and its related objects
+    /// Manifests containing TimClusters and their related objects
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
+    /// Start only this cluster of the manifests
+    #[arg(long, value_name = "NAME")]
+    pub cluster: Option<String>,
     /// Run in the background and return once the cluster is ready
     #[arg(long)]
     pub detach: bool,
     /// Delete the cluster's data, keys and logs before starting
     #[arg(long)]
     pub fresh: bool,
-    /// Client port of the first node (default: 5080, or a free port if 5080 is in use)
+    /// Client port of the first cluster's first node (default: 5080, or a free port if 5080 is in use)
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub port: Option<u16>,
     /// Number of nodes; overrides the manifest
@@ -204,9 +218,22 @@ pub struct DownArguments {
     /// Cluster name; required if there is more than one
     #[arg(value_name = "CLUSTER")]
     pub cluster: Option<String>,
+    /// The same as CLUSTER
+    #[arg(long = "cluster", value_name = "NAME", conflicts_with = "cluster")]
+    pub cluster_option: Option<String>,
+    /// Stop all clusters
+    #[arg(long, conflicts_with_all = ["cluster", "cluster_option"])]
+    pub all: bool,
     /// Show the changes without applying them
     #[arg(long)]
     pub dry_run: bool,
+}
+
+impl DownArguments {
+    /// The cluster's name, in either spelling.
+    pub fn cluster_name(&self) -> Option<&str> {
+        self.cluster.as_deref().or(self.cluster_option.as_deref())
+    }
 }
 
 /// What `tim status` waits for.
@@ -222,6 +249,9 @@ pub struct StatusArguments {
     /// Cluster name; required if there is more than one
     #[arg(value_name = "CLUSTER")]
     pub cluster: Option<String>,
+    /// The same as CLUSTER
+    #[arg(long = "cluster", value_name = "NAME", conflicts_with = "cluster")]
+    pub cluster_option: Option<String>,
     /// Refresh until interrupted
     #[arg(long, short)]
     pub watch: bool,
@@ -231,6 +261,35 @@ pub struct StatusArguments {
     /// Wait until the cluster reaches STATE
     #[arg(long, value_enum, value_name = "STATE")]
     pub wait_for: Option<WaitFor>,
+}
+
+impl StatusArguments {
+    /// The cluster's name, in either spelling.
+    pub fn cluster_name(&self) -> Option<&str> {
+        self.cluster.as_deref().or(self.cluster_option.as_deref())
+    }
+}
+
+/// What `tim secret` prints.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum SecretType {
+    /// The storage key and link key for spec.dataCenter.secretRef
+    #[value(alias = "datacentres")]
+    Datacenters,
+}
+
+/// `tim secret`.
+#[derive(Debug, Clone, Args)]
+pub struct SecretArguments {
+    /// Secret to print
+    #[arg(value_enum, value_name = "KIND")]
+    pub kind: SecretType,
+    /// Keep the storage key of this existing cluster, and its link key if it has one
+    #[arg(long, value_name = "NAME")]
+    pub cluster: Option<String>,
+    /// Name of the Secret (default: the one that --cluster refers to, or chat-dc)
+    #[arg(long, value_name = "NAME")]
+    pub name: Option<String>,
 }
 
 /// `tim scale`.

@@ -1,5 +1,6 @@
 //! The status as a document for programs. Fields are only added within a version of the schema.
 
+use super::data_centers::{self, DataCenterRow};
 use super::observation::{NodeObservation, Observation};
 use super::room;
 use super::verdict::{self, Judgement};
@@ -57,6 +58,8 @@ pub struct StatusDocument {
     pub certificates_not_after: Option<String>,
     /// Repartitions in progress.
     pub repartitions: Vec<RepartitionRow>,
+    /// Replication to each other data centre; empty without `spec.dataCenter` or if no node responds.
+    pub data_centers: Vec<DataCenterRow>,
     /// Conditions of the `TimCluster` resource.
     pub conditions: Vec<ConditionRow>,
 }
@@ -245,6 +248,7 @@ impl StatusDocument {
             no_room_because: no_room,
             certificates_not_after: certificates_not_after(observation),
             repartitions: observation.repartitions.iter().map(RepartitionRow::of).collect(),
+            data_centers: data_centers::rows(observation),
             conditions: observation.conditions.iter().map(ConditionRow::of).collect(),
         }
     }

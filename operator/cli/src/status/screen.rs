@@ -23,6 +23,7 @@ pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<Str
     lines.push(String::new());
     lines.extend(partitions(status));
     lines.push(String::new());
+    lines.extend(super::data_centers::lines(&status.data_centers));
     lines.extend(footer(status, now));
     if detail.verbose {
         lines.extend(conditions(status));

@@ -193,6 +193,7 @@ pub fn judge(observed: &Observation) -> Judgement {
         .or_else(|| unavailable(observed))
         .or_else(|| silent_nodes(observed))
         .or_else(|| databases(observed))
+        .or_else(|| data_center_not_active(observed))
         .or_else(|| troubled_nodes(observed))
         .or_else(|| split_view(observed))
         .or_else(|| control_group(observed))
@@ -231,6 +232,14 @@ fn stopped_on_purpose(observed: &Observation) -> Option<Judgement> {
             "Clients cannot connect. Data is preserved.",
         )
     })
+}
+
+/// A data centre that joins or catches up has serving nodes, but may not accept clients yet.
+fn data_center_not_active(observed: &Observation) -> Option<Judgement> {
+    let cause = &node::DATA_CENTER_NOT_ACTIVE;
+    let mut causes = observed.replies().flat_map(|reply| &reply.causes);
+    let reported = causes.find(|reported| reported.code == cause.code)?;
+    Some(Judgement::new(Verdict::Progressing, reported.detail.clone(), cause.meaning).because(cause))
 }
 
 fn unavailable(observed: &Observation) -> Option<Judgement> {

@@ -25,6 +25,24 @@ pub(super) struct AdminStatus {
     databases: Vec<Database>,
     certificates: Vec<Certificate>,
     drain: Option<Drain>,
+    data_center: Option<DataCenter>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct DataCenter {
+    peers: Vec<Peer>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Peer {
+    name: String,
+    number: u32,
+    state: String,
+    owed: u64,
+    oldest_owed_seconds: u64,
+    cause: Option<Cause>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -188,7 +206,33 @@ impl AdminStatus {
                 done: drain.done,
                 ..control::DrainProgress::default()
             }),
+            data_center: self.data_center.map(|own| control::DataCenterStatus {
+                peers: own.peers.into_iter().map(Peer::reply).collect(),
+                ..control::DataCenterStatus::default()
+            }),
             ..control::StatusReply::default()
+        }
+    }
+}
+
+impl Peer {
+    fn reply(self) -> control::DataCenterPeer {
+        let state = match self.state.as_str() {
+            "InSync" => control::DataCenterState::InSync,
+            "Behind" => control::DataCenterState::Behind,
+            "Joining" => control::DataCenterState::Joining,
+            "Unreachable" => control::DataCenterState::Unreachable,
+            "Retired" => control::DataCenterState::Retired,
+            _ => control::DataCenterState::Unspecified,
+        };
+        control::DataCenterPeer {
+            name: self.name,
+            number: self.number,
+            state: state.into(),
+            owed: self.owed,
+            oldest_owed_seconds: self.oldest_owed_seconds,
+            cause: self.cause.map(Cause::told),
+            ..control::DataCenterPeer::default()
         }
     }
 }
@@ -239,7 +283,10 @@ mod tests {
             "control": {"raftId": "1", "isLeader": true, "leaderRaftId": 1, "voters": ["chat-0"],
                 "appliedIndex": 7, "lastLogIndex": 9},
             "databases": [{"name": "d0", "sizeBytes": 4096, "commitP99Milliseconds": 3.5, "schema": 1}],
-            "drain": {"sessionsRemaining": 7, "done": false}
+            "drain": {"sessionsRemaining": 7, "done": false},
+            "dataCenter": {"name": "west", "peers": [
+                {"name": "east", "number": 1, "state": "Behind", "owed": 2, "oldestOwedSeconds": 14, "cause": null}
+            ]}
         });
         let reply = serde_json::from_value::<AdminStatus>(page).unwrap().reply();
         assert_eq!(reply.state(), control::NodeState::Draining);
@@ -257,6 +304,11 @@ mod tests {
             (Some(4_096), Some(3.5))
         );
         assert_eq!((database.schema, database.n_messages), (Some(1), None));
+        let east = &reply.data_center.unwrap().peers[0];
+        assert_eq!(
+            (east.state(), east.owed, east.oldest_owed_seconds),
+            (control::DataCenterState::Behind, 2, 14)
+        );
         assert_eq!(reply.drain.unwrap().n_sessions_remaining, 7);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::admin_status::AdminStatus;
 use super::local::{condition_observation, repartition_observations};
-use super::{Request, Target};
+use super::{ClusterKeys, Request, Target};
 use crate::arguments::{Global, StartOptions};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome, chain};
@@ -11,7 +11,7 @@ use crate::status::observation::{Controller, DeclaredDatabase, NODE_ANSWER_MAX, 
 use async_trait::async_trait;
 use futures::future::join_all;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{Namespace, Pod};
+use k8s_openapi::api::core::v1::{Namespace, Pod, Secret};
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, PostParams, ValidationDirective};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config, ResourceExt};
@@ -21,7 +21,8 @@ use tim_catalogue::repartition::OPERATION_UNSUPPORTED;
 use tim_catalogue::{command_line, kubernetes};
 use tim_crds::cluster::{ListenerName, NodeState as StoredState};
 use tim_crds::{TimCluster, TimRepartition, labels};
-use tim_plan::names;
+use tim_plan::trust::STORAGE_KEY_FILE;
+use tim_plan::{SecretKind, names};
 use tim_proto::control::v1::Cause;
 
 /// How long the API server may take without `--timeout`.
@@ -127,6 +128,13 @@ impl KubernetesTarget {
             )
             .exit(Exit::Usage)
         })
+    }
+
+    async fn secret(&self, name: &str) -> Outcome<Option<Secret>> {
+        let found = Api::namespaced(self.client.clone(), &self.namespace)
+            .get_opt(name)
+            .await;
+        found.map_err(|error| self.failure(&format!("read Secret {name}"), &error))
     }
 
     /// Sets or removes the recovery request, and removes the result of an earlier one.
@@ -306,6 +314,20 @@ impl Target for KubernetesTarget {
         // Without the right to list them the rest is still worth showing.
         let repartitions = repartitions.unwrap_or_default();
         Ok(observation(&object, nodes, &repartitions, self.describe(cluster)))
+    }
+
+    async fn keys(&self, cluster: &str) -> Outcome<ClusterKeys> {
+        let object = self.cluster(cluster).await?;
+        let storage = self.secret(&names::secret(cluster, SecretKind::Storage)).await?;
+        let shared = match &object.spec.data_center {
+            Some(data_center) => self.secret(&data_center.secret_ref.name).await?,
+            None => None,
+        };
+        Ok(ClusterKeys {
+            cluster: object,
+            storage_key: storage.and_then(|secret| Some(secret.data?.remove(STORAGE_KEY_FILE)?.0)),
+            shared,
+        })
     }
 
     async fn check_changeable(&self, _cluster: &str) -> Outcome<()> {

@@ -1,6 +1,6 @@
 //! The clusters of `.tim` in a directory of this machine.
 
-use super::{Estimate, Request, Target, order_by_turn};
+use super::{ClusterKeys, Estimate, Request, Target, order_by_turn};
 use crate::arguments::{Global, StartOptions};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
@@ -147,6 +147,21 @@ impl Target for LocalTarget {
         let seen = view::observe(&self.directory, cluster, NODE_ANSWER_MAX).await;
         let seen = seen.map_err(|error| objects_failure(&error))?;
         Ok(observation(&seen, self.describe(cluster)))
+    }
+
+    async fn keys(&self, cluster: &str) -> Outcome<ClusterKeys> {
+        let read = || {
+            let object: TimCluster = self.store().get(cluster)?.ok_or_else(|| ObjectError::Missing {
+                kind: "TimCluster".into(),
+                name: cluster.into(),
+            })?;
+            Ok(ClusterKeys {
+                storage_key: tim_local::file::read_optional(&self.directory.cluster(cluster).storage_key())?,
+                shared: tim_local::data_centers::stored_secret(&self.directory, &object)?,
+                cluster: object,
+            })
+        };
+        read().map_err(|error| objects_failure(&error))
     }
 
     async fn check_changeable(&self, cluster: &str) -> Outcome<()> {

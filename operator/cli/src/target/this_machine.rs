@@ -51,7 +51,7 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
     match verb {
         Verb::Up(up) => Some(("tim up", format!("{kubectl} apply{}", files(&up.files)))),
         Verb::Down(down) => {
-            let cluster = or_placeholder(&down.cluster);
+            let cluster = down.cluster_name().unwrap_or("CLUSTER");
             let stop = format!("{kubectl} scale timcluster {cluster} --replicas 0");
             Some(("tim down", format!("{stop} stops the nodes and keeps the data")))
         }

@@ -1,4 +1,4 @@
-//! `tim down`: stops a cluster of this machine, however it was started.
+//! `tim down`: stops local clusters, however they were started.
 
 use crate::arguments::{DownArguments, Global};
 use crate::exit::Exit;
@@ -35,18 +35,39 @@ async fn would_stop(terminal: &Terminal, target: &LocalTarget, cluster: &str) ->
     Ok(Exit::Done)
 }
 
-/// Stops it.
+/// Stops one cluster, or all at the same time.
 ///
 /// # Errors
-/// The cluster does not exist, or it has not stopped in time.
+/// The cluster does not exist, or one has not stopped in time.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &DownArguments) -> Outcome {
     let target = LocalTarget::open(global)?;
-    let cluster = find_cluster(&target, arguments.cluster.as_deref()).await?;
-    terminal.message(target.describe(&cluster));
-    let folder = target.directory().cluster(&cluster);
+    let clusters = if arguments.all {
+        target.clusters().await?
+    } else {
+        vec![find_cluster(&target, arguments.cluster_name()).await?]
+    };
+    let stops = clusters
+        .iter()
+        .map(|cluster| stop(terminal, global, arguments, &target, cluster));
+    let outcomes = futures::future::join_all(stops).await;
+    outcomes
+        .into_iter()
+        .find(Result::is_err)
+        .unwrap_or(Ok(Exit::Done))
+}
+
+async fn stop(
+    terminal: &Terminal,
+    global: &Global,
+    arguments: &DownArguments,
+    target: &LocalTarget,
+    cluster: &str,
+) -> Outcome {
+    terminal.message(target.describe(cluster));
+    let folder = target.directory().cluster(cluster);
     let holder = SupervisorLock::holder(&folder.lock()).map_err(|error| Failure::unexpected(&error))?;
     if arguments.dry_run {
-        return would_stop(terminal, &target, &cluster).await;
+        return would_stop(terminal, target, cluster).await;
     }
     let Some(holder) = holder else {
         let stopped = view::stop_unsupervised(&folder, NODE_GRACE)

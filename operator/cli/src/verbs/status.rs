@@ -39,7 +39,7 @@ pub async fn run(
     timeout: Option<Duration>,
     arguments: &StatusArguments,
 ) -> Outcome {
-    let cluster = find_cluster(target, arguments.cluster.as_deref()).await?;
+    let cluster = find_cluster(target, arguments.cluster_name()).await?;
     let detail = Detail {
         wide: format == OutputFormat::Wide,
         verbose: arguments.verbose,

@@ -1,4 +1,4 @@
-//! `tim up`: runs a cluster on this machine, in the foreground or detached.
+//! `tim up`: runs clusters on this machine, in the foreground or detached.
 //!
 //! Progress goes to standard error, the block that ends with "Try next" and the events after it to standard output.
 
@@ -7,6 +7,7 @@ mod detach;
 mod files;
 mod narrator;
 mod program;
+mod several;
 
 use crate::arguments::{Global, UpArguments};
 use crate::exit::Exit;
@@ -14,6 +15,7 @@ use crate::failure::{Failure, Outcome};
 use crate::question::confirm;
 use crate::target::{parent_directory, shown_path};
 use crate::terminal::Terminal;
+use kube::ResourceExt as _;
 use narrator::Narrator;
 use std::path::PathBuf;
 use std::time::Instant;
@@ -44,6 +46,8 @@ struct Start<'a> {
     directory: LocalDirectory,
     source: Source,
     cluster: String,
+    /// `--port`, if it applies to this cluster.
+    port: Option<u16>,
     program: PathBuf,
     /// What people type to run `tim`.
     command: &'static str,
@@ -57,18 +61,13 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &UpArguments) 
     let mut began = Instant::now();
     let parent = parent_directory(global);
     let directory = LocalDirectory::of(&parent);
-    let mut source = Source {
-        files: files::choose(terminal, &directory, &arguments.files, arguments.dry_run)?,
-        replicas: None,
-    };
-    let loaded = load(&mut source, arguments)?;
-    let cluster = loaded.cluster.metadata.name.clone().unwrap_or_default();
-    if RESERVED_NAMES.contains(&cluster.as_str()) {
-        let observed = format!("the cluster name \"{cluster}\" is reserved in .tim; choose another name");
-        return Err(Failure::new(&command_line::NAMES_COLLIDE, observed));
-    }
+    let files = files::choose(terminal, &directory, &arguments.files, arguments.dry_run)?;
+    let clusters = load(&files, arguments)?;
     if arguments.dry_run {
-        return would_do(terminal, &directory, &loaded, arguments);
+        for (_, loaded) in &clusters {
+            would_do(terminal, &directory, loaded, arguments)?;
+        }
+        return Ok(Exit::Done);
     }
     let command = if crate::invocation::runs_through_cargo() {
         "cargo tim"
@@ -79,20 +78,37 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &UpArguments) 
     let program = program::find(terminal, arguments.background)?;
     // A build is no part of the start; cargo has told how long it took.
     began += building.elapsed();
-    let start = Start {
-        terminal,
-        arguments,
-        directory,
-        source,
-        cluster,
-        program,
-        command,
+    let start = |(index, (source, loaded)): (usize, (Source, Loaded))| {
+        let start = Start {
+            terminal,
+            arguments,
+            directory: directory.clone(),
+            source,
+            cluster: loaded.cluster.name_any(),
+            port: arguments.port.filter(|_| index == 0),
+            program: program.clone(),
+            command,
+        };
+        (start, loaded)
     };
-    start.refuse_if_running()?;
+    let starts: Vec<_> = clusters.into_iter().enumerate().map(start).collect();
+    let names: Vec<String> = starts.iter().map(|(start, _)| start.cluster.clone()).collect();
     let narrator = Narrator::new(terminal.clone(), began);
-    narrator.headline(&start.source.files, &start.cluster);
-    if arguments.detach && !arguments.background {
-        return detach::run(&start, global).await;
+    let (start, loaded) = match <[_; 1]>::try_from(starts) {
+        Ok([only]) => only,
+        Err(starts) => {
+            narrator.headline(&files, &names);
+            return several::run(starts, global).await;
+        }
+    };
+    if let Some(holder) = start.holder()? {
+        return Err(start.already_running(Some(&holder)));
+    }
+    if !arguments.background {
+        narrator.headline(&files, &names);
+        if arguments.detach {
+            return detach::run(&start, global).await;
+        }
     }
     start.foreground(loaded, narrator).await
 }
@@ -109,6 +125,9 @@ fn would_do(
         "local cluster {name} in {}/",
         shown_path(directory.root())
     ));
+    if !arguments.fresh {
+        loaded.check_keys(directory).map_err(source_failure)?;
+    }
     let changes = loaded
         .preview(&ObjectStore::new(directory.objects()))
         .map_err(source_failure)?;
@@ -129,16 +148,38 @@ fn would_do(
     Ok(Exit::Done)
 }
 
-fn load(source: &mut Source, arguments: &UpArguments) -> Outcome<Loaded> {
-    let loaded = source.load().map_err(source_failure)?;
-    let Some(wanted) = arguments.replicas else {
-        return Ok(loaded);
+/// Returns the clusters to start, each with the source that its supervisor watches.
+fn load(files: &[PathBuf], arguments: &UpArguments) -> Outcome<Vec<(Source, Loaded)>> {
+    let source = Source {
+        files: files.to_vec(),
+        cluster: arguments.cluster.clone(),
+        replicas: None,
     };
-    source.replicas = Some(ReplicasOverride {
-        wanted,
-        file: Some(loaded.cluster.spec.replicas),
-    });
-    source.load().map_err(source_failure)
+    let all = match source.cluster {
+        Some(_) => source.load().map(|loaded| vec![loaded]),
+        None => source.load_all(),
+    };
+    let with_source = |mut loaded: Loaded| {
+        let name = loaded.cluster.name_any();
+        if RESERVED_NAMES.contains(&name.as_str()) {
+            let observed = format!("the cluster name \"{name}\" is reserved in .tim; choose another name");
+            return Err(Failure::new(&command_line::NAMES_COLLIDE, observed));
+        }
+        let replicas = arguments.replicas.map(|wanted| ReplicasOverride {
+            wanted,
+            file: Some(std::mem::replace(&mut loaded.cluster.spec.replicas, wanted)),
+        });
+        let source = Source {
+            files: files.to_vec(),
+            cluster: Some(name),
+            replicas,
+        };
+        Ok((source, loaded))
+    };
+    all.map_err(source_failure)?
+        .into_iter()
+        .map(with_source)
+        .collect()
 }
 
 /// Mistakes in files, one per line.
@@ -163,12 +204,9 @@ impl Start<'_> {
         self.directory.cluster(&self.cluster).lock()
     }
 
-    fn refuse_if_running(&self) -> Outcome<()> {
-        match SupervisorLock::holder(&self.lock_path()) {
-            Ok(None) => Ok(()),
-            Ok(Some(holder)) => Err(self.already_running(Some(&holder))),
-            Err(error) => Err(Failure::unexpected(&error)),
-        }
+    /// Returns the supervisor that runs the cluster, if any.
+    fn holder(&self) -> Outcome<Option<Holder>> {
+        SupervisorLock::holder(&self.lock_path()).map_err(|error| Failure::unexpected(&error))
     }
 
     fn already_running(&self, holder: Option<&Holder>) -> Failure {
@@ -200,31 +238,38 @@ impl Start<'_> {
         })
     }
 
-    /// Throws the data away, if that was asked for and confirmed.
-    async fn discard_if_fresh(&self) -> Outcome<Asked> {
-        if !self.arguments.fresh {
+    /// Asks before `--fresh` deletes existing data.
+    fn confirm_fresh(&self) -> Outcome<Asked> {
+        let folder = self.directory.cluster(&self.cluster);
+        // The command that started a background process has already asked.
+        let is_confirmed = self.arguments.background && self.arguments.yes;
+        if !self.arguments.fresh || is_confirmed || !folder.root().exists() {
             return Ok(Asked::No);
         }
-        let mut asked = Asked::No;
+        let data = shown_path(folder.root());
+        self.terminal
+            .message(format!("--fresh deletes all data, keys and logs in {data}."));
+        confirm(self.terminal, &self.cluster, self.arguments.yes)?;
+        Ok(if self.arguments.yes { Asked::No } else { Asked::Yes })
+    }
+
+    /// Stops leftover nodes and deletes the data. The caller holds the lock.
+    async fn discard(&self) -> Outcome<()> {
         let folder = self.directory.cluster(&self.cluster);
-        if folder.root().exists() {
-            let data = shown_path(folder.root());
-            self.terminal
-                .message(format!("--fresh deletes all data, keys and logs in {data}."));
-            confirm(self.terminal, &self.cluster, self.arguments.yes)?;
-            asked = if self.arguments.yes { Asked::No } else { Asked::Yes };
-        }
         let stopped = view::stop_unsupervised(&folder, std::time::Duration::from_secs(5)).await;
         stopped.map_err(|error| Failure::unexpected(&error))?;
-        view::discard(&self.directory, &self.cluster).map_err(|error| Failure::unexpected(&error))?;
-        Ok(asked)
+        view::discard(&self.directory, &self.cluster).map_err(|error| Failure::unexpected(&error))
     }
 
     async fn foreground(self, loaded: Loaded, mut narrator: Narrator) -> Outcome {
         let lock = self.take_lock()?;
-        if self.discard_if_fresh().await? == Asked::Yes {
+        if self.confirm_fresh()? == Asked::Yes {
             narrator.begin();
         }
+        if self.arguments.fresh {
+            self.discard().await?;
+        }
+        loaded.check_keys(&self.directory).map_err(source_failure)?;
         self.keep_out_of_version_control()?;
         self.log_to_file()?;
         narrator.kept_data(&self.directory.cluster(&self.cluster));
@@ -235,7 +280,7 @@ impl Start<'_> {
             directory: self.directory.clone(),
             cluster: self.cluster.clone(),
             program: self.program.clone(),
-            client_port: self.arguments.port,
+            client_port: self.port,
             source: Some(self.source.clone()),
         };
         let (events, mut told) = mpsc::channel(EVENTS_MAX);
@@ -246,7 +291,8 @@ impl Start<'_> {
         while let Some(event) = told.recv().await {
             let ready = matches!(event, tim_local::event::Event::Ready { .. });
             narrator.tell(event);
-            if ready {
+            // A background process leaves the block to the command that started it.
+            if ready && !self.arguments.background {
                 self.show_block().await?;
             }
         }
@@ -291,21 +337,20 @@ impl Start<'_> {
         )
         .await;
         let seen = seen.map_err(|error| Failure::unexpected(&error))?;
-        let context = block::Context {
-            command: self.command,
-            folder: shown_path(self.directory.cluster(&self.cluster).root()),
-            file: self
-                .source
-                .files
-                .last()
-                .map(|file| shown_path(file))
-                .unwrap_or_default(),
-            detached: self.arguments.detach && !self.arguments.background,
-        };
-        block::lines(&seen, &context)
+        block::lines(&seen, &self.block_context())
             .iter()
             .for_each(|line| self.terminal.result(line));
         Ok(())
+    }
+
+    fn block_context(&self) -> block::Context {
+        let file = self.source.files.last();
+        block::Context {
+            command: self.command,
+            folder: shown_path(self.directory.cluster(&self.cluster).root()),
+            file: file.map(|file| shown_path(file)).unwrap_or_default(),
+            detached: self.arguments.detach && !self.arguments.background,
+        }
     }
 }
 

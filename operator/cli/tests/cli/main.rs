@@ -4,6 +4,7 @@ mod accounts;
 mod another_server;
 mod cluster;
 mod common;
+mod data_centers;
 mod frame;
 mod released;
 mod states;

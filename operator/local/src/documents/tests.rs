@@ -24,6 +24,7 @@ fn write(folder: &Path, name: &str, text: &str) -> PathBuf {
 fn source(files: Vec<PathBuf>) -> Source {
     Source {
         files,
+        cluster: None,
         replicas: None,
     }
 }
@@ -57,7 +58,7 @@ fn several_documents_and_files_make_one_cluster() {
 }
 
 #[test]
-fn exactly_one_cluster_is_wanted() {
+fn clusters_are_selected_by_their_unique_names() {
     let folder = tempfile::tempdir().unwrap();
     let none = write(
         folder.path(),
@@ -68,9 +69,22 @@ fn exactly_one_cluster_is_wanted() {
     let two = write(
         folder.path(),
         "two.yaml",
-        &format!("{CHAT}---\n{}", CHAT.replace("name: chat\n", "name: other\n")),
+        &format!(
+            "{CHAT}---\n{}---\napiVersion: timcluster.io/v1alpha1\nkind: TimRepartition\nmetadata: {{name: m}}\n\
+             spec: {{clusterRef: {{name: other}}, operation: {{merge: {{from: 524288}}}}}}\n",
+            CHAT.replace("name: chat\n", "name: other\n")
+        ),
     );
-    let error = source(vec![two]).load().unwrap_err();
+    let select = |name: Option<&str>| {
+        let mut source = source(vec![two.clone()]);
+        source.cluster = name.map(str::to_owned);
+        source
+            .load()
+            .map(|loaded| (loaded.cluster.name_any(), loaded.repartitions.len()))
+    };
+    assert_eq!(select(None).unwrap(), ("chat".to_owned(), 0));
+    assert_eq!(select(Some("other")).unwrap(), ("other".to_owned(), 1));
+    let error = select(Some("third")).unwrap_err();
     assert_eq!(code(&error), "TIM-L110");
     assert!(error.to_string().contains("chat, other"), "{error}");
     let same = CHAT.replace("  name: chat\n", "  name: chat\n  namespace: a\n");
@@ -177,6 +191,7 @@ fn replicas_of_the_command_line_hold_until_the_file_says_another_number() {
     let path = write(folder.path(), "chat.yaml", CHAT);
     let source = Source {
         files: vec![path.clone()],
+        cluster: None,
         replicas: Some(ReplicasOverride {
             wanted: 5,
             file: Some(3),

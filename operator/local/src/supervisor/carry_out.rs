@@ -2,6 +2,7 @@
 
 use super::Supervisor;
 use crate::control::ControlError;
+use crate::data_centers;
 use crate::event::Event;
 use crate::file::FileError;
 use crate::objects::ObjectError;
@@ -43,6 +44,13 @@ impl Supervisor {
         match action {
             Action::AddFinalizer => self.set_finalizer(true),
             Action::RemoveFinalizer => self.set_finalizer(false),
+            Action::CreateSecret(SecretKind::Storage) if self.cluster.spec.data_center.is_some() => {
+                self.trust_looked = None;
+                Ok(data_centers::write_storage_key(
+                    &self.settings.directory,
+                    &self.cluster,
+                )?)
+            }
             Action::CreateSecret(kind) => {
                 self.change_trust(|supervisor| supervisor.trust.create(*kind, Timestamp::now()))
             }

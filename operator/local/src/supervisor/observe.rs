@@ -2,16 +2,18 @@
 
 use super::{Supervisor, SupervisorError};
 use crate::certificates;
-use crate::databases;
 use crate::poller::Answer;
 use crate::runner::Managed;
 use crate::workload::WorkloadRecord;
+use crate::{data_centers, databases, reservations};
 use jiff::Timestamp;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use tim_catalogue::Report;
+use tim_crds::TimCluster;
 use tim_plan::control_api;
 use tim_plan::databases::Usage;
-use tim_plan::observed::{Node, NodePhase, Observed, ReportedState, Trouble};
+use tim_plan::observed::{Node, NodePhase, Observed, ReportedState, Secrets, Trouble};
 
 /// An answer older than this says nothing about now.
 const ANSWER_AGE_MAX: Duration = Duration::from_secs(3);
@@ -27,6 +29,7 @@ impl Supervisor {
         let issued = certificates::write(&self.store, &self.directory, &cluster)?;
         issued.leave_out_missing(&mut cluster);
         self.runner.use_certificates(issued.folders);
+        let data_center_problem = self.follow_data_centers(&mut cluster)?;
         let nodes: Vec<Node> = self
             .runner
             .nodes()
@@ -44,7 +47,10 @@ impl Supervisor {
             default_image: self.image.clone(),
             shared_disk: true,
             config_problem: crate::launch::configuration_problem(&cluster),
-            secrets: self.secrets.clone(),
+            secrets: Secrets {
+                data_center_problem,
+                ..self.secrets.clone()
+            },
             databases: databases::as_observed(&self.places),
             listener_certificates: issued.observed,
             config_secrets: further.hashes,
@@ -61,6 +67,19 @@ impl Supervisor {
             kubernetes: Default::default(),
             cluster,
         })
+    }
+
+    /// Fills in the members' addresses, so that the revision changes if a peer moves to another port, and writes the
+    /// link key. Returns why the shared Secret cannot be used.
+    fn follow_data_centers(&mut self, cluster: &mut TimCluster) -> Result<Option<Report>, SupervisorError> {
+        let directory = &self.settings.directory;
+        if cluster.spec.data_center.is_some() || reservations::exists(directory, &self.settings.cluster) {
+            let placement = reservations::reserve(directory, cluster, self.settings.client_port)?;
+            cluster.spec.data_center.clone_from(&placement.data_center);
+            self.runner.use_placement(placement);
+        }
+        data_centers::supply_secret(directory, cluster)?;
+        Ok(data_centers::write_link_key(directory, cluster)?)
     }
 
     fn observe_node(&self, node: &Managed) -> Option<Node> {

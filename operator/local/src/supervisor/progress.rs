@@ -156,10 +156,13 @@ fn nodes(picture: &Picture<'_>) -> Result<String, String> {
             let Some((_, reply)) = picture.replies.iter().find(|(known, _)| known == name) else {
                 return Some(format!("{name} is starting"));
             };
-            if reply.state() == NodeState::Serving {
+            // A node of a data centre that is still joining is in the view, but refuses clients.
+            let mut causes = reply.causes.iter();
+            let joining = causes.find(|cause| cause.code == tim_catalogue::node::DATA_CENTER_NOT_ACTIVE.code);
+            if reply.state() == NodeState::Serving && joining.is_none() {
                 return None;
             }
-            let cause = reply.causes.first();
+            let cause = joining.or(reply.causes.first());
             Some(cause.map_or_else(
                 || format!("{name} is joining"),
                 |cause| format!("{name}: {} {}", cause.code, cause.detail),

@@ -1,5 +1,6 @@
 //! The user's files, watched: an edit is an apply of the whole file, or a refusal that leaves everything as it was.
 
+use crate::directory::LocalDirectory;
 use crate::documents::{Source, SourceError};
 use crate::event::Event;
 use crate::objects::ObjectStore;
@@ -35,7 +36,7 @@ impl SourceWatcher {
     }
 
     /// Applies the files if they have changed: nothing to do, done (with what to tell), or refused.
-    pub(super) fn look(&mut self, store: &ObjectStore) -> Option<Result<Option<Event>, SourceError>> {
+    pub(super) fn look(&mut self, directory: &LocalDirectory) -> Option<Result<Option<Event>, SourceError>> {
         let now = self.source.fingerprint();
         if now != self.seen {
             self.seen = now;
@@ -44,11 +45,13 @@ impl SourceWatcher {
         }
         self.changed.filter(|changed| changed.elapsed() >= SETTLE)?;
         self.changed = None;
-        Some(self.apply(store))
+        Some(self.apply(directory))
     }
 
-    fn apply(&mut self, store: &ObjectStore) -> Result<Option<Event>, SourceError> {
-        let applied = self.source.load()?.apply(store, &self.source)?;
+    fn apply(&mut self, directory: &LocalDirectory) -> Result<Option<Event>, SourceError> {
+        let loaded = self.source.load()?;
+        loaded.check_keys(directory)?;
+        let applied = loaded.apply(&ObjectStore::new(directory.objects()), &self.source)?;
         if applied.cluster.changes.is_empty() {
             return Ok(None);
         }

@@ -2,6 +2,7 @@
 
 use crate::table::{Align, Table, WIDTH_MAX, wrap};
 use crate::terminal::{Colour, Painted};
+use kube::ResourceExt as _;
 use tim_local::databases::{Location, Place};
 use tim_local::view::{ClusterView, NodeView};
 
@@ -33,6 +34,46 @@ pub(super) fn lines(seen: &ClusterView, context: &Context) -> Vec<String> {
         )
     } else {
         "Ctrl-C stops the cluster and keeps its data.".to_owned()
+    });
+    lines
+}
+
+/// The lines for several clusters, of which this command has `started` some.
+pub(super) fn summary(seen: &[ClusterView], started: &[&str], context: &Context) -> Vec<String> {
+    let command = context.command;
+    let all: Vec<NodeView> = seen.iter().flat_map(|cluster| cluster.nodes.clone()).collect();
+    let mut lines = vec![String::new()];
+    lines.extend(nodes(&all));
+    lines.push(String::new());
+    if let [first, second, ..] = seen {
+        let [one, other] = [first, second].map(|seen| seen.cluster.name_any());
+        let (peer_cluster, why) = match first.cluster.spec.data_center {
+            Some(_) => (&other, "reply from another data centre"),
+            None => (&one, "reply from a second terminal"),
+        };
+        lines.extend(suggestions(vec![
+            (
+                format!("{command} chat --cluster {one} --as alice bob"),
+                "chat with bob".into(),
+            ),
+            (
+                format!("{command} chat --cluster {peer_cluster} --as bob alice"),
+                why.into(),
+            ),
+            (
+                format!("{command} down {one}"),
+                format!("stop one cluster; {command} up starts it again"),
+            ),
+            (
+                format!("{command} status --cluster {other}"),
+                "show the state of another".into(),
+            ),
+        ]));
+    }
+    lines.push(if context.detached {
+        format!("Running in the background; {command} down --all stops the clusters and keeps their data.")
+    } else {
+        format!("Ctrl-C stops {} and keeps the data.", started.join(", "))
     });
     lines
 }
@@ -170,6 +211,10 @@ fn next(seen: &ClusterView, context: &Context) -> Vec<String> {
             ));
         }
     }
+    suggestions(tries)
+}
+
+fn suggestions(tries: Vec<(String, String)>) -> Vec<String> {
     let widest = tries
         .iter()
         .map(|(what, _)| what.chars().count())

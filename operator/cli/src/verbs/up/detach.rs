@@ -5,9 +5,8 @@ use super::narrator::READY;
 use crate::arguments::Global;
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
-use crate::question::confirm;
 use std::io::{Read, Seek, SeekFrom};
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::Child;
 use std::time::Duration;
 use tim_catalogue::command_line;
@@ -15,46 +14,111 @@ use tim_local::file::{create_folder, remove_file};
 use tim_local::process::start_detached;
 
 /// How long the start may take without `--timeout`.
-const START_MAX: Duration = Duration::from_secs(60);
+pub(super) const START_MAX: Duration = Duration::from_secs(60);
 const INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(start: &Start<'_>, global: &Global) -> Outcome {
-    let folder = start.directory.cluster(&start.cluster);
-    if start.arguments.fresh && folder.root().exists() {
-        start
-            .terminal
-            .message(format!("--fresh deletes all data in cluster {}.", start.cluster));
-        confirm(start.terminal, &start.cluster, start.arguments.yes)?;
-    }
-    // Beside the cluster's folder, which --fresh removes.
-    let log = start.directory.root().join(format!("{}.up.log", start.cluster));
-    create_folder(start.directory.root()).map_err(|error| Failure::unexpected(&error))?;
-    // Each start tells its own story; nobody else runs this cluster.
-    remove_file(&log).map_err(|error| Failure::unexpected(&error))?;
-    let own = std::env::current_exe().map_err(|error| Failure::unexpected(&error))?;
-    let child =
-        start_detached(&own, &arguments(start, global), &log).map_err(|error| Failure::unexpected(&error))?;
+    start.confirm_fresh()?;
+    let mut background = Background::start(start, global, start.arguments.fresh)?;
     let limit = global.timeout.unwrap_or(START_MAX);
-    let exit = follow(start, child, &log, limit).await?;
-    if exit == Exit::Done {
-        start.show_block().await?;
+    let deadline = tokio::time::Instant::now() + limit;
+    loop {
+        let ended = background.ended();
+        for line in background.new_lines() {
+            start.terminal.message(&line);
+            if line.starts_with(READY) {
+                start.show_block().await?;
+                return Ok(Exit::Done);
+            }
+        }
+        match ended {
+            Some(Ok(Exit::Done)) => return Err(background.failure("was stopped")),
+            Some(outcome) => return outcome,
+            None if tokio::time::Instant::now() >= deadline => return Err(not_ready(&start.cluster, limit)),
+            None => tokio::time::sleep(INTERVAL).await,
+        }
     }
-    Ok(exit)
 }
 
-fn arguments(start: &Start<'_>, global: &Global) -> Vec<String> {
+pub(super) fn not_ready(cluster: &str, limit: Duration) -> Failure {
+    let seconds = limit.as_secs();
+    let observed = format!("{cluster} is not ready after {seconds} s; startup continues in the background");
+    Failure::new(&command_line::NOT_STARTED, observed).exit(Exit::TimedOut)
+}
+
+/// A supervisor process that writes its output to a file.
+pub(super) struct Background {
+    child: Child,
+    log: PathBuf,
+    /// Bytes of the log that have been returned.
+    offset: u64,
+}
+
+impl Background {
+    /// With `fresh`, the supervisor deletes the data without asking.
+    pub(super) fn start(start: &Start<'_>, global: &Global, fresh: bool) -> Outcome<Self> {
+        // Beside the cluster's folder, which --fresh removes.
+        let log = start.directory.root().join(format!("{}.up.log", start.cluster));
+        create_folder(start.directory.root()).map_err(|error| Failure::unexpected(&error))?;
+        // Each start tells its own story; nobody else runs this cluster.
+        remove_file(&log).map_err(|error| Failure::unexpected(&error))?;
+        let own = std::env::current_exe().map_err(|error| Failure::unexpected(&error))?;
+        let child = start_detached(&own, &arguments(start, global, fresh), &log);
+        Ok(Self {
+            child: child.map_err(|error| Failure::unexpected(&error))?,
+            log,
+            offset: 0,
+        })
+    }
+
+    pub(super) fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Returns the outcome if the process has exited. Call it before [`Self::new_lines`], so that no output is missed.
+    pub(super) fn ended(&mut self) -> Option<Outcome> {
+        let status = self.child.try_wait().ok()??;
+        let known = Exit::ALL
+            .into_iter()
+            .find(|exit| Some(exit.code().into()) == status.code());
+        Some(known.ok_or_else(|| self.failure(&format!("exited with {status}"))))
+    }
+
+    fn failure(&self, what: &str) -> Failure {
+        let observed = format!("the supervisor {what}; see {}", self.log.display());
+        Failure::new(&command_line::SUPERVISOR_FAILED, observed)
+    }
+
+    /// Returns the complete lines written since the last call.
+    pub(super) fn new_lines(&mut self) -> Vec<String> {
+        let mut text = String::new();
+        let read = std::fs::File::open(&self.log).and_then(|mut file| {
+            file.seek(SeekFrom::Start(self.offset))?;
+            file.read_to_string(&mut text)
+        });
+        if read.is_err() {
+            return Vec::new();
+        }
+        let whole = text.rfind('\n').map_or(0, |end| end + 1);
+        self.offset += u64::try_from(whole).unwrap_or(0);
+        text[..whole].lines().map(str::to_owned).collect()
+    }
+}
+
+fn arguments(start: &Start<'_>, global: &Global, fresh: bool) -> Vec<String> {
     let mut arguments = vec![
         "up".to_owned(),
         "--background".to_owned(),
         "--color=never".to_owned(),
+        format!("--cluster={}", start.cluster),
     ];
     if let Some(directory) = &global.dir {
         arguments.extend(["--dir".to_owned(), directory.display().to_string()]);
     }
-    if start.arguments.fresh {
+    if fresh {
         arguments.extend(["--fresh".to_owned(), "--yes".to_owned()]);
     }
-    if let Some(port) = start.arguments.port {
+    if let Some(port) = start.port {
         arguments.extend(["--port".to_owned(), port.to_string()]);
     }
     if let Some(replicas) = start.arguments.replicas {
@@ -62,56 +126,4 @@ fn arguments(start: &Start<'_>, global: &Global) -> Vec<String> {
     }
     arguments.extend(start.source.files.iter().map(|file| file.display().to_string()));
     arguments
-}
-
-/// Shows what the background half says until the cluster is ready, or until it ends.
-async fn follow(start: &Start<'_>, mut child: Child, log: &Path, limit: Duration) -> Outcome {
-    let deadline = tokio::time::Instant::now() + limit;
-    let mut place = 0;
-    let mut headline_is_over = false;
-    loop {
-        for line in new_lines(log, &mut place) {
-            // Both halves begin with the same headline.
-            headline_is_over |= line.starts_with("  ") || line.starts_with("TIM-");
-            if headline_is_over {
-                start.terminal.message(&line);
-            }
-            // The block is shown by this half: the other one's goes to a file.
-            if line.starts_with(READY) {
-                return Ok(Exit::Done);
-            }
-        }
-        if let Ok(Some(status)) = child.try_wait() {
-            let code = status.code().and_then(|code| u8::try_from(code).ok());
-            let known = code.and_then(|code| Exit::ALL.into_iter().find(|exit| exit.code() == code));
-            if let Some(exit) = known.filter(|exit| *exit != Exit::Done) {
-                return Ok(exit);
-            }
-            let observed = format!("the supervisor exited with {status}; see {}", log.display());
-            return Err(Failure::new(&command_line::SUPERVISOR_FAILED, observed));
-        }
-        if tokio::time::Instant::now() >= deadline {
-            let observed = format!(
-                "{} is not ready after {} s; startup continues in the background",
-                start.cluster,
-                limit.as_secs()
-            );
-            return Err(Failure::new(&command_line::NOT_STARTED, observed).exit(Exit::TimedOut));
-        }
-        tokio::time::sleep(INTERVAL).await;
-    }
-}
-
-fn new_lines(log: &Path, place: &mut u64) -> Vec<String> {
-    let mut text = String::new();
-    let read = std::fs::File::open(log).and_then(|mut file| {
-        file.seek(SeekFrom::Start(*place))?;
-        file.read_to_string(&mut text)
-    });
-    if read.is_err() {
-        return Vec::new();
-    }
-    let whole = text.rfind('\n').map_or(0, |end| end + 1);
-    *place += u64::try_from(whole).unwrap_or(0);
-    text[..whole].lines().map(str::to_owned).collect()
 }

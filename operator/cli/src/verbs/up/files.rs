@@ -57,13 +57,16 @@ pub(super) fn choose(
     Ok(vec![own])
 }
 
-/// The files from which the only cluster of the directory was applied last, if they are still there.
+/// The files from which all clusters of the directory were applied last, if they are the same and still there.
 fn of_last_time(directory: &LocalDirectory) -> Option<Vec<PathBuf>> {
     let clusters = ObjectStore::new(directory.objects()).list::<TimCluster>().ok()?;
-    let [cluster] = clusters.as_slice() else {
+    let mut sources = clusters
+        .iter()
+        .map(|cluster| cluster.annotations().get(ANNOTATION_SOURCE));
+    let source = sources.next()??;
+    if sources.any(|other| other != Some(source)) {
         return None;
-    };
-    let source = cluster.annotations().get(ANNOTATION_SOURCE)?;
+    }
     let files: Vec<PathBuf> = source.lines().map(PathBuf::from).collect();
     (!files.is_empty() && files.iter().all(|file| file.is_file())).then_some(files)
 }

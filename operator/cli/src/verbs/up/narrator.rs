@@ -74,11 +74,12 @@ impl Narrator {
     }
 
     /// The first line.
-    pub(super) fn headline(&self, files: &[PathBuf], cluster: &str) {
+    pub(super) fn headline(&self, files: &[PathBuf], clusters: &[String]) {
         let files: Vec<String> = files.iter().map(|file| shown_path(file)).collect();
         self.terminal.message(format!(
-            "tim {VERSION} · {} · TimCluster {cluster}",
-            files.join(", ")
+            "tim {VERSION} · {} · TimCluster {}",
+            files.join(", "),
+            clusters.join(", ")
         ));
         self.terminal.message("");
     }

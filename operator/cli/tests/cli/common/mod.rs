@@ -166,10 +166,8 @@ impl Place {
 
     /// The ends of all logs, for a test that fails.
     pub(crate) fn logs(&self) -> String {
-        let logs = std::fs::read_dir(self.folder.path().join(".tim/chat/logs"))
-            .into_iter()
-            .flatten()
-            .flatten();
+        let clusters = entries(&self.folder.path().join(".tim"));
+        let logs = clusters.flat_map(|cluster| entries(&cluster.path().join("logs")));
         logs.map(|log| {
             let text = std::fs::read_to_string(log.path()).unwrap_or_default();
             let lines: Vec<&str> = text.lines().rev().take(15).collect();
@@ -183,14 +181,11 @@ impl Place {
 impl Drop for Place {
     fn drop(&mut self) {
         // Whatever a failed test left running.
-        let nodes = std::fs::read_dir(self.folder.path().join(".tim/chat/nodes"))
-            .into_iter()
-            .flatten()
-            .flatten();
-        if let Some(pid) = supervisor(self.folder.path()) {
+        let root = self.folder.path().join(".tim");
+        for pid in entries(&root).filter_map(|entry| holder(&entry.path())) {
             kill("-KILL", pid);
         }
-        for node in nodes {
+        for node in entries(&root).flat_map(|cluster| entries(&cluster.path().join("nodes"))) {
             let record = std::fs::read(node.path().join("process.json")).unwrap_or_default();
             let record: serde_json::Value = serde_json::from_slice(&record).unwrap_or_default();
             if let Some(pid) = record["life"]["process"]["pid"].as_u64() {
@@ -221,7 +216,16 @@ pub(crate) fn secret_of_a_certificate() -> (String, String) {
 
 /// The process that holds the cluster's lock, as far as the file says.
 pub(crate) fn supervisor(folder: &Path) -> Option<u64> {
-    let holder = std::fs::read(folder.join(".tim/chat.lock")).ok()?;
+    holder(&folder.join(".tim/chat.lock"))
+}
+
+fn entries(directory: &Path) -> impl Iterator<Item = std::fs::DirEntry> + use<> {
+    std::fs::read_dir(directory).into_iter().flatten().flatten()
+}
+
+/// The process that a lock file names; `None` for any other file.
+fn holder(file: &Path) -> Option<u64> {
+    let holder = std::fs::read(file).ok()?;
     serde_json::from_slice::<serde_json::Value>(&holder).ok()?["process"]["pid"].as_u64()
 }
 

@@ -22,6 +22,7 @@ fn node(name: &str, client: u16, notes: &[&str]) -> NodeView {
                 client,
                 admin: client + 2,
                 peer: client + 3,
+                border: None,
             },
             client_tls: false,
             admin_tls: false,
