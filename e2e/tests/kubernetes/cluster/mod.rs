@@ -4,6 +4,7 @@ mod autoscaling;
 mod certificates;
 mod chatting;
 mod coexistence;
+mod data_centers;
 mod databases;
 mod deletion;
 mod life;
