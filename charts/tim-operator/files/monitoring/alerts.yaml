@@ -73,6 +73,15 @@ groups:
       description: '{{ $value | humanizePercentage }} of the sessions on {{ $labels.namespace }}/{{ $labels.pod }} are not registered.'
       runbook: docs/how-to/alerts.md#timsessionsunregistered
 
+  - alert: TimPresenceRedisFallback
+    expr: count by (namespace, timcluster) (tim_presence_redis_connected_ratio{job="tim-node"} == 0) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Presence has fallen back to the embedded store.
+      description: '{{ $value }} nodes of {{ $labels.namespace }}/{{ $labels.timcluster }} cannot use Redis.'
+      runbook: docs/how-to/alerts.md#timpresenceredisfallback
+
   - alert: TimLoginErrors
     expr: |-
       sum by (namespace, timcluster) (rate(tim_login_duration_seconds_count{job="tim-node", tim_login_outcome=~"busy|failed"}[5m]))
@@ -195,6 +204,41 @@ groups:
       summary: A repartition failed verification.
       description: Source and target in {{ $labels.namespace }}/{{ $labels.timcluster }} differed in {{ $value }} verifications.
       runbook: docs/how-to/alerts.md#timrepartitionmismatch
+
+  - alert: TimDataCenterUnreachable
+    expr: count by (namespace, timcluster, tim_border_peer) (tim_border_peer_up_ratio{job="tim-node"} == 0) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Another data centre is unreachable.
+      description: Data centre {{ $labels.tim_border_peer }} is unreachable from {{ $value }} nodes of {{ $labels.namespace }}/{{ $labels.timcluster }}.
+      runbook: docs/how-to/alerts.md#timdatacenterunreachable
+
+  - alert: TimDataCenterBacklog
+    expr: max by (namespace, timcluster, tim_border_peer) (tim_border_backlog_age_seconds{job="tim-node"}) > 300
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Replication to another data centre lags.
+      description: The oldest change that {{ $labels.namespace }}/{{ $labels.timcluster }} owes data centre {{ $labels.tim_border_peer }} is {{ $value | humanizeDuration }} old.
+      runbook: docs/how-to/alerts.md#timdatacenterbacklog
+
+  - alert: TimDataCenterClockOffset
+    expr: max by (namespace, timcluster, tim_border_peer) (abs(tim_border_clock_offset_seconds{job="tim-node"})) > 5
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: The clocks of two data centres differ.
+      description: The clocks of {{ $labels.namespace }}/{{ $labels.timcluster }} and data centre {{ $labels.tim_border_peer }} differ by {{ $value | humanizeDuration }}.
+      runbook: docs/how-to/alerts.md#timdatacenterclockoffset
+
+  - alert: TimDataCenterDuplicateAccounts
+    expr: sum by (namespace, timcluster) (tim_border_account_duplicates{job="tim-node"}) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: An account name was created in two data centres.
+      description: '{{ $value }} accounts of {{ $labels.namespace }}/{{ $labels.timcluster }} are blocked until they get a new password.'
+      runbook: docs/how-to/alerts.md#timdatacenterduplicateaccounts
 
   - alert: TimWebhookErrors
     expr: |-

@@ -320,6 +320,85 @@ tests:
     eval_time: 65m
     exp_samples: []
 
+- name: one node loses Redis, but not a restart of Redis
+  interval: 1m
+  input_series:
+  - series: 'tim_presence_redis_connected_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0x6
+  - series: 'tim_presence_redis_connected_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-1"}'
+    values: 1x6
+  - series: 'tim_presence_redis_connected_ratio{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 0x3 1x2
+  promql_expr_test:
+  - expr: *node
+    eval_time: 4m
+    exp_samples: []
+  - expr: *node
+    eval_time: 5m
+    exp_samples:
+    - {labels: '{alertname="TimPresenceRedisFallback", namespace="n", timcluster="chat"}', value: 1}
+
+- name: a data centre is lost, but not one that restarts
+  interval: 1m
+  input_series:
+  - series: 'tim_border_peer_up_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_border_peer="east"}'
+    values: 0x12
+  - series: 'tim_border_backlog_age_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_border_peer="east"}'
+    values: 0+60x12
+  - series: 'tim_border_backlog_age_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-1", tim_border_peer="east"}'
+    values: 0x12
+  - series: 'tim_border_peer_up_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_border_peer="north"}'
+    values: 1x12
+  - series: 'tim_border_peer_up_ratio{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", tim_border_peer="east"}'
+    values: 0x3 1x8
+  - series: 'tim_border_backlog_age_seconds{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", tim_border_peer="east"}'
+    values: 300x12
+  promql_expr_test:
+  - expr: *node
+    eval_time: 4m
+    exp_samples: []
+  - expr: *node
+    eval_time: 10m
+    exp_samples:
+    - {labels: '{alertname="TimDataCenterUnreachable", namespace="n", timcluster="chat", tim_border_peer="east"}', value: 1}
+  - expr: *node
+    eval_time: 11m
+    exp_samples:
+    - {labels: '{alertname="TimDataCenterUnreachable", namespace="n", timcluster="chat", tim_border_peer="east"}', value: 1}
+    - {labels: '{alertname="TimDataCenterBacklog", namespace="n", timcluster="chat", tim_border_peer="east"}', value: 1}
+
+- name: clocks that are ahead or behind
+  interval: 1m
+  input_series:
+  - series: 'tim_border_clock_offset_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_border_peer="east"}'
+    values: 6x10
+  - series: 'tim_border_clock_offset_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_border_peer="north"}'
+    values: -6x10
+  - series: 'tim_border_clock_offset_seconds{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", tim_border_peer="east"}'
+    values: -5x10
+  promql_expr_test:
+  - expr: *node
+    eval_time: 9m
+    exp_samples: []
+  - expr: *node
+    eval_time: 10m
+    exp_samples:
+    - {labels: '{alertname="TimDataCenterClockOffset", namespace="n", timcluster="chat", tim_border_peer="east"}', value: 1}
+    - {labels: '{alertname="TimDataCenterClockOffset", namespace="n", timcluster="chat", tim_border_peer="north"}', value: 1}
+
+- name: an account name is created twice
+  interval: 1m
+  input_series:
+  - series: 'tim_border_account_duplicates{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0 1
+  - series: 'tim_border_account_duplicates{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 0 0
+  promql_expr_test:
+  - expr: *node
+    eval_time: 1m
+    exp_samples:
+    - {labels: '{alertname="TimDataCenterDuplicateAccounts", namespace="n", timcluster="chat"}', value: 1}
+
 - name: a failing webhook endpoint
   interval: 1m
   input_series:

@@ -18,6 +18,7 @@ use tempfile::TempDir;
 use tim_client::wire::Encoding;
 use tim_client::{Client, Confirm, Credentials, Events, Options, Server, ensure_account};
 use tim_telemetry::names::{METRICS, MetricKind};
+use tim_test_support::database::Redis;
 use tim_test_support::free_port;
 
 use super::prometheus::Prometheus;
@@ -27,19 +28,23 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const HISTORY_COMMAND: u8 = 21;
 
-/// A local cluster with one node, stopped on drop.
+/// Two local data centres with one node each, stopped on drop. `chat` has every optional feature that has metrics.
 struct Node {
     directory: TempDir,
 }
 
 impl Node {
-    fn start(webhook_url: &str) -> Result<Self> {
+    fn start(webhook_url: &str, redis_url: &str) -> Result<Self> {
         let node = Self {
             directory: tempfile::tempdir()?,
         };
         let secret = node.directory.path().join("webhook.secret");
         std::fs::write(&secret, "0123456789abcdef".repeat(4))?;
+        let members = json!([{"name": "chat", "number": 1}, {"name": "west", "number": 2}]);
+        let data_center = |name: &str| json!({"name": name, "secretRef": {"name": "dc"}, "members": members});
         let spec = json!({
+            "dataCenter": data_center("chat"),
+            "presence": {"redis": {"urlSecretRef": {"name": "redis"}}},
             "listeners": [{"name": "client", "port": free_port()?}, {"name": "admin", "port": free_port()?}],
             "config": {"inline": {
                 "accounts": {"allow_non_friend_messages": true, "passwords": {"memory_kib": 64, "iterations": 1}},
@@ -47,7 +52,12 @@ impl Node {
                 "webhooks": {"url": webhook_url, "secret_file": secret},
             }},
         });
-        let manifest = json!({"apiVersion": tim_crds::API_VERSION, "kind": "TimCluster", "metadata": {"name": "chat"}, "spec": spec});
+        let cluster = |name: &str, spec: Value| json!({"apiVersion": tim_crds::API_VERSION, "kind": "TimCluster", "metadata": {"name": name}, "spec": spec});
+        let manifest = json!({"apiVersion": "v1", "kind": "List", "items": [
+            cluster("chat", spec),
+            cluster("west", json!({"dataCenter": data_center("west")})),
+            {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "redis"}, "stringData": {"url": redis_url}},
+        ]});
         std::fs::write(
             node.directory.path().join("chat.yaml"),
             serde_yaml::to_string(&manifest)?,
@@ -76,7 +86,7 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        let _ = self.tim(&["down"]);
+        let _ = self.tim(&["down", "--all"]);
     }
 }
 
@@ -281,11 +291,13 @@ async fn check(prometheus: &Prometheus, queries: &mut Vec<Query>) -> Result<Vec<
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Helm, Prometheus and the built binaries: e2e/test-all.sh tests"]
+#[ignore = "needs Helm, Prometheus, Redis and the built binaries: e2e/test-all.sh tests"]
 async fn every_query_finds_its_metrics_and_labels() -> Result<()> {
     let mocks = start_mocks().await?;
-    let node = Node::start(&format!("http://{mocks}/webhook"))?;
-    let status: Value = serde_json::from_slice(&node.tim(&["status", "--output=json"])?)?;
+    let redis = Redis::start(&[])?;
+    let node = Node::start(&format!("http://{mocks}/webhook"), &redis.url())?;
+    let status: Value =
+        serde_json::from_slice(&node.tim(&["status", "chat", "--wait-for=healthy", "--output=json"])?)?;
     let admin = text(&status["nodes"][0]["adminUrl"]).trim_start_matches("http://");
     let prometheus = Prometheus::start(scrape_configs(admin, &mocks).await).await?;
 
