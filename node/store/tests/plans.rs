@@ -27,14 +27,19 @@ mod support;
 mod forgetting;
 #[path = "plans/outside.rs"]
 mod outside;
+#[path = "plans/replication.rs"]
+mod replication;
 #[path = "plans/rooms.rs"]
 mod rooms;
+#[path = "suite/replication/site.rs"]
+#[allow(dead_code, reason = "shared with the suite, which uses all of it")]
+mod site;
 
 use std::fmt::Write as _;
 
 use support::{EPOCH, Engine, Fresh, NOW_NS, Pair, Raw, submission};
 use tim_core::conversation::{ConversationBatch, Operation};
-use tim_core::id::{DeviceClass, Seq};
+use tim_core::id::{DeviceClass, Mid, Seq};
 use tim_store::explain::Explained;
 use tim_store::{
     Account, CursorAdvance, Database, EntriesAfter, HistoryQuery, ListEntry, Listed, ListedConversation,
@@ -50,7 +55,14 @@ const MESSAGES_PER_ROUND: usize = 10;
 const LATER_MS: i64 = 4_000_000_000_000;
 /// Read whole on purpose: one row for each range of the database, one for each account that is just being deleted, and the
 /// 200 conversations of a page; what a limited count counts is no table.
-const SMALL: [&str; 5] = ["f", "tim_fence", "tim_account_deletion", "page", "waiting"];
+const SMALL: [&str; 6] = [
+    "f",
+    "tim_fence",
+    "tim_account_deletion",
+    "page",
+    "waiting",
+    "counted",
+];
 /// Statements that look through a table from time to time: of tokens that live for minutes, and of blocked accounts.
 const WALKS: [&str; 3] = [
     "DELETE FROM tim_token WHERE slot >=",
@@ -58,7 +70,10 @@ const WALKS: [&str; 3] = [
     "until_ms > ? AND version > ?",
 ];
 /// Searches that have to use these indexes: with another one they would read a conversation from its beginning.
-const SEARCHES: [(&str, &str); 2] = [
+const SEARCHES: [(&str, &str); 5] = [
+    ("e.mid = k.mid", "tim_event_order"),
+    ("e.mid <= ?", "tim_event_order"),
+    ("WHERE peer = ? AND kind = ?", "tim_owed_order"),
     ("m.message = k.wanted", "tim_message_key"),
     ("m.client_key = k.wanted", "tim_message_client"),
 ];
@@ -88,8 +103,15 @@ async fn no_statement_of_the_hot_path_reads_a_whole_table() {
         outside::look_through(&database).await;
         forgetting::old_messages(&database).await;
         forgetting::an_account(&database, &pairs[PAIRS / 3], &filled[ROOM]).await;
+        let site = replication::fill(&fresh).await;
+        analyze(&fresh).await;
+        site.database.explain_from_now_on();
+        replication::replicate(&site).await;
         outside::hand_over_a_half(&fresh, &database).await;
-        let explained = database.explained();
+        let mut explained = database.explained();
+        let mut replicated = site.database.explained();
+        replicated.retain(|one| explained.iter().all(|known| known.text != one.text));
+        explained.extend(replicated);
         assert!(explained.len() > 12, "{title}: {}", explained.len());
         offenders.extend(explained.iter().filter(|one| reads_too_much(one)).cloned());
         write_section(&mut page, title, &explained);
@@ -104,7 +126,10 @@ fn reads_too_much(explained: &Explained) -> bool {
     let misses = |(search, index): &(&str, &str)| {
         explained.text.contains(search) && !explained.plan.iter().any(|line| line.contains(index))
     };
-    if SEARCHES.iter().any(misses) || explained.text.contains(WITHOUT_INDEX) {
+    // Each event would be compared with every entry of its conversation.
+    let is_quadratic = explained.text.contains("tim_event")
+        && explained.plan.iter().any(|line| line.contains("Join Filter"));
+    if is_quadratic || SEARCHES.iter().any(misses) || explained.text.contains(WITHOUT_INDEX) {
         return true;
     }
     if WALKS.iter().any(|walk| explained.text.contains(walk)) {
@@ -203,7 +228,7 @@ async fn analyze(fresh: &Fresh) {
     match fresh.engine {
         Engine::Sqlite | Engine::Postgres => raw.run("ANALYZE").await,
         Engine::MariaDb => {
-            raw.run("ANALYZE TABLE tim_account, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block")
+            raw.run("ANALYZE TABLE tim_account, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed")
                 .await;
         }
     }
@@ -244,7 +269,7 @@ async fn chat(database: &Database, pairs: &[Pair]) {
         (page.len(), page[0].seq.0)
     };
     assert_eq!(page(query).await.0, 10);
-    let up_to = Some(Seq(20));
+    let up_to = Some(Mid(20));
     assert_eq!(page(HistoryQuery { up_to, ..query }).await, (10, 20));
     let first_round = HistoryQuery {
         not_after_ns,
@@ -260,7 +285,13 @@ async fn take_back(database: &Database, pair: &Pair) {
     let state = support::state_of(database, pair).await;
     let outcome = support::append_one(database, pair.batch(state.version.0, vec![said])).await;
     let target = support::stored(&outcome)[0];
-    let revoke = submission(pair, &pair.one, &pair.other, Operation::Revoke(target), b"");
+    let revoke = submission(
+        pair,
+        &pair.one,
+        &pair.other,
+        Operation::Revoke(target.into()),
+        b"",
+    );
     let state = support::state_of(database, pair).await;
     let outcome = support::append_one(database, pair.batch(state.version.0, vec![revoke])).await;
     assert_eq!(support::stored(&outcome).len(), 1);
@@ -291,8 +322,9 @@ const HEAD: &str = "# Statements and their plans
 
 <!-- Generated: TIM_WRITE_PLANS=1 cargo test -p tim-store --test plans -->
 
-The query plans of the statements used for login, chat, webhooks, retention and account deletion, on each engine. The
+The query plans of the statements used for login, chat, webhooks, retention, account deletion and replication, on each engine. The
 databases hold 600 accounts, 300 direct conversations with 12,600 entries, and 30 rooms of 61 members, with fresh statistics.
+For replication, they also hold 300 conversations with 7,080 events, each owed to seven peers.
 
 A test checks that no statement scans a whole table or reads a conversation from its start. The exceptions are `tim_fence`
 (one row per range), `tim_account_deletion` (one row per deletion in progress), and periodic scans of login tokens and blocked accounts.

@@ -14,6 +14,8 @@ mod support;
 
 #[path = "suite/account.rs"]
 mod account;
+#[path = "suite/account_records.rs"]
+mod account_records;
 #[path = "suite/append.rs"]
 mod append;
 #[path = "suite/binding.rs"]
@@ -52,11 +54,15 @@ mod read;
 mod released;
 #[path = "suite/repartition.rs"]
 mod repartition;
+#[path = "suite/replication.rs"]
+mod replication;
 #[path = "suite/retention.rs"]
 mod retention;
 #[path = "suite/room.rs"]
 mod room;
 #[path = "suite/secrets.rs"]
 mod secrets;
+#[path = "suite/snapshot.rs"]
+mod snapshot;
 #[path = "suite/upgrade.rs"]
 mod upgrade;

@@ -36,6 +36,7 @@ pub(crate) async fn an_account(database: &Database, pair: &Pair, room: &Room) {
         account: account.clone(),
         begun_ms: 1,
         sent: SentMessages::Erased,
+        foreign: false,
     };
     let begun = database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
     assert_eq!(begun.as_ref(), Some(&deletion));
@@ -43,7 +44,7 @@ pub(crate) async fn an_account(database: &Database, pair: &Pair, room: &Room) {
     database.detach_from_chat(EPOCH, &pair.id).await.unwrap();
     let founder = crate::support::account("member-0");
     let done = database
-        .detach_from_room(EPOCH, &room.id, &founder, NOW_NS)
+        .detach_from_room(EPOCH, &room.id, &founder, NOW_NS, true)
         .await
         .unwrap();
     assert_eq!(done, Detached::Done);

@@ -104,7 +104,7 @@ pub(crate) async fn fill(database: &Database) -> Vec<Room> {
 pub(crate) async fn talk(database: &Database, room: &mut Room) {
     let said = room.submission(2, 2, RoomOperation::Message);
     let said = room.run(database, vec![said]).await;
-    let revoke = room.submission(2, 2, RoomOperation::Revoke(said));
+    let revoke = room.submission(2, 2, RoomOperation::Revoke(said.into()));
     room.run(database, vec![revoke]).await;
     let kick = room.submission(0, 3, RoomOperation::Kick);
     room.run(database, vec![kick]).await;

@@ -3,7 +3,7 @@
 use tim_core::conversation::{
     ConversationOutcome, Entry, EntryKind, KnownEntry, Operation, Refusal, Verdict,
 };
-use tim_core::id::{Mid, ConversationId, Seq, Version};
+use tim_core::id::{ConversationId, Mid, Seq, Version};
 use tim_store::{CursorAdvance, EntriesAfter};
 
 use crate::support::{

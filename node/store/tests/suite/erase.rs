@@ -41,6 +41,7 @@ fn wanted(id: &AccountId, sent: SentMessages) -> Deletion {
         account: id.clone(),
         begun_ms: 1_000,
         sent,
+        foreign: false,
     }
 }
 
@@ -132,7 +133,7 @@ async fn delete(database: &Database, deletion: &Deletion) {
             }
             Listed::Room(room) => {
                 let done = database
-                    .detach_from_room(EPOCH, room, account, NOW_NS)
+                    .detach_from_room(EPOCH, room, account, NOW_NS, true)
                     .await
                     .unwrap();
                 assert_eq!(done, Detached::Done);
@@ -393,7 +394,7 @@ async fn a_room_goes_to_whoever_is_in_it_longest(engine: Engine) {
     let later = NOW_NS + 1_000;
     for _ in 0..2 {
         let done = database
-            .detach_from_room(EPOCH, &room.id, &alice, later)
+            .detach_from_room(EPOCH, &room.id, &alice, later, true)
             .await
             .unwrap();
         assert_eq!(done, Detached::Done);
@@ -409,7 +410,7 @@ async fn a_room_goes_to_whoever_is_in_it_longest(engine: Engine) {
         ("bob", AccountId::system(), later + 20),
     ] {
         let done = database
-            .detach_from_room(EPOCH, &room.id, &account(leaving), now_ns)
+            .detach_from_room(EPOCH, &room.id, &account(leaving), now_ns, true)
             .await
             .unwrap();
         assert_eq!(done, Detached::Done);

@@ -1,6 +1,6 @@
 //! Pages of history and of what is delivered: bounded in bytes, and found without reading what lies between.
 
-use tim_core::id::Seq;
+use tim_core::id::{Mid, Seq};
 use tim_store::{Database, EntriesAfter, HistoryQuery};
 
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, append_one, on_every_engine, stored};
@@ -48,7 +48,7 @@ async fn a_page_is_bounded_in_bytes_and_gets_everybody_on(engine: Engine) {
     // As clients do: from the oldest that they have, itself included.
     for max_bytes in [300 * KIB, 1] {
         let (mut up_to, mut read) = (None, Vec::new());
-        while up_to != Some(Seq(3)) {
+        while up_to != Some(Mid(3)) {
             let query = HistoryQuery {
                 up_to,
                 max_bytes,
@@ -58,11 +58,11 @@ async fn a_page_is_bounded_in_bytes_and_gets_everybody_on(engine: Engine) {
             let bytes: usize = page.iter().map(|entry| entry.body.len()).sum();
             assert!(bytes <= max_bytes || page.len() == 2, "{bytes} bytes");
             assert!(page.len() > 1, "nobody would get on");
-            for entry in page.iter().filter(|entry| Some(entry.seq) != up_to) {
+            for entry in page.iter().filter(|entry| Some(entry.mid()) != up_to) {
                 assert_eq!(u64::from(entry.body[0]), entry.seq.0);
                 read.push((entry.seq.0, entry.body.len()));
             }
-            up_to = page.last().map(|entry| entry.seq);
+            up_to = page.last().map(|entry| entry.mid());
         }
         read.reverse();
         assert_eq!(read, (3..23).zip(lengths.iter().copied()).collect::<Vec<_>>());

@@ -3,7 +3,7 @@
 use tim_core::conversation::{ConversationOutcome, Operation, Refusal, SentMessages, Verdict};
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::StoredLevel;
-use tim_core::id::{Mid, Epoch, Seq};
+use tim_core::id::{Epoch, Mid, Seq};
 use tim_core::placement;
 use tim_store::{Account, Database, Deletion, EntriesAfter, HistoryQuery, Retry, StoreError};
 
@@ -183,6 +183,7 @@ async fn newer_entries_are_skipped_and_left_intact(engine: Engine) {
         account: pair.other.clone(),
         begun_ms: 1,
         sent: SentMessages::Erased,
+        foreign: false,
     };
     let erased = database.erase_entries(EPOCH, &pair.id, &deletion, Seq(0)).await;
     assert_eq!(erased.unwrap_err().cause().code, "TIM-S120");

@@ -7,7 +7,7 @@ use tim_core::conversation::{
     ConversationBatch, ConversationOutcome, ConversationState, Decision, EntryKind, Found, KnownEntry,
     Operation, RoomMember, RoomOperation, Submission, Verdict, concerned, decide,
 };
-use tim_core::id::{Mid, AccountId, ContentHash, ConversationId, MessageKey, Seq, Version};
+use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey, Mid, Version};
 
 use crate::room::Room;
 use crate::support::{Engine, Fresh, NOW_NS, Pair, submission};
@@ -86,6 +86,7 @@ impl Model {
             state: after,
             members,
             changed: true,
+            ..
         } = &decision
         {
             *state = after.clone();

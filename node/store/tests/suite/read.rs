@@ -1,7 +1,7 @@
 //! Reading for delivery, for history and for logins; moving cursors.
 
 use tim_core::conversation::{FenceRefusal, Operation};
-use tim_core::id::{DeviceClass, Epoch, Seq};
+use tim_core::id::{DeviceClass, Epoch, Mid, Seq};
 use tim_core::placement;
 use tim_store::{
     AccountList, Admitted, Advanced, ClassEntry, CursorAdvance, EntriesAfter, HistoryQuery, ListEntry,
@@ -89,7 +89,7 @@ async fn history_is_newest_first_and_has_messages_only(engine: Engine) {
     assert_eq!(seqs(all).await, [6, 5, 4, 3]);
     assert_eq!(
         seqs(HistoryQuery {
-            up_to: Some(Seq(5)),
+            up_to: Some(Mid(5)),
             limit: 2,
             ..all
         })
@@ -106,7 +106,7 @@ async fn history_is_newest_first_and_has_messages_only(engine: Engine) {
     );
     assert_eq!(
         seqs(HistoryQuery {
-            up_to: Some(Seq(2)),
+            up_to: Some(Mid(2)),
             ..all
         })
         .await,

@@ -210,7 +210,7 @@ async fn a_room_is_made_filled_and_talked_in(engine: Engine) {
     };
     let history = database.history(query).await.unwrap();
     assert_eq!(history.iter().map(|entry| entry.seq).collect::<Vec<_>>(), [said]);
-    room.ask(&database, "p", "p", RoomOperation::Revoke(said))
+    room.ask(&database, "p", "p", RoomOperation::Revoke(said.into()))
         .await
         .unwrap();
     assert!(database.history(query).await.unwrap().is_empty());

@@ -2,10 +2,13 @@
 
 use std::path::Path;
 
-use tim_core::conversation::Operation;
-use tim_core::id::{Mid, DeviceClass, Seq};
+use tim_core::conversation::{Operation, RoomOperation};
+use tim_core::id::{DeviceClass, Mid, Seq};
+use tim_store::replication::CursorId;
 use tim_store::{Account, Block, CursorAdvance, Keep, ListEntry, Listed, ListedConversation, Retention};
 
+use crate::replication::site::Site;
+use crate::room::Room;
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, account, append_one, on_every_engine, submission};
 
 on_every_engine!(nothing_that_people_wrote_is_readable);
@@ -58,13 +61,15 @@ async fn found_in_file(fresh: &Fresh, sought: &[Vec<u8>]) -> Vec<bool> {
     sought.iter().map(holds).collect()
 }
 
-const CANARIES: [&str; 6] = [
+const CANARIES: [&str; 8] = [
     "canary-account-one",
     "canary-account-two",
     "canary-message-body",
     "canary-password-hash",
     "canary-profile",
     "canary-login-token",
+    "canary-room",
+    "the topic of the room",
 ];
 
 async fn nothing_that_people_wrote_is_readable(engine: Engine) {
@@ -115,6 +120,27 @@ async fn nothing_that_people_wrote_is_readable(engine: Engine) {
         to: Seq(3),
     };
     database.advance_cursors(&[advance]).await.unwrap();
+
+    let site = Site::open(&fresh, 1).await.replicating(&[2]);
+    site.send(pair.message(CANARIES[2].as_bytes())).await;
+    site.send(submission(
+        &pair,
+        &pair.one,
+        &pair.other,
+        Operation::RemoveFriend,
+        b"",
+    ))
+    .await;
+    let room = Room::named(CANARIES[6]);
+    site.send(room.submission(&pair.one, &pair.one, RoomOperation::Create, room.creation()))
+        .await;
+    let cursor = CursorId {
+        conversation: pair.id,
+        account: pair.other.clone(),
+        class: DeviceClass(1),
+    };
+    site.confirm(&cursor, 4).await;
+    assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_owed").await, "3");
 
     let bytes = dump(&fresh).await;
     // The dump is worth something only if it has what is known to be there in the clear.

@@ -5,6 +5,8 @@
 
 #[path = "upgrade/levels.rs"]
 mod levels;
+#[path = "upgrade/replicated.rs"]
+mod replicated;
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -35,6 +37,9 @@ const SCHEMA_OF_EVENTS: usize = 2;
 
 /// The first schema that knows deletions and trimmed conversations.
 const SCHEMA_OF_DELETIONS: usize = 3;
+
+/// The first schema that knows replication between data centres.
+const SCHEMA_OF_REPLICATION: usize = 5;
 
 fn folder(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
@@ -131,11 +136,14 @@ async fn every_older_database_is_taken_over(engine: Engine) {
         );
         assert_eq!(count_rows(&fresh).await, rows, "schema {schema}");
         is_as_filled(&database, schema).await;
+        if schema >= SCHEMA_OF_REPLICATION {
+            replicated::is_as_filled(&fresh).await;
+        }
     }
 }
 
 /// Every table that may hold rows, the record of the migrations aside.
-const TABLES: [&str; 17] = [
+const TABLES: [&str; 20] = [
     "binding",
     "bootstrap",
     "fence",
@@ -153,6 +161,9 @@ const TABLES: [&str; 17] = [
     "room",
     "room_member",
     "outbox",
+    "event",
+    "replica",
+    "owed",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {
@@ -259,6 +270,7 @@ async fn trim_and_delete(database: &Database) {
         account: account("mallory"),
         begun_ms: 2_000,
         sent: SentMessages::Erased,
+        foreign: false,
     };
     database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
 }
@@ -333,6 +345,9 @@ async fn fill_a_database_of_each_new_schema() {
         let steps = &steps[..schema];
         let fresh = Fresh::new(Engine::Sqlite).await;
         fill(&announcing(&fresh, true).await, schema).await;
+        if schema >= SCHEMA_OF_REPLICATION {
+            replicated::fill(&fresh).await;
+        }
         let mut text = format!("{}\n", mark_of(steps));
         for table in TABLES.into_iter().filter(|table| is_made_by(steps, table)) {
             for row in rows_as_statements(&fresh, table).await {

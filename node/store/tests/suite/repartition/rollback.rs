@@ -1,19 +1,21 @@
 //! The rollback window: the reverse copy, the rollback, and closing the window.
 
 use tim_core::conversation::{FenceRefusal, SentMessages};
-use tim_core::id::{AccountId, Epoch, Term};
+use tim_core::id::{AccountId, DataCenterNumber, Epoch, Term};
 use tim_core::map::HomePlacement;
 use tim_core::placement;
 use tim_core::repartition::{Direction, Done, Step};
 use tim_store::{Database, DeletedId, Deletion, FenceState, Recipient, Removal, Store, StoreError};
 
 use super::fixture::*;
+use crate::replication::site::Site;
 use crate::support::{EPOCH, Engine, NOW_NS, Pair, database_name, on_every_engine};
 
 on_every_engine!(
     rollback_returns_every_write_and_deletion,
     closed_window_refuses_a_rollback_and_allows_cleanup,
     retained_rows_are_not_processed,
+    replicated_and_owed_rows_move_and_return,
 );
 
 const SWITCHED: Epoch = Epoch(2);
@@ -88,6 +90,7 @@ impl Window {
             account: self.moved_account(),
             begun_ms: 1,
             sent: SentMessages::Erased,
+            foreign: false,
         }
     }
 }
@@ -255,4 +258,59 @@ async fn retained_rows_are_not_processed(engine: Engine) {
     let retained = upper_rows(&window.split.source).await;
     assert!(source.sweep_expired(i64::MAX).await.unwrap() > 0);
     assert_eq!(upper_rows(&window.split.source).await, retained);
+}
+
+async fn replicated_and_owed_rows_move_and_return(engine: Engine) {
+    let window = Window::filled(engine).await;
+    let (split, store, pair) = (&window.split, &window.store, window.moved_pair());
+    let source = Site::of(store, "d0", EPOCH, 1).replicating(&[2, 3]);
+    let (target, returned) = (
+        Site::of(store, "d1", SWITCHED, 1),
+        Site::of(store, "d0", RETURNED, 1),
+    );
+    let first = source.send(pair.message(b"before")).await.seq.0;
+    split.copied(store).await;
+
+    // One row is cleared and the other widened after both were copied.
+    source.send(pair.message(b"copying")).await;
+    source.settle(2, pair.id, first, first + 1).await;
+    source.database.purge_owed(DataCenterNumber(2)).await.unwrap();
+    assert_eq!(split.source.sql("SELECT COUNT(*) FROM tim_owed").await, "2");
+    assert_eq!(
+        target.owed_entries(3).await,
+        [],
+        "the target does not serve the range yet"
+    );
+    split.decide(store).await;
+    assert!(store.finish_move(window.source.name(), HALF).await.unwrap());
+    assert_eq!(source.owed_entries(3).await, []);
+    assert_eq!(target.owed_entries(2).await, []);
+    assert_eq!(target.owed_entries(3).await, [(first, first + 1)]);
+
+    target.send(pair.message(b"moved")).await;
+    target.settle(3, pair.id, first, first + 2).await;
+    window.reverse(Step::Close { attempt: 2 }).await;
+    target.settle(2, pair.id, first + 2, first + 2).await;
+    window.reverse(Step::DrainChanges).await;
+    assert!(verify(store, &split.plan.reversed()).await.unwrap().is_some());
+    assert_eq!(window.reverse(Step::Move { attempt: 2 }).await, Done::Moved(true));
+    assert!(store.finish_move(window.target.name(), HALF).await.unwrap());
+    window.reverse(Step::CleanSource).await;
+    assert_eq!(upper_rows(&split.target).await, 0);
+
+    assert_eq!(
+        returned.owed_entries(2).await,
+        [(first + 2, first + 2)],
+        "a closing range is not settled"
+    );
+    assert_eq!(returned.owed_entries(3).await, []);
+    returned.database.purge_owed(DataCenterNumber(3)).await.unwrap();
+    assert_eq!(split.source.sql("SELECT COUNT(*) FROM tim_owed").await, "1");
+    returned.send(pair.message(b"returned")).await;
+    assert_eq!(
+        returned.texts(pair.id).await[..4],
+        ["returned", "moved", "copying", "before"]
+    );
+    let log = returned.log(pair.id, 1).await;
+    assert_eq!(log[3].event().unwrap().1.deps, [log[2].event().unwrap().0]);
 }

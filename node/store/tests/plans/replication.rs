@@ -1,0 +1,146 @@
+//! Replication between data centres: appending events, shipping them, cursors, retention and deletion.
+
+use tim_core::conversation::{Operation, SentMessages, Submission};
+use tim_core::id::{DataCenterNumber, DeviceClass, Seq};
+use tim_store::replication::{CursorId, ForeignCursor, OwedKind, OwedOrder, OwedQuery, Resend, Subject};
+use tim_store::{Deletion, Keep, Removal, Retention};
+
+use crate::site::{Site, now_ns};
+use crate::support::{EPOCH, Engine, Fresh, Pair, submission};
+
+const PAIRS: usize = 300;
+
+fn pair(number: usize) -> Pair {
+    Pair::new(&format!("east-{number}"), &format!("west-{number}"))
+}
+
+fn cursor(pair: &Pair) -> CursorId {
+    CursorId {
+        conversation: pair.id,
+        account: pair.other.clone(),
+        class: DeviceClass(1),
+    }
+}
+
+/// Adds replicated conversations, all of them owed to seven peers.
+pub(crate) async fn fill(fresh: &Fresh) -> Site {
+    let site = Site::open(fresh, 1).await.replicating(&[2, 3, 4, 5, 6, 7, 8]);
+    let batch = |number| {
+        let pair = pair(number);
+        let sides = [(&pair.one, &pair.other), (&pair.other, &pair.one)];
+        let requests = sides.map(|(sender, peer)| submission(&pair, sender, peer, Operation::AddFriend, b""));
+        let messages =
+            (0..if number == 0 { 500 } else { 20 }).map(|_| pair.message(b"as long as a message is"));
+        pair.batch(0, requests.into_iter().chain(messages).collect())
+    };
+    let batches: Vec<_> = (0..PAIRS).map(batch).collect();
+    site.database.append(&batches, now_ns()).await.unwrap();
+    site
+}
+
+pub(crate) async fn replicate(site: &Site) {
+    let (database, pair, peer) = (&site.database, pair(0), DataCenterNumber(2));
+    let fresh = Fresh::new(Engine::Sqlite).await;
+    let west = Site::open(&fresh, 2).await.replicating(&[1]);
+    assert!(west.receive(site.log(pair.id, 1).await).await);
+    let twin = || Submission {
+        client_id: Some(7),
+        ..pair.message(b"twice")
+    };
+    let lower = west.send(twin()).await;
+    site.send(twin()).await;
+    west.confirm(&cursor(&pair), lower.seq.0).await;
+    west.ship(site).await;
+    west.ship_cursors(site).await;
+    site.send(submission(
+        &pair,
+        &pair.one,
+        &pair.other,
+        Operation::Revoke(lower.mid()),
+        b"",
+    ))
+    .await;
+    assert_eq!(site.history(site.newest(pair.id)).await.len(), 100);
+    database.entry_by_mid(EPOCH, &pair.id, lower.mid()).await.unwrap();
+
+    let owed = site.owed(2, OwedKind::Conversation).await;
+    for order in [
+        OwedOrder::Newest,
+        OwedOrder::Oldest(Some(owed[PAIRS / 2].position())),
+    ] {
+        let (kind, limit) = (OwedKind::Conversation, 20);
+        database
+            .owed(OwedQuery {
+                peer,
+                kind,
+                order,
+                limit,
+            })
+            .await
+            .unwrap();
+    }
+    database.backlog(peer).await.unwrap();
+    let first = site.log(pair.id, 1).await[0].event().unwrap().0;
+    database
+        .has_events(&[((pair.id, vec![first]), EPOCH)])
+        .await
+        .unwrap();
+    let position = database
+        .cursor_positions(&[(cursor(&pair), EPOCH)])
+        .await
+        .unwrap()
+        .remove(0);
+    let (id, position) = (cursor(&pair), position.unwrap().unwrap());
+    database
+        .merge_cursors(peer, &[(ForeignCursor { id, position }, EPOCH)])
+        .await
+        .unwrap();
+    database
+        .mark_owed(peer, &[Subject::Conversation(pair.id)], Resend::Heads)
+        .await
+        .unwrap();
+    for peer in 2..=8 {
+        site.settle(peer, pair.id, 1, 10).await;
+    }
+    database.purge_owed(peer).await.unwrap();
+    site.settle(2, pair.id, 11, 1_000).await;
+    remove(site, &pair).await;
+}
+
+async fn remove(site: &Site, pair: &Pair) {
+    let database = &site.database;
+    let direct = Keep {
+        entries_max: Some(100),
+        ..Keep::default()
+    };
+    let retention = Retention {
+        direct,
+        ..Retention::default()
+    };
+    let mut walked = database.trim_page(&retention, None, now_ns()).await.unwrap();
+    while walked.next.is_some() {
+        walked = database
+            .trim_page(&retention, walked.next, now_ns())
+            .await
+            .unwrap();
+    }
+    assert!(
+        !database
+            .baseline(EPOCH, &pair.id, None)
+            .await
+            .unwrap()
+            .parts
+            .is_empty()
+    );
+    let deletion = Deletion {
+        account: pair.one.clone(),
+        begun_ms: 1,
+        sent: SentMessages::Erased,
+        foreign: false,
+    };
+    database
+        .erase_entries(EPOCH, &pair.id, &deletion, Seq(0))
+        .await
+        .unwrap();
+    while database.remove_conversation(EPOCH, &pair.id).await.unwrap() == Removal::Some {}
+}

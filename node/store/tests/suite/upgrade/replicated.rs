@@ -1,0 +1,104 @@
+//! Pins the stored form of events, replicas, member registers and owed rows.
+
+use tim_core::conversation::{Operation, Standing};
+use tim_core::feature::FeatureLevel;
+use tim_core::feature::upgrade::StoredLevel;
+use tim_store::replication::{CursorId, OwedKind, Subject};
+
+use super::*;
+use crate::replication::site::{Site, now_ns};
+use crate::support::submission;
+
+fn pair() -> Pair {
+    Pair::new("erin", "frank")
+}
+
+fn cursor() -> CursorId {
+    CursorId {
+        conversation: pair().id,
+        account: pair().other,
+        class: DeviceClass(1),
+    }
+}
+
+/// Leaves a direct conversation with a floor, a room, and rows of each owed kind.
+pub(super) async fn fill(fresh: &Fresh) {
+    let site = Site::open(fresh, 1).await.replicating(&[2]);
+    let (base, level) = (
+        StoredLevel::at(FeatureLevel::BASE),
+        StoredLevel::at(FeatureLevel(2)),
+    );
+    assert!(site.database.replace_level(base, level).await.unwrap());
+    let (pair, room) = (pair(), Room::named("replicated"));
+    for (sender, peer) in [(&pair.one, &pair.other), (&pair.other, &pair.one)] {
+        site.send(submission(&pair, sender, peer, Operation::AddFriend, b""))
+            .await;
+    }
+    site.send(pair.message(b"kept")).await;
+    let revoked = site.send(pair.message(b"revoked")).await.mid();
+    site.send(submission(
+        &pair,
+        &pair.one,
+        &pair.other,
+        Operation::Revoke(revoked),
+        b"",
+    ))
+    .await;
+    site.confirm(&cursor(), 3).await;
+    site.settle(2, pair.id, 1, 1).await;
+    let direct = Keep {
+        entries_max: Some(4),
+        ..Keep::default()
+    };
+    let retention = Retention {
+        direct,
+        ..Retention::default()
+    };
+    assert_eq!(
+        site.database
+            .trim_page(&retention, None, now_ns())
+            .await
+            .unwrap()
+            .removed,
+        1
+    );
+    site.send(room.submission(&pair.one, &pair.one, RoomOperation::Create, room.creation()))
+        .await;
+    site.send(room.submission(&pair.one, &pair.other, RoomOperation::Pull, "".into()))
+        .await;
+    site.database
+        .create_account(EPOCH, &person("erin"))
+        .await
+        .unwrap();
+}
+
+/// Another data centre can be filled from those rows.
+pub(super) async fn is_as_filled(fresh: &Fresh) {
+    let site = Site::open(fresh, 1).await.replicating(&[2]);
+    let empty = Fresh::new(Engine::Sqlite).await;
+    let peer = Site::open(&empty, 2).await.replicating(&[1]);
+    let (pair, room) = (pair(), Room::named("replicated"));
+    assert_eq!(site.owed_entries(2).await, [(2, 5), (1, 2)]);
+    let accounts = site.owed(2, OwedKind::Account).await;
+    assert!(matches!(&accounts[..], [owed] if matches!(owed.subject, Subject::Account { .. })));
+    let baseline = site.database.baseline(EPOCH, &pair.id, None).await.unwrap();
+    assert!(peer.receive(baseline.parts).await);
+    site.send(pair.message(b"new")).await;
+    site.send(room.submission(&pair.one, &pair.other, RoomOperation::Kick, "".into()))
+        .await;
+    site.ship(&peer).await;
+    assert_eq!(site.ship_cursors(&peer).await, 0);
+    assert!(peer.cursor(&cursor()).await > Some(0));
+    for site in [&site, &peer] {
+        assert_eq!(site.texts(pair.id).await, ["new", "kept"]);
+        assert!(state_of(&site.database, &pair).await.relations.are_friends());
+        let members = site
+            .database
+            .room_accounts(&room.conversation, EPOCH, &[Standing::MEMBER]);
+        assert_eq!(members.await.unwrap(), [account("erin")]);
+    }
+    assert_eq!(
+        site.database.find_account(EPOCH, &pair.one).await.unwrap(),
+        Some(person("erin"))
+    );
+}
