@@ -345,9 +345,9 @@ impl World {
                 return;
             };
             let operation = match (seen.room, seen.own) {
-                (Some(_), _) => Operation::Room(RoomOperation::Revoke(seen.seq)),
-                (None, true) => Operation::Revoke(seen.seq),
-                (None, false) => Operation::Burn(seen.seq),
+                (Some(_), _) => Operation::Room(RoomOperation::Revoke(seen.seq.into())),
+                (None, true) => Operation::Revoke(seen.seq.into()),
+                (None, false) => Operation::Burn(seen.seq.into()),
             };
             self.say_to(client, seen.room, seen.peer, operation, false);
         }

@@ -8,6 +8,7 @@
 pub mod checker;
 mod client;
 mod database;
+pub mod datacenters;
 mod event;
 mod faults;
 mod membership;

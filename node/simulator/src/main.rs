@@ -9,10 +9,10 @@ use std::time::Instant;
 use anyhow::{Context, bail};
 use clap::Parser;
 use tim_simulator::checker::Violation;
-use tim_simulator::{Mutation, Options, Part, Report, moving, run, streaming};
+use tim_simulator::{Mutation, Options, Part, Report, datacenters, moving, run, streaming};
 
 /// Runs nodes, clients and databases in virtual time, seed after seed, and holds the invariants against them: people who
-/// chat, a range that moves while it is written to, and a live stream.
+/// chat, a range that moves while it is written to, a live stream, and several data centres.
 #[derive(Debug, Parser)]
 #[command(name = "tim-simulator", version)]
 struct Arguments {
@@ -34,6 +34,20 @@ struct Arguments {
     /// Seeds run at the same time.
     #[arg(long, default_value_t = 2)]
     threads: u64,
+    /// Simulate only the data centres.
+    #[arg(long, conflicts_with = "mutation")]
+    datacenters: bool,
+    /// Print the simulated latencies between data centres next to their targets, and exit.
+    #[arg(long, exclusive = true)]
+    targets: bool,
+}
+
+impl Arguments {
+    /// Returns the only part to simulate, if not all.
+    fn only(&self) -> Option<Part> {
+        let planted = self.mutation.map(Mutation::part);
+        planted.or(self.datacenters.then_some(Part::DataCenters))
+    }
 }
 
 fn parse_mutation(name: &str) -> Result<Mutation, String> {
@@ -53,17 +67,18 @@ struct Outcome {
     chat: Option<Report>,
     moves: Option<moving::Report>,
     streams: Option<streaming::Report>,
+    replication: Option<datacenters::Report>,
 }
 
 impl Outcome {
-    fn of(options: &Options) -> Self {
-        let planted = options.mutation.map(Mutation::part);
-        let runs = |part| planted.is_none_or(|planted| planted == part);
+    fn of(options: &Options, only: Option<Part>) -> Self {
+        let runs = |part| only.is_none_or(|only| only == part);
         Self {
             seed: options.seed,
             chat: runs(Part::Chat).then(|| run(options)),
             moves: runs(Part::Moving).then(|| moving::run(options)),
             streams: runs(Part::Streaming).then(|| streaming::run(options)),
+            replication: runs(Part::DataCenters).then(|| datacenters::run(options)),
         }
     }
 
@@ -71,7 +86,8 @@ impl Outcome {
         let chat = self.chat.iter().flat_map(|chat| &chat.violations);
         let moves = self.moves.iter().flat_map(|moves| &moves.violations);
         let streams = self.streams.iter().flat_map(|streams| &streams.violations);
-        chat.chain(moves).chain(streams)
+        let replication = self.replication.iter().flat_map(|report| &report.violations);
+        chat.chain(moves).chain(streams).chain(replication)
     }
 
     fn is_good(&self) -> bool {
@@ -92,6 +108,7 @@ struct Sum {
     written: u64,
     pushed: u64,
     heard: u64,
+    replication: BTreeMap<&'static str, u64>,
     broken: BTreeMap<u64, Outcome>,
 }
 
@@ -119,6 +136,12 @@ impl Sum {
             self.pushed += streams.pushed;
             self.heard += streams.heard;
         }
+        if let Some(replication) = &outcome.replication {
+            self.events += replication.events;
+            for (name, count) in replication.coverage.counts() {
+                *self.replication.entry(name).or_default() += count;
+            }
+        }
         if !outcome.is_good() {
             self.broken.insert(outcome.seed, outcome);
         }
@@ -127,6 +150,10 @@ impl Sum {
 
 fn main() -> anyhow::Result<ExitCode> {
     let arguments = Arguments::parse();
+    if arguments.targets {
+        return Ok(show_targets());
+    }
+    let only = arguments.only();
     let options = |seed, trace| Options {
         seed,
         minutes: arguments.minutes,
@@ -134,7 +161,7 @@ fn main() -> anyhow::Result<ExitCode> {
         trace,
     };
     if let Some(seed) = arguments.trace {
-        let outcome = Outcome::of(&options(seed, true));
+        let outcome = Outcome::of(&options(seed, true), only);
         show(&outcome);
         return Ok(code(outcome.is_good()));
     }
@@ -156,7 +183,7 @@ fn main() -> anyhow::Result<ExitCode> {
                     if seed >= end {
                         break;
                     }
-                    let outcome = Outcome::of(&options(seed, false));
+                    let outcome = Outcome::of(&options(seed, false), only);
                     let mut sum = sum.lock().unwrap_or_else(PoisonError::into_inner);
                     sum.add(outcome);
                     progress(&sum, arguments.seeds, started);
@@ -188,22 +215,34 @@ fn summary(arguments: &Arguments, sum: &Sum, started: Instant) -> ExitCode {
     for outcome in sum.broken.values().take(5) {
         show(outcome);
     }
-    println!(
-        "{} seeds of {} virtual minutes in {:.1} s: {} events, {} faults, {} entries stored, {} handed to clients, \
+    if arguments.only() == Some(Part::DataCenters) {
+        let seconds = started.elapsed().as_secs_f64();
+        println!("{} seeds in {seconds:.1} s: {} events", sum.runs, sum.events);
+    } else {
+        println!(
+            "{} seeds of {} virtual minutes in {:.1} s: {} events, {} faults, {} entries stored, {} handed to clients, \
          {} repartitions during the chat, {} moves under {} writes, {} frames pushed and {} heard",
-        sum.runs,
-        arguments.minutes,
-        started.elapsed().as_secs_f64(),
-        sum.events,
-        sum.faults,
-        sum.stored,
-        sum.delivered,
-        sum.repartitions,
-        sum.moves,
-        sum.written,
-        sum.pushed,
-        sum.heard
-    );
+            sum.runs,
+            arguments.minutes,
+            started.elapsed().as_secs_f64(),
+            sum.events,
+            sum.faults,
+            sum.stored,
+            sum.delivered,
+            sum.repartitions,
+            sum.moves,
+            sum.written,
+            sum.pushed,
+            sum.heard
+        );
+    }
+    if !sum.replication.is_empty() {
+        let counts = sum
+            .replication
+            .iter()
+            .map(|(name, count)| format!("{count} {name}"));
+        println!("data centres: {}", counts.collect::<Vec<_>>().join(", "));
+    }
     match (arguments.mutation, sum.broken.keys().next()) {
         (None, None) => println!("no violation"),
         (None, Some(first)) => println!("{} seeds with violations, the first is {first}", sum.broken.len()),
@@ -234,6 +273,15 @@ fn show(outcome: &Outcome) {
             streams.events, streams.trace_hash, streams.pushed, streams.heard, streams.faults
         );
     }
+    if let Some(replication) = &outcome.replication {
+        println!(
+            "seed {seed}: {} events, trace {:016x}, {} created and {} merged in data centres",
+            replication.events,
+            replication.trace_hash,
+            replication.coverage.created,
+            replication.coverage.merged
+        );
+    }
     for violation in outcome.violations() {
         println!(
             "  {} at {:.3} s: {}",
@@ -242,6 +290,18 @@ fn show(outcome: &Outcome) {
             violation.what
         );
     }
+}
+
+#[allow(clippy::print_stdout, reason = "the result is the output")]
+fn show_targets() -> ExitCode {
+    let measurements = datacenters::targets::measure();
+    print!("{measurements}");
+    code(
+        measurements
+            .latencies
+            .iter()
+            .all(datacenters::targets::Latency::is_met),
+    )
 }
 
 fn code(good: bool) -> ExitCode {

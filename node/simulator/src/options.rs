@@ -52,6 +52,18 @@ pub enum Mutation {
     AlwaysVouch,
     /// The target of a reversible repartition is opened first and marked for the reverse copy later.
     LateReverseMark,
+    /// A data centre stores foreign events without their dependencies.
+    IgnoreDependencies,
+    /// A data centre acknowledges foreign events before it commits them.
+    AcknowledgeEventsEarly,
+    /// A data centre does not pass on foreign events.
+    NoRelaying,
+    /// Event IDs come from a counter in the database.
+    CountersAsIds,
+    /// Cursors travel between data centres as sequence numbers.
+    CursorsAsNumbers,
+    /// The latest friendship operation replaces both sides' state.
+    FriendshipAsOneRegister,
 }
 
 /// What a run can be about.
@@ -63,11 +75,13 @@ pub enum Part {
     Moving,
     /// A live stream ([`crate::streaming`]).
     Streaming,
+    /// Replication ([`crate::datacenters`]).
+    DataCenters,
 }
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 26] = [
         Self::AcknowledgeBeforeCommit,
         Self::RetryInHome,
         Self::RefuseWithoutVersion,
@@ -88,6 +102,12 @@ impl Mutation {
         Self::NeverVouch,
         Self::AlwaysVouch,
         Self::LateReverseMark,
+        Self::IgnoreDependencies,
+        Self::AcknowledgeEventsEarly,
+        Self::NoRelaying,
+        Self::CountersAsIds,
+        Self::CursorsAsNumbers,
+        Self::FriendshipAsOneRegister,
     ];
 
     /// Its name on the command line.
@@ -114,6 +134,12 @@ impl Mutation {
             Self::NeverVouch => "never-vouch",
             Self::AlwaysVouch => "always-vouch",
             Self::LateReverseMark => "late-reverse-mark",
+            Self::IgnoreDependencies => "ignore-dependencies",
+            Self::AcknowledgeEventsEarly => "acknowledge-events-early",
+            Self::NoRelaying => "no-relaying",
+            Self::CountersAsIds => "counters-as-ids",
+            Self::CursorsAsNumbers => "cursors-as-numbers",
+            Self::FriendshipAsOneRegister => "friendship-as-one-register",
         }
     }
 
@@ -123,6 +149,12 @@ impl Mutation {
         match self {
             Self::FenceWithoutLock | Self::ChangesAsLog | Self::StaleCopier => Part::Moving,
             Self::HearAnyNumber | Self::KeepToRelay => Part::Streaming,
+            Self::IgnoreDependencies
+            | Self::AcknowledgeEventsEarly
+            | Self::NoRelaying
+            | Self::CountersAsIds
+            | Self::CursorsAsNumbers
+            | Self::FriendshipAsOneRegister => Part::DataCenters,
             _ => Part::Chat,
         }
     }
@@ -175,6 +207,7 @@ impl Options {
             keep_members: self.mutation == Some(Mutation::KeepMembers),
             keep_to_relay: self.mutation == Some(Mutation::KeepToRelay),
             forget_echoes: self.mutation == Some(Mutation::ForgetEchoes),
+            no_relaying: self.mutation == Some(Mutation::NoRelaying),
             believe_any_frame: self.mutation == Some(Mutation::BelieveAnyFrame),
         }
     }

@@ -136,6 +136,7 @@ impl World {
                     state,
                     members,
                     changed,
+                    ..
                 } => {
                     let version = if forgets && !stores(&verdicts) {
                         row.state.version

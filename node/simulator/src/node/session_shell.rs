@@ -117,6 +117,7 @@ impl World {
             class,
             generation: Generation(1),
             logged_in_ms: self.now,
+            foreign: None,
         };
         let registration = Registration { account, entry };
         self.post(node, Input::SessionOpened(registration));

@@ -1,5 +1,6 @@
 //! Seeded simulations, with and without planted bugs.
 
+mod datacenters;
 mod moving;
 mod mutations;
 mod runs;

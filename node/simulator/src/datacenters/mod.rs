@@ -1,0 +1,90 @@
+//! Two to five data centres that replicate conversations, in virtual time.
+//!
+//! The merge rules, the cursor translation, baselines, account scrubbing, the shipper and the sweep are those of `tim-core`. Databases,
+//! links and clients are models. Clients move and resend while links lose messages or are cut, gateways crash, clocks jump,
+//! databases are restored or lost, a data centre joins, retention runs and an account is deleted.
+//!
+//! The checker holds invariants D1 to D5 against each run; its module lists their exceptions. [`targets`] measures latencies.
+
+mod checker;
+mod clients;
+mod database;
+mod faults;
+mod gateway;
+mod log;
+mod maintenance;
+mod repair;
+pub mod targets;
+mod world;
+
+use crate::checker::Violation;
+use crate::options::Options;
+
+/// The result of one seed.
+#[derive(Debug, Clone, Default)]
+pub struct Report {
+    /// Empty if all invariants held.
+    pub violations: Vec<Violation>,
+    /// Equal for equal seeds and options.
+    pub trace_hash: u64,
+    /// Simulation steps.
+    pub events: u64,
+    /// What the run has exercised.
+    pub coverage: Coverage,
+}
+
+/// How often runs have reached each situation.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Coverage {
+    /// Events created by clients.
+    pub created: u64,
+    /// Those created while a link of their data centre was cut.
+    pub created_while_cut: u64,
+    /// Foreign events stored.
+    pub merged: u64,
+    /// Foreign events that repeated a stored message.
+    pub twins: u64,
+    /// Shipments answered with `Missing`.
+    pub missing: u64,
+    /// Baseline parts that changed the receiver.
+    pub baselines: u64,
+    /// Cursors advanced by another data centre.
+    pub cursors: u64,
+    /// Entries deleted by retention.
+    pub expired: u64,
+    /// Deleted founders that were replaced.
+    pub successions: u64,
+    /// Data centres that joined.
+    pub joins: u64,
+    /// Databases restored from a backup.
+    pub restores: u64,
+    /// Data centres lost.
+    pub losses: u64,
+}
+
+impl Coverage {
+    /// Returns the counts with their names.
+    #[must_use]
+    pub fn counts(self) -> [(&'static str, u64); 12] {
+        [
+            ("events created", self.created),
+            ("created during a cut", self.created_while_cut),
+            ("merged", self.merged),
+            ("twins", self.twins),
+            ("missing dependencies", self.missing),
+            ("baseline parts", self.baselines),
+            ("cursors moved", self.cursors),
+            ("entries expired", self.expired),
+            ("founders replaced", self.successions),
+            ("joins", self.joins),
+            ("restores", self.restores),
+            ("losses", self.losses),
+        ]
+    }
+}
+
+/// Runs one seed: 10 virtual seconds of faults, and then until the data centres agree. Ignores [`Options::minutes`].
+#[must_use]
+pub fn run(options: &Options) -> Report {
+    world::World::with_faults(options).run()
+}
