@@ -6,6 +6,7 @@
 
 mod accounts;
 mod admin;
+mod data_center;
 mod drain;
 mod identity;
 mod json_web_tokens;
@@ -36,6 +37,7 @@ pub use admin::{
     ADMIN_TOKEN_PREFIX, Admin, AdminToken, Administrators, ConsoleUser, FIRST_ADMINISTRATOR, Role,
     is_administrator_name,
 };
+pub use data_center::{DATA_CENTERS_MAX, DataCenter, DataCenterMember};
 pub use drain::Drain;
 pub use identity::Identity;
 pub use json_web_tokens::{JsonWebTokens, JwtAlgorithm};
@@ -75,6 +77,8 @@ pub struct NodeConfig {
     pub storage: Storage,
     /// Initial partition map of a new cluster.
     pub partitioning: Partitioning,
+    /// Replication between data centres.
+    pub data_center: DataCenter,
     /// Client sessions and message delivery.
     pub sessions: Sessions,
     /// The registry of online sessions.
@@ -102,11 +106,12 @@ impl NodeConfig {
     /// The first value outside its valid set, by its full key (`TIM-C102`), or a missing one (`TIM-C105`).
     pub fn validate(&self) -> Result<(), LoadError> {
         self.node.validate()?;
-        self.listeners.validate()?;
+        self.listeners.validate(self.data_center.is_enabled())?;
         self.trust.validate()?;
         self.membership.validate()?;
         self.storage.validate()?;
         self.partitioning.validate(&self.storage.databases)?;
+        self.data_center.validate()?;
         self.sessions.validate()?;
         self.presence.validate()?;
         self.accounts.validate()?;

@@ -113,6 +113,8 @@ pub struct Listeners {
     /// Listen address for peers and the operator. Serves gRPC with mutual TLS over TCP, and gossip over UDP on the
     /// same port.
     pub peer: SocketAddr,
+    /// Listen address for other data centres: gRPC with mutual TLS. Opened only if `data_center.name` is set.
+    pub border: SocketAddr,
     /// Host name or IP address advertised to peers. If empty, the address of `peer` is used.
     pub advertise_host: String,
     /// Port advertised to peers. If 0, the port of `peer` is used.
@@ -138,6 +140,7 @@ impl Default for Listeners {
             admin: Listener::plain(any(5082)),
             server_api: ServerApi::default(),
             peer: any(5083),
+            border: any(5084),
             advertise_host: String::new(),
             advertise_port: 0,
             chat_page: true,
@@ -149,7 +152,7 @@ impl Default for Listeners {
 }
 
 impl Listeners {
-    pub(crate) fn validate(&self) -> Result<(), LoadError> {
+    pub(crate) fn validate(&self, opens_border: bool) -> Result<(), LoadError> {
         LoadError::in_range(
             "listeners.server_api.connections_max",
             u64::from(self.server_api.connections_max),
@@ -169,6 +172,9 @@ impl Listeners {
         ];
         if self.server_api.enabled {
             sockets.push(("listeners.server_api.address", self.server_api.address));
+        }
+        if opens_border {
+            sockets.push(("listeners.border", self.border));
         }
         for (index, (key, address)) in sockets.iter().enumerate() {
             let taken = sockets[..index]
