@@ -11,7 +11,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "proto/tim/peer/v1/streams.proto",
         "proto/tim/peer/v1/overview.proto",
         "proto/tim/peer/v1/raft.proto",
+        "proto/tim/peer/v1/coordinates.proto",
         "proto/tim/control/v1/node.proto",
+        "proto/tim/border/v1/link.proto",
+        "proto/tim/border/v1/replication.proto",
+        "proto/tim/border/v1/repair.proto",
+        "proto/tim/border/v1/accounts.proto",
+        "proto/tim/border/v1/sessions.proto",
     ];
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;

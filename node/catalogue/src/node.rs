@@ -386,6 +386,174 @@ pub static REDIS_UNSUPPORTED: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// Another data centre is unreachable.
+pub static DATA_CENTER_UNREACHABLE: Cause = Cause {
+    code: "TIM-N150",
+    name: "data_center_unreachable",
+    reason: "DataCenterUnreachable",
+    what: "Another data centre is unreachable.",
+    why: "It is down, the network between the two is cut, or its address is wrong.",
+    meaning: "Both sides keep serving. Changes are queued and replicated when the link returns.",
+    remedy: "check the address in data_center.members and the path to its border port; if the data centre is lost for good, set retired = true",
+    severity: Severity::Retried,
+};
+
+/// Another data centre has a different link key.
+pub static WRONG_LINK_KEY: Cause = Cause {
+    code: "TIM-N151",
+    name: "wrong_link_key",
+    reason: "WrongLinkKey",
+    what: "Another data centre has a different link key.",
+    why: "The two were given different Secrets, or the address leads to another service.",
+    meaning: "Nothing is replicated between the two. Changes are queued.",
+    remedy: "give all data centres the same link.key (data_center.link_key_file)",
+    severity: Severity::Stays,
+};
+
+/// Another data centre has a different storage key.
+pub static DATA_CENTER_STORAGE_KEY_DIFFERS: Cause = Cause {
+    code: "TIM-N152",
+    name: "data_center_storage_key_differs",
+    reason: "DataCenterStorageKeyDiffers",
+    what: "Another data centre has a different storage key.",
+    why: "The new data centre generated its own key instead of using the shared Secret.",
+    meaning: "Nothing is replicated between the two.",
+    remedy: "recreate the new data centre with empty databases and the storage.key of the existing ones",
+    severity: Severity::Stays,
+};
+
+/// Another data centre derives account IDs differently.
+pub static DATA_CENTER_ACCOUNT_RULE_DIFFERS: Cause = Cause {
+    code: "TIM-N153",
+    name: "data_center_account_rule_differs",
+    reason: "DataCenterAccountRuleDiffers",
+    what: "Another data centre derives account IDs differently.",
+    why: "The settings accounts.ids, accounts.seed, accounts.mask_seed or accounts.salt differ.",
+    meaning: "Nothing is replicated between the two.",
+    remedy: "copy these settings from the existing data centres to the new one",
+    severity: Severity::Stays,
+};
+
+/// Another data centre belongs to a different deployment.
+pub static OTHER_DEPLOYMENT: Cause = Cause {
+    code: "TIM-N154",
+    name: "other_deployment",
+    reason: "OtherDeployment",
+    what: "Another data centre belongs to a different deployment.",
+    why: "Each of the two began as the first data centre, for example because the lowest-numbered one started empty while the others were unreachable.",
+    meaning: "Nothing is replicated between the two, and their data cannot be merged.",
+    remedy: "stop the newer data centre, empty its databases, and start it while the others are reachable",
+    severity: Severity::Stays,
+};
+
+/// The configured data centres contradict the databases or another data centre.
+pub static DATA_CENTER_MEMBER_MISMATCH: Cause = Cause {
+    code: "TIM-N155",
+    name: "data_center_member_mismatch",
+    reason: "DataCenterMemberMismatch",
+    what: "The configured data centres contradict the databases or another data centre.",
+    why: "A name or number was changed or reused, a member is missing from a list, or a node of a replicating cluster has no data_center section.",
+    meaning: "A node with the wrong identity does not serve. Otherwise the recorded members stay in effect, and changes are queued.",
+    remedy: "use the same data_center.members everywhere, keep names and numbers unchanged, and give a new member a higher number than all before it",
+    severity: Severity::Stays,
+};
+
+/// This data centre has been retired.
+pub static DATA_CENTER_RETIRED: Cause = Cause {
+    code: "TIM-N156",
+    name: "data_center_retired",
+    reason: "DataCenterRetired",
+    what: "This data centre has been retired.",
+    why: "Its member has, or once had, retired = true here or in another data centre.",
+    meaning: "It takes no logins, and changes that it had not replicated stay here.",
+    remedy: "shut it down; to bring the site back, empty its databases and add it under a new number",
+    severity: Severity::Stays,
+};
+
+/// A cluster that holds data cannot join other data centres.
+pub static DATA_CENTER_NOT_EMPTY: Cause = Cause {
+    code: "TIM-N157",
+    name: "data_center_not_empty",
+    reason: "DataCenterNotEmpty",
+    what: "A cluster that holds data cannot join other data centres.",
+    why: "Only the first data centre may start with accounts or conversations.",
+    meaning: "The cluster keeps serving its own data and replicates nothing.",
+    remedy: "empty its databases, or give it the lowest number in a new deployment and add empty data centres to it",
+    severity: Severity::Stays,
+};
+
+/// This data centre is not replicating or has not caught up yet.
+pub static DATA_CENTER_NOT_ACTIVE: Cause = Cause {
+    code: "TIM-N158",
+    name: "data_center_not_active",
+    reason: "DataCenterNotActive",
+    what: "This data centre is not replicating or has not caught up yet.",
+    why: "It is waiting for its own nodes or for another data centre, copying data, or catching up after data_center.resync was raised.",
+    meaning: "A new or restored data centre is unready until it has caught up. A cluster that is becoming the first data centre keeps serving.",
+    remedy: "wait; if it lasts, check that all nodes have the data_center section and that another data centre is reachable",
+    severity: Severity::Retried,
+};
+
+/// Another data centre's clock differs by more than 5 s.
+pub static DATA_CENTER_CLOCK_OFFSET: Cause = Cause {
+    code: "TIM-N159",
+    name: "data_center_clock_offset",
+    reason: "DataCenterClockOffset",
+    what: "Another data centre's clock differs by more than 5 s.",
+    why: "Time synchronisation has failed at one of the sites.",
+    meaning: "Timestamps are off, and the faster clock wins concurrent changes. Causal order is kept and nothing is lost.",
+    remedy: "synchronise the clocks of all nodes with NTP",
+    severity: Severity::Retried,
+};
+
+/// A conversation cannot be replicated to another data centre.
+pub static CONVERSATION_NOT_REPLICATED: Cause = Cause {
+    code: "TIM-N160",
+    name: "conversation_not_replicated",
+    reason: "ConversationNotReplicated",
+    what: "A conversation cannot be replicated to another data centre.",
+    why: "One of its events is damaged in the database, or the other data centre refuses it, for example because it runs an older version.",
+    meaning: "The conversation's later entries stay queued and are retried every 10 s. Other conversations are replicated.",
+    remedy: "upgrade the other data centre if it is older; if the event is damaged, restore this data centre's databases from a backup and raise data_center.resync",
+    severity: Severity::Stays,
+};
+
+/// The data centre that creates accounts is unavailable.
+pub static REGISTRAR_UNAVAILABLE: Cause = Cause {
+    code: "TIM-N170",
+    name: "registrar_unavailable",
+    reason: "RegistrarUnavailable",
+    what: "The data centre that creates accounts is unavailable.",
+    why: "The registrar, the lowest-numbered data centre that is not retired, is unreachable, or it or this data centre is still synchronising.",
+    meaning: "New accounts cannot be created here. Existing accounts can log in and send messages.",
+    remedy: "retry later; if the registrar is lost for good, mark it as retired in every data centre",
+    severity: Severity::Retried,
+};
+
+/// An account name was created twice.
+pub static ACCOUNT_CREATED_TWICE: Cause = Cause {
+    code: "TIM-N171",
+    name: "account_created_twice",
+    reason: "AccountCreatedTwice",
+    what: "An account name was created twice.",
+    why: "The registrar lost commits, or was retired while it was still serving clients.",
+    meaning: "Two users may share the account and its conversations, so it is blocked in every data centre.",
+    remedy: "find the account in GET /api/v1/blocks by its untilUnixMillis of 253402300799999, then set a new password or delete it",
+    severity: Severity::Stays,
+};
+
+/// An account from another data centre was refused.
+pub static ACCOUNT_RECORD_MALFORMED: Cause = Cause {
+    code: "TIM-N172",
+    name: "account_record_malformed",
+    reason: "AccountRecordMalformed",
+    what: "An account from another data centre was refused.",
+    why: "Its record is damaged or has a format that this version does not know.",
+    meaning: "The sender keeps the change and retries. Other accounts continue to replicate.",
+    remedy: "run the same version in all data centres",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &ADDRESS_IN_USE,
@@ -420,4 +588,18 @@ pub(crate) static ALL: &[&Cause] = &[
     &REDIS_UNAVAILABLE,
     &REDIS_ACCESS_DENIED,
     &REDIS_UNSUPPORTED,
+    &DATA_CENTER_UNREACHABLE,
+    &WRONG_LINK_KEY,
+    &DATA_CENTER_STORAGE_KEY_DIFFERS,
+    &DATA_CENTER_ACCOUNT_RULE_DIFFERS,
+    &OTHER_DEPLOYMENT,
+    &DATA_CENTER_MEMBER_MISMATCH,
+    &DATA_CENTER_RETIRED,
+    &DATA_CENTER_NOT_EMPTY,
+    &DATA_CENTER_NOT_ACTIVE,
+    &DATA_CENTER_CLOCK_OFFSET,
+    &CONVERSATION_NOT_REPLICATED,
+    &REGISTRAR_UNAVAILABLE,
+    &ACCOUNT_CREATED_TWICE,
+    &ACCOUNT_RECORD_MALFORMED,
 ];

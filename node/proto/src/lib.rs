@@ -1,6 +1,6 @@
 //! gRPC messages between nodes and from the operator to a node.
 //!
-//! Two packages: [`peer`] is spoken by nodes among themselves, and only after
+//! Three packages: [`border`] is spoken between data centres; [`peer`] is spoken by nodes among themselves, and only after
 //! `Link.Handshake` has passed on a connection; [`control`] is what an operator or a
 //! supervisor may ask of one node. Both are documented in `proto/`, which is the contract:
 //! fields are only added. The version that a handshake negotiates is the highest feature level
@@ -20,6 +20,23 @@ pub mod peer {
     )]
     pub mod v1 {
         tonic::include_proto!("tim.peer.v1");
+    }
+}
+
+/// Data centre to data centre.
+pub mod border {
+    /// Version 1 of the border protocol.
+    #[allow(
+        missing_docs,
+        unreachable_pub,
+        unused_qualifications,
+        clippy::all,
+        clippy::too_many_lines,
+        clippy::allow_attributes_without_reason,
+        reason = "generated; the .proto files hold the documentation"
+    )]
+    pub mod v1 {
+        tonic::include_proto!("tim.border.v1");
     }
 }
 

@@ -42,6 +42,14 @@ pub enum Place {
     Webhook(&'static str),
     /// The external presence store.
     Presence,
+    /// This data centre's phase.
+    DataCenter,
+    /// The copy that fills a joining data centre.
+    Join,
+    /// The list of data centres in the configuration.
+    DataCenterMembers,
+    /// The key for links between data centres.
+    LinkKey,
     /// The node is being drained.
     Drain,
 }
@@ -90,6 +98,10 @@ impl fmt::Display for Place {
             Self::Issuer => formatter.write_str("issuer of tokens"),
             Self::Webhook(name) => write!(formatter, "webhook {name}"),
             Self::Presence => formatter.write_str("presence store"),
+            Self::DataCenter => formatter.write_str("data centre"),
+            Self::Join => formatter.write_str("join"),
+            Self::DataCenterMembers => formatter.write_str("data centre members"),
+            Self::LinkKey => formatter.write_str("link key"),
             Self::Drain => formatter.write_str("drain"),
         }
     }
@@ -97,7 +109,7 @@ impl fmt::Display for Place {
 
 /// How loudly a report is logged when it begins.
 fn level(report: &Report) -> Level {
-    if *report.cause() == causes::STARTING {
+    if [&causes::STARTING, &causes::DATA_CENTER_NOT_ACTIVE].contains(&report.cause()) {
         // Every start begins so, and needs nobody.
         Level::INFO
     } else if report.cause().severity == Severity::Stays {

@@ -24,6 +24,20 @@ pub fn wall_ns() -> i64 {
         .ok()
         .and_then(|since| i64::try_from(since.as_nanos()).ok())
         .unwrap_or(0)
+        + test_offset_ns()
+}
+
+/// Lets a process test run a node with a wrong clock. Always 0 without debug assertions.
+fn test_offset_ns() -> i64 {
+    static OFFSET: OnceLock<i64> = OnceLock::new();
+    if !cfg!(debug_assertions) {
+        return 0;
+    }
+    *OFFSET.get_or_init(|| {
+        let seconds = std::env::var("TIM_TEST_CLOCK_OFFSET_SECONDS").ok();
+        let seconds = seconds.and_then(|seconds| seconds.parse::<i32>().ok());
+        i64::from(seconds.unwrap_or(0)) * 1_000_000_000
+    })
 }
 
 /// Wall clock, milliseconds since 1970.

@@ -2,7 +2,9 @@
 
 use crate::board::Board;
 use crate::databases::Databases;
+use crate::datacenters::DataCenters;
 use crate::engine::Engine;
+use crate::foreign_sessions::ForeignSessions;
 use crate::metrics::Metrics;
 use crate::peers::Peers;
 use crate::session::{Input, LocalAccounts, Relayed, SessionTable, Whereabouts};
@@ -16,6 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tim_cluster::membership::{MemberState, Members};
 use tim_config::NodeConfig;
+use tim_core::border::coordinates::{Change, Session};
 use tim_core::cursor_sets::CursorSets;
 use tim_core::engine::PeerMessage;
 use tim_core::id::{AccountId, NodeName, SessionId};
@@ -68,6 +71,9 @@ pub struct Handles {
     pub engine: Engine,
     pub databases: Arc<Databases>,
     pub peers: Arc<Peers>,
+    /// Present if the configuration has the section `[data_center]`, even before the cluster replicates.
+    pub data_centers: Option<Arc<DataCenters>>,
+    pub foreign_sessions: ForeignSessions,
     pub streams: Streams,
     pub members: watch::Receiver<Arc<Members>>,
     pub view: ArcSwap<View>,
@@ -90,9 +96,10 @@ impl std::fmt::Debug for Runtime {
 }
 
 impl Runtime {
-    /// Whether a new login is taken; not while the node starts or leaves.
+    /// Whether a new login is taken; not while the node starts or leaves, or while its data centre is catching up.
     pub fn takes_logins(&self) -> bool {
-        self.takes_logins.load(Ordering::Relaxed)
+        let data_centers = self.data_centers.as_deref();
+        self.takes_logins.load(Ordering::Relaxed) && data_centers.is_none_or(DataCenters::admits_clients)
     }
 
     /// Whether this node is the one that runs the background job with this key.
@@ -106,6 +113,27 @@ impl Runtime {
             .borrow()
             .get(&self.name)
             .map_or(MemberState::Joining, |member| member.state)
+    }
+
+    /// Registers a session of this node with the presence shards and other data centres.
+    pub fn session_opened(&self, registration: Registration) {
+        if self.data_centers.is_some() {
+            self.foreign_sessions.publish(Change::Opened(Session {
+                id: registration.entry.session,
+                account: registration.account.clone(),
+                class: registration.entry.class,
+                logged_in_ms: registration.entry.logged_in_ms,
+            }));
+        }
+        self.engine.session_opened(registration);
+    }
+
+    /// Reverses [`Self::session_opened`].
+    pub fn session_closed(&self, session: SessionId) {
+        if self.data_centers.is_some() {
+            self.foreign_sessions.publish(Change::Closed(session));
+        }
+        self.engine.session_closed(session);
     }
 
     /// Where the sessions of an account are, by the shard's primary; nobody when it cannot be asked.
@@ -178,16 +206,31 @@ impl Runtime {
     pub fn relay(&self, to: &Whereabouts, without: &[SessionId], relayed: &Arc<Relayed>) {
         for (node, sessions) in to.by_node() {
             let sessions = sessions.iter().filter(|session| !without.contains(session));
-            if *node == self.name {
-                for session in sessions {
-                    let _ = self.sessions.post(*session, Input::Relayed(Arc::clone(relayed)));
-                }
-                continue;
-            }
-            let sessions: Vec<SessionId> = sessions.copied().collect();
-            if !sessions.is_empty() && !self.peers.relay(node, sessions, Arc::clone(relayed)) {
+            self.relay_to_node(node, sessions.copied(), relayed);
+        }
+        for (peer, sessions) in to.by_data_center() {
+            if !self.foreign_sessions.forward(peer, sessions, without, relayed) {
                 self.metrics.frames_dropped.add(1, &[]);
             }
+        }
+    }
+
+    /// Sends a transient frame to sessions on one node of this data centre.
+    pub fn relay_to_node(
+        &self,
+        node: &NodeName,
+        sessions: impl Iterator<Item = SessionId>,
+        relayed: &Arc<Relayed>,
+    ) {
+        if *node == self.name {
+            for session in sessions {
+                let _ = self.sessions.post(session, Input::Relayed(Arc::clone(relayed)));
+            }
+            return;
+        }
+        let sessions: Vec<SessionId> = sessions.collect();
+        if !sessions.is_empty() && !self.peers.relay(node, sessions, Arc::clone(relayed)) {
+            self.metrics.frames_dropped.add(1, &[]);
         }
     }
 }

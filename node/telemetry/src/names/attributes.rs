@@ -16,6 +16,13 @@ pub static NETWORK_PROTOCOL_NAME: Attribute = Attribute {
     stability: Stability::Stable,
 };
 
+/// `tim.border.peer`
+pub static BORDER_PEER: Attribute = Attribute {
+    name: "tim.border.peer",
+    description: "name of the other data centre",
+    stability: Stability::Development,
+};
+
 /// `db.system.name`
 pub static DB_SYSTEM_NAME: Attribute = Attribute {
     name: "db.system.name",
@@ -394,6 +401,7 @@ pub static ATTRIBUTES: &[&Attribute] = &[
     &SLOT_TO,
     &DATABASE_SOURCE,
     &DATABASE_TARGET,
+    &BORDER_PEER,
     &SERVICE_NAME,
     &SERVICE_NAMESPACE,
     &SERVICE_VERSION,
