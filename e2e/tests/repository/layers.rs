@@ -3,8 +3,9 @@
 use crate::error_codes::sources;
 use std::collections::{BTreeMap, BTreeSet};
 
-const CRATES: [&str; 5] = [
+const CRATES: [&str; 6] = [
     "node/src/",
+    "node/border/src/",
     "node/runtime/src/",
     "node/service/src/",
     "node/edge/src/",

@@ -14,6 +14,7 @@
 mod account_rule;
 mod bind;
 mod bootstrap;
+mod data_center;
 pub mod online;
 mod steps;
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::Support;
 use tim_core::id::NodeName;
-use tim_proto::peer::v1::FeaturesRequest;
+use tim_proto::peer::v1::coordinates_client::CoordinatesClient;
 use tim_proto::peer::v1::delivery_client::DeliveryClient;
 use tim_proto::peer::v1::home_client::HomeClient;
 use tim_proto::peer::v1::link_client::LinkClient;
@@ -17,6 +17,7 @@ use tim_proto::peer::v1::passwords_client::PasswordsClient;
 use tim_proto::peer::v1::presence_client::PresenceClient;
 use tim_proto::peer::v1::raft_client::RaftClient;
 use tim_proto::peer::v1::streams_client::StreamsClient;
+use tim_proto::peer::v1::{FeaturesReply, FeaturesRequest};
 use tim_trust::links::{channel, dial, explain, unreachable};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tonic::Code;
@@ -52,14 +53,19 @@ impl Link {
         self.closed.clone().cancelled_owned()
     }
 
+    /// Queries the peer's feature levels and data centre; `None` if the call fails.
+    pub async fn features(&self) -> Option<FeaturesReply> {
+        let mut client = LinkClient::new(self.channel.clone());
+        match client.features(FeaturesRequest {}).await {
+            Ok(reply) => Some(reply.into_inner()),
+            Err(status) if status.code() == Code::Unimplemented => Some(FeaturesReply::default()),
+            Err(_) => None,
+        }
+    }
+
     /// Queries which feature levels the peer agrees to; `None` if the call fails.
     pub async fn feature_support(&self) -> Option<Support> {
-        let mut client = LinkClient::new(self.channel.clone());
-        let reply = match client.features(FeaturesRequest {}).await {
-            Ok(reply) => reply.into_inner(),
-            Err(status) if status.code() == Code::Unimplemented => Default::default(),
-            Err(_) => return None,
-        };
+        let reply = self.features().await?;
         Some(Support::reported(
             FeatureLevel::clamped(reply.supported),
             reply.hold,
@@ -99,6 +105,11 @@ impl Link {
         StreamsClient::new(self.channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    /// Gossip of session lists with the data centre's gateway.
+    pub fn coordinates(&self) -> CoordinatesClient<Channel> {
+        CoordinatesClient::new(self.channel.clone())
     }
 
     /// Calls for the cluster overview.

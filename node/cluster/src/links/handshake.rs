@@ -42,7 +42,11 @@ pub struct Handshaker {
     keys: Arc<ArcSwap<KeyRing>>,
     features: FeatureGate,
     hold: u32,
+    describe_data_center: Option<DescribeDataCenter>,
 }
+
+/// Fills in the fields about replication between data centres.
+type DescribeDataCenter = Arc<dyn Fn(&mut FeaturesReply) + Send + Sync>;
 
 /// Why a handshake failed, for the caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,6 +73,7 @@ impl Handshaker {
             keys,
             features: FeatureGate::default(),
             hold: 0,
+            describe_data_center: None,
         }
     }
 
@@ -80,6 +85,27 @@ impl Handshaker {
             hold,
             ..self
         }
+    }
+
+    /// Lets `describe` add this node's data centre to every [`FeaturesReply`].
+    #[must_use]
+    pub fn with_data_center(self, describe: impl Fn(&mut FeaturesReply) + Send + Sync + 'static) -> Self {
+        Self {
+            describe_data_center: Some(Arc::new(describe)),
+            ..self
+        }
+    }
+
+    pub(super) fn own_features(&self) -> FeaturesReply {
+        let mut reply = FeaturesReply {
+            supported: FeatureLevel::SUPPORTED.into(),
+            hold: self.hold,
+            ..FeaturesReply::default()
+        };
+        if let Some(describe) = &self.describe_data_center {
+            describe(&mut reply);
+        }
+        reply
     }
 
     /// This node.
@@ -201,10 +227,7 @@ enum Refused {
 #[tonic::async_trait]
 impl Link for Handshaker {
     async fn features(&self, _: Request<FeaturesRequest>) -> Result<Response<FeaturesReply>, Status> {
-        Ok(Response::new(FeaturesReply {
-            supported: FeatureLevel::SUPPORTED.into(),
-            hold: self.hold,
-        }))
+        Ok(Response::new(self.own_features()))
     }
 
     async fn handshake(

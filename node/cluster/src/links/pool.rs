@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_core::backoff::Backoff;
 use tim_core::id::{Generation, NodeName};
+use tim_proto::peer::v1::FeaturesReply;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -59,6 +60,11 @@ impl Links {
         Self {
             shared: Arc::new(shared),
         }
+    }
+
+    /// This node's own response to [`Link::features`].
+    pub fn own_features(&self) -> FeaturesReply {
+        self.shared.handshaker.own_features()
     }
 
     /// The link to a node if there is one; never waits.

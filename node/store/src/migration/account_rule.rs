@@ -53,7 +53,7 @@ impl Transaction {
         rule.transpose().map_err(|error| self.database.error(error))
     }
 
-    async fn has_ids(&self) -> Result<bool, StoreError> {
+    pub(super) async fn has_ids(&self) -> Result<bool, StoreError> {
         for table in WITH_IDS {
             let text = format!("SELECT slot FROM {table} LIMIT 1");
             if !self

@@ -1,0 +1,128 @@
+//! Answers heartbeats, and lets other calls through only on a connection whose heartbeat has passed.
+
+use super::handshake::{self, Verified};
+use super::{BorderLink, status, waiting};
+use futures::future::{Either, Ready, ready};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use tim_core::id::DataCenterNumber;
+use tim_node_runtime::clock;
+use tim_node_runtime::datacenters::{DataCenters, Phase, Topology};
+use tim_proto::border::v1::link_server::Link;
+use tim_proto::border::v1::{HeartbeatReply, HeartbeatRequest};
+use tonic::body::Body;
+use tonic::codegen::http;
+use tonic::{Request, Response, Status};
+use tower::Service;
+
+const HEARTBEAT_PATH: &str = "/tim.border.v1.Link/Heartbeat";
+
+/// The outcome of a connection's last heartbeat. Every request carries it as an extension.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Session(Arc<Mutex<Option<Verified>>>);
+
+#[tonic::async_trait]
+impl Link for BorderLink {
+    async fn heartbeat(
+        &self,
+        request: Request<HeartbeatRequest>,
+    ) -> Result<Response<HeartbeatReply>, Status> {
+        let (Some(session), Some(caller)) =
+            (request.extensions().get::<Session>(), &request.get_ref().caller)
+        else {
+            return Err(Status::invalid_argument("the caller is missing"));
+        };
+        // Until then the phase would read as inactive, and an empty caller might found a second deployment.
+        if !*self.loaded.borrow() {
+            return Err(status(&waiting("it is waiting for its databases")));
+        }
+        let topology = self.data_centers().topology();
+        let own = handshake::introduce(&topology, self.border.runtime.databases.store());
+        let verified = handshake::verify(&topology, &own, caller);
+        *session.0.lock() = verified.as_ref().ok().copied();
+        let number = verified.map_err(|report| status(&report))?.number;
+        Ok(Response::new(HeartbeatReply {
+            server: Some(own),
+            unix_ms: clock::wall_ms(),
+            serves_join: topology.phase == Phase::Active && topology.joinable.contains(&number),
+        }))
+    }
+}
+
+/// Returns the caller's number if it may call the replication services now.
+fn admit(topology: &Topology, caller: Option<Verified>) -> Result<DataCenterNumber, Status> {
+    if !topology.phase.replicates() {
+        return Err(status(&waiting("it does not replicate yet")));
+    }
+    let is_peer = |caller: &Verified| {
+        caller.deployment == topology.deployment && topology.peer(caller.number).is_some()
+    };
+    let number = caller.filter(is_peer).map(|caller| caller.number);
+    number.ok_or_else(|| Status::permission_denied("the caller is not a member of this deployment"))
+}
+
+/// Wraps all services of the border listener.
+#[derive(Debug, Clone)]
+pub(super) struct Gate<S> {
+    pub(super) inner: S,
+    pub(super) data_centers: Arc<DataCenters>,
+}
+
+impl<S: Service<http::Request<Body>, Response = http::Response<Body>>> Service<http::Request<Body>>
+    for Gate<S>
+{
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = Either<S::Future, Ready<Result<S::Response, S::Error>>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
+        if request.uri().path() != HEARTBEAT_PATH {
+            let caller = request
+                .extensions()
+                .get::<Session>()
+                .and_then(|session| *session.0.lock());
+            match admit(&self.data_centers.topology(), caller) {
+                Ok(number) => request.extensions_mut().insert(number),
+                Err(status) => return Either::Right(ready(Ok(status.into_http()))),
+            };
+        }
+        Either::Left(self.inner.call(request))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::record::tests::{config, record};
+    use super::*;
+
+    #[test]
+    fn calls_need_a_live_peer_of_the_same_deployment() {
+        let config = config(&[("east", 1, false), ("west", 2, false), ("north", 3, true)]);
+        let mut topology = record(&config).topology(&config).unwrap();
+        let caller = |number, deployment| {
+            let (number, phase) = (DataCenterNumber(number), Phase::Joining);
+            Some(Verified {
+                number,
+                deployment,
+                phase,
+            })
+        };
+        let west = caller(2, topology.deployment);
+        assert_eq!(admit(&topology, west).unwrap(), DataCenterNumber(2));
+        for refused in [
+            None,
+            caller(2, None),
+            caller(2, Some([8; 16])),
+            caller(3, topology.deployment),
+        ] {
+            assert!(admit(&topology, refused).is_err(), "{refused:?}");
+        }
+        topology.phase = Phase::Joining;
+        assert!(admit(&topology, west).is_err());
+    }
+}

@@ -1,0 +1,141 @@
+//! The work of the control group's leader: activation, the initial copy, catching up, and cleaning up after retirements.
+
+use super::BorderLink;
+use super::activation::Activation;
+use super::lifecycle::FAST_POLL_INTERVAL;
+use super::nodes::Nodes;
+use super::record::Record;
+use super::storage::{attempt, open};
+use crate::{join, sweep};
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::feature::Feature;
+use tim_core::feature::upgrade::StoredLevel;
+use tim_core::id::DataCenterNumber;
+use tim_node_runtime::datacenters::{Phase, Topology};
+use tokio::time::{sleep, timeout};
+
+/// Nodes learn of a retirement at different times, so its owed rows are dropped repeatedly, at doubling intervals.
+const CLEANUP_INTERVAL_MIN: Duration = Duration::from_secs(2);
+const CLEANUP_INTERVAL_MAX: Duration = Duration::from_secs(600);
+
+impl BorderLink {
+    /// Stores the first record. Call it only when every node is configured. Returns whether it succeeded.
+    pub(super) async fn activate(&self, activation: Activation, holds_data: bool) -> bool {
+        let databases = &self.border.runtime.databases;
+        if !holds_data {
+            // The usual delay protects existing data from an older node that is just starting.
+            let level = StoredLevel::at(Feature::DataCenters.level());
+            for database in open(databases) {
+                if let Some(stored) = database
+                    .stored_level()
+                    .filter(|stored| stored.active < level.active)
+                {
+                    attempt(database.replace_level(stored, level)).await;
+                }
+            }
+        }
+        if !databases.store().features().enables(Feature::DataCenters) {
+            return false;
+        }
+        let own = self.data_centers().own();
+        let first = match activation {
+            Activation::Found => Record::founding(&own, rand::random(), self.config.load().resync),
+            Activation::Join(deployment) => Record::joining(&own, deployment),
+        };
+        let _ = Box::pin(self.sync(|record| *record = record.take().or(Some(first)))).await;
+        self.data_centers().phase() != Phase::Inactive
+    }
+
+    /// Records the peers to which every node now marks changes as owed. A copy that began earlier could miss some.
+    pub(super) async fn open_for_joins(&self, topology: &Topology) {
+        let control = self.control.borrow().clone();
+        let mut peers: Vec<_> = topology.peers.iter().map(|peer| peer.number).collect();
+        peers.retain(|peer| !topology.joinable.contains(peer));
+        if peers.is_empty() || !control.is_leader {
+            return;
+        }
+        let nodes = Nodes::poll(&self.border.runtime, &control).await;
+        peers.retain(|peer| nodes.all_replicate_to(*peer));
+        let change = |record: &mut Option<Record>| {
+            for (number, member) in record.iter_mut().flat_map(|record| &mut record.members) {
+                member.joinable |= peers.iter().any(|peer| peer.0 == *number);
+            }
+        };
+        // The next poll repeats it after a failure.
+        let _ = Box::pin(self.sync(change)).await;
+    }
+
+    /// Runs the long jobs while this node leads. Never returns.
+    pub(super) async fn lead(&self) {
+        let mut control = self.control.clone();
+        while control.wait_for(|status| status.is_leader).await.is_ok() {
+            tokio::select! {
+                _ = async { control.wait_for(|status| !status.is_leader).await.is_ok() } => {}
+                () = Box::pin(self.advance()) => {}
+                () = Box::pin(self.drop_retired()) => {}
+            }
+            // The status stops changing when the control group shuts down.
+            sleep(FAST_POLL_INTERVAL).await;
+        }
+        std::future::pending().await
+    }
+
+    async fn advance(&self) {
+        let runtime = &self.border.runtime;
+        loop {
+            self.data_centers()
+                .until_phase(|phase| matches!(phase, Phase::Joining | Phase::Syncing))
+                .await;
+            let Some(record) = self.record.lock().await.clone() else {
+                continue;
+            };
+            if !record.copied {
+                Box::pin(join::run(Arc::clone(runtime))).await;
+                self.persist(|record| record.copied = true).await;
+                continue;
+            }
+            let mut changes = self.data_centers().watch();
+            tokio::select! {
+                // With all peers retired there is nothing to catch up with.
+                _ = async { changes.wait_for(|topology| topology.peers.is_empty()).await.is_ok() } => {}
+                () = Box::pin(sweep::until_clean(Arc::clone(runtime))) => {}
+            }
+            self.persist(|stored| stored.synced = stored.synced.max(Some(record.resync)))
+                .await;
+        }
+    }
+
+    async fn persist(&self, change: impl Fn(&mut Record) + Sync) {
+        let apply = |record: &mut Option<Record>| record.iter_mut().for_each(&change);
+        while Box::pin(self.sync(apply)).await.is_err() {
+            sleep(FAST_POLL_INTERVAL).await;
+        }
+    }
+
+    async fn drop_retired(&self) {
+        let databases = &self.border.runtime.databases;
+        let mut changes = self.data_centers().watch();
+        let mut interval = CLEANUP_INTERVAL_MIN;
+        loop {
+            let mut members = self
+                .record
+                .lock()
+                .await
+                .clone()
+                .map(|record| record.members)
+                .unwrap_or_default();
+            members.retain(|_, member| member.retired);
+            for number in members.into_keys().map(DataCenterNumber) {
+                for database in databases.migrated() {
+                    // After an error the next round drops the rest.
+                    let _ = Box::pin(databases.drop_owed(&database, number)).await;
+                }
+            }
+            interval = match timeout(interval, changes.changed()).await {
+                Ok(_) => CLEANUP_INTERVAL_MIN,
+                Err(_) => (interval * 2).min(CLEANUP_INTERVAL_MAX),
+            };
+        }
+    }
+}

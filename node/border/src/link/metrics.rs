@@ -1,0 +1,28 @@
+//! Gauges of the links.
+
+use std::sync::Arc;
+use tim_node_runtime::datacenters::{DataCenters, PeerState, PeerStatus};
+use tim_telemetry::{attribute, names, observe_f64};
+
+pub(super) fn register(data_centers: &Arc<DataCenters>) {
+    let per_peer = |read: fn(&PeerStatus) -> Option<f64>| {
+        let data_centers = Arc::downgrade(data_centers);
+        move || {
+            let peers = data_centers
+                .upgrade()
+                .map(|handle| handle.status())
+                .unwrap_or_default();
+            let reading =
+                |peer: PeerStatus| Some((read(&peer)?, vec![attribute(&names::BORDER_PEER, peer.name)]));
+            peers.into_iter().filter_map(reading).collect()
+        }
+    };
+    let up = |peer: &PeerStatus| match peer.state {
+        PeerState::Retired => None,
+        PeerState::Unreachable => Some(0.0),
+        PeerState::InSync | PeerState::Behind | PeerState::Joining => Some(1.0),
+    };
+    observe_f64(&names::BORDER_PEER_UP, per_peer(up));
+    let offset = |peer: &PeerStatus| Some(peer.clock_offset_ms? as f64 / 1_000.0);
+    observe_f64(&names::BORDER_CLOCK_OFFSET, per_peer(offset));
+}

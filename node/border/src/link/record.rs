@@ -1,0 +1,286 @@
+//! What a data centre stores about itself and the members.
+//!
+//! Every field only grows, and [`Record::merge`] gives the same result in any order. So any node may write the record, and the
+//! copies in the databases converge without a lock that spans them.
+
+use super::mismatch;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use tim_catalogue::Report;
+use tim_config::DataCenter;
+use tim_core::id::DataCenterNumber;
+use tim_node_runtime::datacenters::{DeploymentId, Member, Phase, Topology};
+
+/// Stored as JSON.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Record {
+    deployment: DeploymentId,
+    name: String,
+    number: u8,
+    /// Whether the initial copy is complete.
+    pub(super) copied: bool,
+    /// The highest `data_center.resync` of any node.
+    pub(super) resync: u64,
+    /// The value of `resync` when the last clean sweep began.
+    pub(super) synced: Option<u64>,
+    /// Every member that was ever configured, by number.
+    pub(super) members: BTreeMap<u8, Recorded>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Recorded {
+    name: String,
+    pub(super) retired: bool,
+    /// Whether every node marks changes as owed to it.
+    pub(super) joinable: bool,
+}
+
+impl Record {
+    /// The record of a data centre that is about to copy from a peer.
+    pub(super) fn joining(own: &Member, deployment: DeploymentId) -> Self {
+        Self {
+            deployment,
+            name: own.name.clone(),
+            number: own.number.0,
+            copied: false,
+            resync: 0,
+            synced: None,
+            members: BTreeMap::new(),
+        }
+    }
+
+    /// The record of the first data centre, which is active at once.
+    pub(super) fn founding(own: &Member, deployment: DeploymentId, resync: u64) -> Self {
+        Self {
+            copied: true,
+            resync,
+            synced: Some(resync),
+            ..Self::joining(own, deployment)
+        }
+    }
+
+    pub(super) fn merge(mut self, other: Self) -> Self {
+        // Two leaders have activated the cluster at the same moment.
+        match self.deployment.cmp(&other.deployment) {
+            std::cmp::Ordering::Less => return self,
+            std::cmp::Ordering::Greater => return other,
+            std::cmp::Ordering::Equal => {}
+        }
+        self.copied |= other.copied;
+        self.resync = self.resync.max(other.resync);
+        self.synced = self.synced.max(other.synced);
+        for (number, theirs) in other.members {
+            let member = self.members.entry(number).or_insert_with(|| theirs.clone());
+            member.retired |= theirs.retired;
+            member.joinable |= theirs.joinable;
+            member.name = theirs.name.min(member.name.clone());
+        }
+        self
+    }
+
+    /// Checks that the node is configured as the data centre that the databases belong to.
+    pub(super) fn check_identity(&self, config: &DataCenter) -> Result<(), Report> {
+        let configured = match config.own() {
+            Some(own) if own.name == self.name && own.number == self.number => return Ok(()),
+            Some(own) => format!("is configured as {} (number {})", own.name, own.number),
+            None => "has no data_center section".to_owned(),
+        };
+        let (name, number) = (&self.name, self.number);
+        let observed = format!(
+            "the databases belong to data centre {name} (number {number}), but this node {configured}"
+        );
+        Err(mismatch(observed).with_remedy("restore this node's data_center section (spec.dataCenter)"))
+    }
+
+    /// Adds what the configuration has and the record lacks. Skips members that contradict it, and reports the first.
+    pub(super) fn adopt(&mut self, config: &DataCenter) -> Option<Report> {
+        self.resync = self.resync.max(config.resync);
+        let highest = self.members.keys().next_back().copied().unwrap_or(0);
+        let mut listed: Vec<_> = config.members.iter().collect();
+        listed.sort_by_key(|member| member.number);
+        let mut conflicts = Vec::new();
+        for member in listed {
+            let (name, number) = (&member.name, member.number);
+            let namesake = self
+                .members
+                .iter()
+                .find(|(_, other)| other.name == *name && !other.retired);
+            let namesake = namesake.map(|(number, _)| *number);
+            match (self.members.get_mut(&number), namesake) {
+                (Some(known), _) if known.name == *name => known.retired |= member.retired,
+                (Some(known), _) => {
+                    conflicts.push(format!("number {number} belongs to {}, not {name}", known.name))
+                }
+                (None, Some(other)) => conflicts.push(format!("{name} has number {other}, not {number}")),
+                (None, None) if number < highest && !member.retired => {
+                    conflicts.push(format!("the new member {name} needs a number above {highest}"));
+                }
+                (None, None) => {
+                    let (name, retired) = (name.clone(), member.retired);
+                    self.members.insert(
+                        number,
+                        Recorded {
+                            name,
+                            retired,
+                            joinable: false,
+                        },
+                    );
+                }
+            }
+        }
+        conflicts
+            .first()
+            .map(|conflict| mismatch(format!("data_center.members: {conflict}")))
+    }
+
+    pub(super) fn phase(&self) -> Phase {
+        match self.synced {
+            _ if !self.copied => Phase::Joining,
+            Some(synced) if synced >= self.resync => Phase::Active,
+            _ => Phase::Syncing,
+        }
+    }
+
+    /// The recorded members with the addresses in `config`. Returns `None` before the first [`Self::adopt`].
+    pub(super) fn topology(&self, config: &DataCenter) -> Option<Topology> {
+        let is_replaced = |number: u8, member: &Recorded| {
+            let mut later = self.members.range(number..).skip(1);
+            member.retired && number != self.number && later.any(|(_, other)| other.name == member.name)
+        };
+        let current = self
+            .members
+            .iter()
+            .filter(|(number, member)| !is_replaced(**number, member));
+        let members = current.map(|(number, member)| {
+            let mut listed = config.members.iter();
+            let listed = listed.find(|listed| listed.number == *number && listed.name == member.name);
+            Member {
+                name: member.name.clone(),
+                number: DataCenterNumber(*number),
+                retired: member.retired,
+                ..Member::from(&listed.cloned().unwrap_or_default())
+            }
+        });
+        let joinable = self.members.iter().filter(|(_, member)| member.joinable);
+        Some(Topology {
+            phase: self.phase(),
+            deployment: Some(self.deployment),
+            joinable: joinable.map(|(number, _)| DataCenterNumber(*number)).collect(),
+            ..Topology::new(DataCenterNumber(self.number), members.collect())?
+        })
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use tim_config::DataCenterMember;
+
+    /// The first member is this data centre.
+    pub(crate) fn config(members: &[(&str, u8, bool)]) -> DataCenter {
+        let member = |&(name, number, retired): &(&str, u8, bool)| DataCenterMember {
+            name: name.to_owned(),
+            number,
+            address: format!("{name}:5084"),
+            client_url: String::new(),
+            retired,
+        };
+        DataCenter {
+            name: members[0].0.to_owned(),
+            members: members.iter().map(member).collect(),
+            ..DataCenter::default()
+        }
+    }
+
+    pub(crate) fn record(config: &DataCenter) -> Record {
+        let mut record = Record::founding(&config.own().unwrap().into(), [7; 16], 0);
+        assert_eq!(record.adopt(config), None);
+        record
+    }
+
+    fn peers(record: &Record, config: &DataCenter) -> Vec<(u8, String)> {
+        let peers = record.topology(config).unwrap().peers.into_iter();
+        peers.map(|peer| (peer.number.0, peer.address)).collect()
+    }
+
+    #[test]
+    fn stored_form_is_stable() {
+        let stored = r#"{"deployment":[7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7],"name":"east","number":1,"copied":true,"resync":0,
+            "synced":0,"members":{"1":{"name":"east","retired":false,"joinable":false},
+            "2":{"name":"west","retired":true,"joinable":false}}}"#;
+        let expected = record(&config(&[("east", 1, false), ("west", 2, true)]));
+        assert_eq!(serde_json::from_str::<Record>(stored).unwrap(), expected);
+    }
+
+    #[test]
+    fn numbers_are_never_reused_or_changed() {
+        let original = record(&config(&[
+            ("east", 1, false),
+            ("west", 3, true),
+            ("north", 4, false),
+        ]));
+        for (member, conflict) in [
+            (("south", 3, false), Some("number 3 belongs to west, not south")),
+            (("north", 5, false), Some("north has number 4, not 5")),
+            (("south", 2, false), Some("needs a number above 4")),
+            (("west", 3, false), None),
+        ] {
+            let (mut record, config) = (original.clone(), config(&[("east", 1, false), member]));
+            let reported = record.adopt(&config);
+            assert_eq!(reported.is_some(), conflict.is_some(), "{member:?}");
+            assert!(
+                reported
+                    .zip(conflict)
+                    .is_none_or(|(report, text)| report.observed().contains(text))
+            );
+            assert_eq!(record, original);
+            assert_eq!(
+                peers(&record, &config),
+                [(4, String::new())],
+                "an unlisted peer stays owed"
+            );
+        }
+    }
+
+    #[test]
+    fn retired_name_can_return_under_a_new_number() {
+        let mut record = record(&config(&[("west", 2, false), ("east", 1, true)]));
+        let config = config(&[("west", 2, false), ("east", 3, false)]);
+        assert_eq!(record.adopt(&config), None);
+        assert_eq!(peers(&record, &config), [(3, "east:5084".to_owned())]);
+        let topology = record.topology(&config).unwrap();
+        assert_eq!((topology.registrar().0, topology.retired.len()), (2, 0));
+    }
+
+    #[test]
+    fn raised_resync_holds_until_a_later_sweep() {
+        let mut config = config(&[("east", 1, false)]);
+        let (stale, mut raised) = (record(&config), record(&config));
+        config.resync = 2;
+        raised.adopt(&config);
+        assert_eq!(
+            stale.clone().merge(raised.clone()),
+            raised.clone().merge(stale.clone())
+        );
+        for (synced, phase) in [(1, Phase::Syncing), (2, Phase::Active)] {
+            raised.synced = Some(synced);
+            assert_eq!(stale.clone().merge(raised.clone()).phase(), phase);
+        }
+    }
+
+    #[test]
+    fn own_name_and_number_are_fixed() {
+        let record = record(&config(&[("east", 1, false)]));
+        assert_eq!(record.check_identity(&config(&[("east", 1, false)])), Ok(()));
+        for other in [
+            config(&[("east", 2, false)]),
+            config(&[("west", 1, false)]),
+            DataCenter::default(),
+        ] {
+            assert_eq!(
+                record.check_identity(&other).unwrap_err().cause().code,
+                "TIM-N155"
+            );
+        }
+    }
+}

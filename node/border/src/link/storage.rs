@@ -1,0 +1,136 @@
+//! Reads and writes the copies of the record in the databases.
+
+use super::record::Record;
+use super::waiting;
+use futures::future::join_all;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_node_runtime::Runtime;
+use tim_node_runtime::databases::Databases;
+use tim_store::{Database, StoreError};
+use tokio::time::{sleep, timeout};
+
+/// A database that takes longer is skipped.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a node without the section checks that its cluster does not replicate.
+const UNCONFIGURED_INTERVAL: Duration = Duration::from_secs(10);
+
+/// One database's copy.
+struct Replica {
+    database: Database,
+    bytes: Option<Vec<u8>>,
+    record: Option<Record>,
+}
+
+/// The copies in the databases that responded.
+pub(super) struct Copies {
+    replicas: Vec<Replica>,
+    /// Whether all databases responded.
+    pub(super) is_complete: bool,
+}
+
+/// Runs one operation with a time limit. The databases' own probes report outages, so errors are only logged.
+pub(super) async fn attempt<T>(operation: impl Future<Output = Result<T, StoreError>>) -> Option<T> {
+    let result = timeout(TIMEOUT, Box::pin(operation)).await.ok()?;
+    result
+        .inspect_err(|error| tracing::debug!(%error, "cannot access the data centre's state"))
+        .ok()
+}
+
+/// The databases that are open and migrated.
+pub(super) fn open(databases: &Databases) -> Vec<Database> {
+    let names = databases.migrated().into_iter();
+    names
+        .filter_map(|name| databases.store().database(&name).ok())
+        .collect()
+}
+
+impl Copies {
+    /// Fails unless a database that holds a range responds. A new database may not have its copy yet.
+    pub(super) async fn read(databases: &Databases) -> Result<Self, Report> {
+        let reads = open(databases).into_iter().map(|database| async move {
+            let bytes = attempt(database.data_center_record()).await?;
+            let record = bytes.as_deref().map(serde_json::from_slice).transpose();
+            let record = record
+                .inspect_err(|error| tracing::debug!(%error, "cannot decode tim_data_center"))
+                .ok()?;
+            Some(Replica {
+                database,
+                bytes,
+                record,
+            })
+        });
+        let replicas: Vec<_> = join_all(reads).await.into_iter().flatten().collect();
+        let map = databases.map();
+        if !replicas
+            .iter()
+            .any(|replica| map.ranges_of(replica.database.name()).next().is_some())
+        {
+            return Err(waiting("cannot read the table tim_data_center in any database"));
+        }
+        let is_complete = replicas.len() == databases.declared().len();
+        Ok(Self {
+            replicas,
+            is_complete,
+        })
+    }
+
+    pub(super) fn merged(&self) -> Option<Record> {
+        let records = self.replicas.iter().filter_map(|replica| replica.record.clone());
+        records.reduce(Record::merge)
+    }
+
+    /// Tries once to replace the copies that differ from `wanted`. Returns whether there were any.
+    pub(super) async fn replace(&self, wanted: &Record) -> bool {
+        // A record has only strings, numbers and maps with numeric keys, so it always encodes.
+        let bytes = serde_json::to_vec(wanted).unwrap_or_default();
+        let mut writes = Vec::new();
+        for replica in self
+            .replicas
+            .iter()
+            .filter(|replica| replica.record.as_ref() != Some(wanted))
+        {
+            writes.push(attempt(
+                replica
+                    .database
+                    .swap_data_center_record(replica.bytes.as_deref(), &bytes),
+            ));
+        }
+        !join_all(writes).await.is_empty()
+    }
+}
+
+/// Returns whether the cluster has any account or conversation; `None` if a database that does not respond might.
+pub(super) async fn holds_data(databases: &Databases) -> Option<bool> {
+    let queries = open(databases)
+        .into_iter()
+        .map(|database| async move { attempt(database.holds_data()).await });
+    let answers: Vec<bool> = join_all(queries).await.into_iter().flatten().collect();
+    let found = answers.contains(&true);
+    (found || answers.len() == databases.declared().len()).then_some(found)
+}
+
+/// For a node without the section `[data_center]`: fails if a database shows that the cluster replicates.
+pub async fn check_unconfigured(runtime: &Runtime) -> Result<(), Report> {
+    let mut opened = runtime.databases.opened();
+    let _ = timeout(TIMEOUT, opened.wait_for(|open| !open.is_empty())).await;
+    let record = Copies::read(&runtime.databases)
+        .await
+        .ok()
+        .and_then(|copies| copies.merged());
+    record.map_or(Ok(()), |record| {
+        record.check_identity(&runtime.config.data_center)
+    })
+}
+
+/// Repeats [`check_unconfigured`] until it fails, for a node that started just as the cluster began to replicate.
+pub async fn watch_unconfigured(runtime: Arc<Runtime>) {
+    loop {
+        sleep(UNCONFIGURED_INTERVAL).await;
+        if let Err(report) = check_unconfigured(&runtime).await {
+            tracing::error!(code = report.cause().code, "{report}");
+            return;
+        }
+    }
+}

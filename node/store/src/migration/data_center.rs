@@ -1,0 +1,98 @@
+//! The record that binds a cluster's databases to a data centre. Every database holds a copy; its contents are opaque here.
+
+use crate::dsn::Engine;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::store::{Database, Store};
+use crate::transaction::summary;
+
+const TABLE: &str = "tim_data_center";
+
+impl Store {
+    /// Returns a value that is equal for equal storage keys, and reveals nothing else about the key.
+    #[must_use]
+    pub fn storage_key_check(&self) -> &[u8] {
+        self.shared.keys.check_value()
+    }
+
+    /// Returns a keyed hash of the rule that derives account IDs; empty for a store that creates no accounts.
+    #[must_use]
+    pub fn account_rule_check(&self) -> &[u8] {
+        match &self.shared.account_rule {
+            Some(rule) => rule,
+            None => &[],
+        }
+    }
+}
+
+impl Database {
+    /// Returns this database's copy of the record, and adopts the feature level at which it was written.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn data_center_record(&self) -> Result<Option<Vec<u8>>, StoreError> {
+        self.transact(Access::Read, &|transaction| {
+            Box::pin(async move {
+                let text = "SELECT record FROM tim_data_center WHERE id = 1";
+                let rows = transaction
+                    .rows(summary("SELECT", TABLE), text, Vec::new())
+                    .await?;
+                let record = rows.first().map(|row| row.try_get_by_index::<Vec<u8>>(0));
+                let record = record.transpose().map_err(|error| self.error(error))?;
+                if record.is_some() {
+                    transaction.check_binding().await?;
+                }
+                Ok((transaction, record))
+            })
+        })
+        .await
+    }
+
+    /// Writes `wanted` if the copy still is `expected`. Read it again to learn the outcome.
+    ///
+    /// # Errors
+    /// Any of the database. Safe to repeat.
+    pub async fn swap_data_center_record(
+        &self,
+        expected: Option<&[u8]>,
+        wanted: &[u8],
+    ) -> Result<(), StoreError> {
+        let (operation, text) = match (expected, self.engine()) {
+            (Some(_), _) => (
+                "UPDATE",
+                "UPDATE tim_data_center SET record = ? WHERE id = 1 AND record = ?",
+            ),
+            (None, Engine::MySql) => (
+                "INSERT",
+                "INSERT INTO tim_data_center (id, record) VALUES (1, ?) ON DUPLICATE KEY UPDATE id = id",
+            ),
+            (None, Engine::Sqlite | Engine::Postgres) => (
+                "INSERT",
+                "INSERT INTO tim_data_center (id, record) VALUES (1, ?) ON CONFLICT DO NOTHING",
+            ),
+        };
+        self.transact(Access::Write, &move |transaction| {
+            Box::pin(async move {
+                let values = std::iter::once(wanted).chain(expected);
+                let values = values.map(|bytes| bytes.to_vec().into()).collect();
+                transaction.run(summary(operation, TABLE), text, values).await?;
+                Ok((transaction, ()))
+            })
+        })
+        .await
+    }
+
+    /// Returns whether the database holds any account or conversation.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn holds_data(&self) -> Result<bool, StoreError> {
+        self.transact(Access::Read, &|transaction| {
+            Box::pin(async move {
+                let found = transaction.has_ids().await?;
+                Ok((transaction, found))
+            })
+        })
+        .await
+    }
+}
