@@ -6,6 +6,7 @@
 
 mod admin_port;
 mod command_line;
+mod data_centers;
 mod drain;
 mod drain_request;
 mod feature_level;

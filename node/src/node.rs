@@ -8,6 +8,7 @@ use std::time::Instant;
 use tim_cluster::control::ControlGroup;
 use tim_cluster::membership::Membership;
 use tim_cluster::tls::Trust;
+use tim_node_border::link::BorderLink;
 use tim_node_edge::Edge;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::listener::ListenersTls;
@@ -30,6 +31,8 @@ pub(crate) struct Node {
     pub(crate) trust: Trust,
     pub(crate) tls: ListenersTls,
     pub(crate) control: ControlGroup,
+    /// Present with the section `[data_center]`.
+    pub(crate) border: Option<Arc<BorderLink>>,
     pub(crate) drain: DrainControl,
     pub(crate) repartition: crate::repartition::Recorder,
     /// When gossip under a foreign key last arrived; 0 if never.

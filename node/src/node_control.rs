@@ -116,6 +116,7 @@ impl Control {
             protocol_version_min: status.feature_level.active,
             protocol_version_max: status.feature_level.supported,
             feature_level_hold: status.feature_level.hold.unwrap_or(0),
+            data_center: self.0.data_centers.as_deref().map(crate::data_centers::reply),
             zone: status.zone.clone(),
             node: status.node,
             cluster_id: status.cluster_id,
@@ -329,6 +330,14 @@ fn blocked(told: Result<Vec<NodeName>, BlockError>) -> Result<api::BlockAccountR
         Err(BlockError::NoSuchAccount) => Err(Status::not_found("account: no account has this ID")),
         Err(BlockError::Users(refusal)) => {
             Err(Status::unavailable(tim_node_service::tim::error_text(&refusal)))
+        }
+        Err(BlockError::CreatedTwice) => {
+            let observed = "the account stays blocked until it gets a new password";
+            Ok(api::BlockAccountReply {
+                done: false,
+                cause: Some(cause(&Report::new(&node_causes::ACCOUNT_CREATED_TWICE, observed))),
+                untold_nodes: Vec::new(),
+            })
         }
         Err(BlockError::Database(report)) => Ok(api::BlockAccountReply {
             done: false,

@@ -1,8 +1,8 @@
 //! Collects the cluster overview for the admin API, and serves this node's part of it to peers.
 
 use crate::node::Node;
-use crate::repartition;
 use crate::status::{self, Status};
+use crate::{data_centers, repartition};
 use futures::future::{BoxFuture, join_all};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,6 +16,7 @@ use tim_node_admin::overview::{
 };
 use tim_node_runtime::clock;
 use tim_node_runtime::peers::caller;
+use tim_proto::control::v1::DataCenterPeer;
 use tim_proto::peer::v1::overview_server::{Overview, OverviewServer};
 use tim_proto::peer::v1::{NodeProblem, NodeSummaryReply, NodeSummaryRequest};
 use tokio::sync::Mutex;
@@ -51,7 +52,9 @@ fn own_summary(node: &Node) -> NodeSummaryReply {
         code: cause.code,
         detail: cause.observed,
     });
+    let data_center = node.data_centers.as_deref().map(data_centers::reply);
     NodeSummaryReply {
+        data_centers: data_center.unwrap_or_default().peers,
         version: status.version,
         ready: status.ready,
         n_sessions: status.sessions,
@@ -111,7 +114,8 @@ async fn collect(node: &Node) -> ClusterOverview {
         let leader = control.leader.as_ref().is_some_and(|(_, leader)| leader == name);
         node_overview(node, name, state, leader)
     });
-    let nodes = join_all(nodes).await;
+    let (nodes, peers): (_, Vec<_>) = join_all(nodes).await.into_iter().unzip();
+    let data_center = node.data_centers.as_deref();
 
     let status = Status::of(node);
     let ranges = &status.partitions.ranges;
@@ -134,16 +138,17 @@ async fn collect(node: &Node) -> ClusterOverview {
         partitions: partitions.collect(),
         databases: databases.collect(),
         repartition: latest_repartition(node),
+        data_center: data_center.map(|handle| data_centers::overview(handle, peers.concat())),
     }
 }
 
-/// `state` is `None` for a node that is not a gossip member.
+/// Also returns the data centres as that node sees them. `state` is `None` for a node that is not a gossip member.
 async fn node_overview(
     node: &Node,
     name: &NodeName,
     state: Option<MemberState>,
     leader: bool,
-) -> NodeOverview {
+) -> (NodeOverview, Vec<DataCenterPeer>) {
     let reply = match state {
         _ if *name == node.name => Ok(own_summary(node)),
         Some(_) => {
@@ -158,7 +163,9 @@ async fn node_overview(
         (Err(_), _) => "unreachable",
     };
     let diagnose = |problem: NodeProblem| Diagnosis::new(problem.code, problem.detail);
-    NodeOverview {
+    let peers = reply.as_ref().map(|reply| reply.data_centers.clone());
+    let peers = peers.unwrap_or_default();
+    let overview = NodeOverview {
         name: name.to_string(),
         state,
         leader,
@@ -168,7 +175,8 @@ async fn node_overview(
             messages_per_second: reply.messages_per_second,
             problems: reply.problems.into_iter().map(diagnose).collect(),
         }),
-    }
+    };
+    (overview, peers)
 }
 
 async fn query(node: &Node, peer: &NodeName) -> Result<NodeSummaryReply, Code> {

@@ -1,4 +1,4 @@
-//! Applies changes to `storage.databases` while the node runs: opens added databases and closes removed ones.
+//! Applies changes to `storage.databases` and `[data_center]` while the node runs. Opens added databases and closes removed ones.
 //!
 //! Everything else is read once, at the start. Files with secrets are followed by those who use them: keys and
 //! certificates by the trust, DSNs by each database's keeper.
@@ -49,6 +49,9 @@ pub(crate) async fn follow(node: Arc<Node>, source: ConfigSource) {
             config = loaded.map_or(config, Box::new);
         }
         node.databases.configure(&config);
+        if let Some(border) = &node.border {
+            border.configure(&config.data_center);
+        }
         // A new database gets its copy at once, long before it can be the only one left.
         let open = node.databases.migrated();
         if open != replicated_to && node.databases.known_map().is_some() && replicate_bootstrap(&node).await {

@@ -25,6 +25,7 @@ use tim_catalogue::{Report, node as causes};
 use tim_config::NodeConfig;
 use tim_node_admin::{Access, AdminState, server_api};
 use tim_node_runtime::board::{Board, Effect, Place};
+use tim_node_runtime::datacenters::Phase;
 use tim_node_runtime::listener;
 use tim_node_runtime::supervisor::Supervisor;
 use tim_telemetry::{Settings, Telemetry};
@@ -116,6 +117,7 @@ async fn serve(config: NodeConfig, source: ConfigSource, telemetry: &Telemetry) 
         peer: sockets.peer,
         peer_address: sockets.peer_address,
         gossip: sockets.gossip,
+        border: sockets.border,
     };
     let built = tokio::select! {
         built = Box::pin(build::build(config, parts, Arc::clone(&board), (&tls, &mut supervisor))) => built?,
@@ -131,7 +133,11 @@ async fn serve(config: NodeConfig, source: ConfigSource, telemetry: &Telemetry) 
             service: Arc::clone(&node.service),
             tls: shown_by(&tls.server_api),
         };
-        supervisor.run("server API", server_api::serve(bound, door));
+        let serve = server_api::serve(bound, door);
+        supervisor.run(
+            "server API",
+            tasks::in_phase(&node, |phase| phase == Phase::Active, serve),
+        );
     }
     supervisor.run("configuration", reload::follow(Arc::clone(&node), source));
     let outcome = tokio::select! {
@@ -188,9 +194,15 @@ async fn go(
     if let Some(tls) = &node.tls.client {
         tls.is_usable().await;
     }
-    ready::wait_until_ready(node).await;
+    ready::wait_until_ready(node).await?;
     node.takes_logins.store(true, Ordering::Relaxed);
     node.board.clear(&Place::Start);
+    if let Some(data_centers) = &node.data_centers {
+        tokio::select! {
+            () = data_centers.until_clients_are_admitted() => {}
+            fault = supervisor.watch() => anyhow::bail!("{fault}"),
+        }
+    }
     let door = listener::Door {
         proxies: listener::Proxies::of(&node.config.listeners, tim_config::ListenerName::Client),
         tls: shown_by(&node.tls.client),

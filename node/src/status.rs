@@ -1,7 +1,7 @@
 //! What the node is doing, as one structure: printed as JSON on `/status`, given to the operator as gRPC.
 
 use crate::node::Node;
-use crate::repartition;
+use crate::{data_centers, repartition};
 use serde::Serialize;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -68,6 +68,8 @@ pub(crate) struct Status {
     pub(crate) drain: Option<Drain>,
     /// The repartition under way, if there is one.
     pub(crate) repartition: Option<repartition::Status>,
+    /// Null unless the cluster is one of several data centres.
+    pub(crate) data_center: Option<data_centers::Status>,
 }
 
 /// A cause and what was observed.
@@ -296,6 +298,7 @@ impl Status {
             certificates: certificates(node),
             drain: drain_status(node),
             repartition: repartition::Status::running(&node.control, &node.repartition),
+            data_center: node.data_centers.as_deref().map(data_centers::status),
         }
     }
 }

@@ -7,6 +7,18 @@ export interface Cluster {
   partitions: Partition[];
   databases: Database[];
   repartition: Repartition | null;
+  dataCenter: { name: string; number: number; phase: string; peers: DataCenterPeer[] } | null;
+}
+
+export interface DataCenterPeer {
+  name: string;
+  number: number;
+  state: string;
+  sinceUnixMs: number;
+  owed: number;
+  oldestOwedSeconds: number;
+  clockOffsetMs: number | null;
+  cause: Diagnosis | null;
 }
 
 export interface ClusterNode {

@@ -25,6 +25,43 @@ pub struct ClusterOverview {
     pub databases: Vec<DatabaseOverview>,
     /// The running repartition, or else the most recent one.
     pub repartition: Option<RepartitionOverview>,
+    /// Null unless the cluster is one of several data centres.
+    pub data_center: Option<DataCenterOverview>,
+}
+
+/// This data centre.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub struct DataCenterOverview {
+    /// Member name.
+    pub name: String,
+    /// Member number.
+    pub number: u32,
+    /// `Inactive`, `Joining`, `Syncing` or `Active`.
+    pub phase: &'static str,
+    /// The other data centres, ordered by number.
+    pub peers: Vec<PeerOverview>,
+}
+
+/// Another data centre, combined from the reports of all reachable nodes.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PeerOverview {
+    /// Member name.
+    pub name: String,
+    /// Member number.
+    pub number: u32,
+    /// The last of `InSync`, `Behind`, `Joining`, `Unreachable` and `Retired` that any node reports.
+    pub state: &'static str,
+    /// When a node first saw that state, in Unix milliseconds.
+    pub since_unix_ms: i64,
+    /// Conversations, cursors and accounts with changes that it has not confirmed.
+    pub owed: u64,
+    /// Age of the oldest such change; 0 if there is none.
+    pub oldest_owed_seconds: u64,
+    /// Its clock minus this data centre's. Null while it is unreachable.
+    pub clock_offset_ms: Option<i64>,
+    /// The current error.
+    pub cause: Option<Diagnosis>,
 }
 
 /// A node.

@@ -21,9 +21,12 @@ use tim_cluster::tls::{Trust, watch_files};
 use tim_config::NodeConfig;
 use tim_core::id::NodeName;
 use tim_core::view::View;
+use tim_node_border::Border;
+use tim_node_border::link::BorderLink;
 use tim_node_edge::Edge;
 use tim_node_runtime::board::Board;
 use tim_node_runtime::databases::Databases;
+use tim_node_runtime::datacenters::{DataCenters, Phase};
 use tim_node_runtime::listener::ListenersTls;
 use tim_node_runtime::peers::Peers;
 use tim_node_runtime::session::{LocalAccounts, SessionTable};
@@ -46,6 +49,7 @@ pub(super) struct Sockets {
     pub(super) peer: TcpListener,
     pub(super) peer_address: SocketAddr,
     pub(super) gossip: UdpSocket,
+    pub(super) border: Option<TcpListener>,
 }
 
 impl Sockets {
@@ -88,7 +92,8 @@ pub(super) async fn build(
     let databases = databases(&config, keys, &board)?;
     let addresses = sockets.addresses(advertise);
     let gossip = gossip(&config, &name, advertise, sockets.gossip, ring, databases.store());
-    let handshaker = handshaker(&config, &gossip);
+    let data_centers = DataCenters::new(&config.data_center).map(Arc::new);
+    let handshaker = handshaker(&config, &gossip, data_centers.clone());
     let (membership, events) = membership::start(gossip);
     let members = own_generation(&handshaker, membership.members(), &name);
     let links = Links::new(trust.clone(), handshaker.clone(), members.clone());
@@ -101,10 +106,12 @@ pub(super) async fn build(
         session_cursors: cursor_sets(&config.sessions),
         metrics: Arc::default(),
         local_accounts: LocalAccounts::default(),
+        foreign_sessions: Default::default(),
         sessions: Arc::new(SessionTable::default()),
         view: ArcSwap::from_pointee(View::new(Vec::new())),
         takes_logins: AtomicBool::new(false),
         peers: Arc::new(Peers::new(links.clone(), engine.clone(), &config.limits)),
+        data_centers,
         databases,
         name,
         config,
@@ -119,6 +126,7 @@ pub(super) async fn build(
     let (drain, drain_inputs) = drain::channel();
     let node = Arc::new(Node {
         edge: Arc::new(Edge::new(Arc::clone(&service), Arc::clone(&comings))),
+        border: Border::new(&service).map(|border| BorderLink::new(border, control.status())),
         config_hash: config_hash(&runtime.config),
         started: Instant::now(),
         repartition: repartition::Recorder::default(),
@@ -144,6 +152,7 @@ pub(super) async fn build(
         links,
         events,
         peer: sockets.peer,
+        border: sockets.border,
         presence_keys: Arc::new(presence_keys),
     };
     run_tasks(&node, running, supervisor);
@@ -181,9 +190,18 @@ fn store(config: &NodeConfig, keys: StorageKeys) -> Store {
     )
 }
 
-fn handshaker(config: &NodeConfig, gossip: &Gossip) -> Handshaker {
+fn handshaker(config: &NodeConfig, gossip: &Gossip, data_centers: Option<Arc<DataCenters>>) -> Handshaker {
     Handshaker::new(&gossip.cluster_id, gossip.name.clone(), Arc::clone(&gossip.keys))
         .with_features(gossip.features.clone(), config.upgrade.hold_feature_level)
+        .with_data_center(move |reply| {
+            let Some(topology) = data_centers.as_deref().map(DataCenters::topology) else {
+                return;
+            };
+            reply.data_center = topology.own.number.0.into();
+            if topology.phase != Phase::Inactive {
+                reply.replicates_to = topology.peers.iter().map(|peer| peer.number.0.into()).collect();
+            }
+        })
 }
 
 fn gossip(

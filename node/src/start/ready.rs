@@ -8,6 +8,7 @@ use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_cluster::membership::MemberState;
 use tim_core::map::PartitionMap;
+use tim_node_border::link;
 use tim_node_runtime::board::{Effect, Place};
 use tim_node_runtime::engine;
 
@@ -15,7 +16,10 @@ use tim_node_runtime::engine;
 const PARTIAL_AFTER: Duration = Duration::from_secs(4);
 
 /// Opens the databases, reads or founds the map, joins the others; returns when this node is in its own view.
-pub(super) async fn wait_until_ready(node: &Arc<Node>) {
+///
+/// # Errors
+/// The databases belong to a data centre that this node is not configured as.
+pub(super) async fn wait_until_ready(node: &Arc<Node>) -> Result<(), Report> {
     node.databases.configure(&node.config);
     node.control.run(Arc::new(DatabaseFounder {
         databases: Arc::clone(&node.databases),
@@ -30,12 +34,17 @@ pub(super) async fn wait_until_ready(node: &Arc<Node>) {
     node.engine.post(engine::Input::Map(map));
     // Read while databases were still being opened, it may be a guess for some.
     node.databases.need_map.notify_one();
+    match &node.border {
+        Some(border) => Box::pin(border.load()).await?,
+        None => Box::pin(link::check_unconfigured(&node.runtime)).await?,
+    }
     say(node, "joining the cluster");
     let mut members = node.members.clone();
     let _ = node.membership.set_state(MemberState::Serving).await;
     let _ = members
         .wait_for(|members| members.view().contains(&node.name))
         .await;
+    Ok(())
 }
 
 fn say(node: &Node, what: &str) {

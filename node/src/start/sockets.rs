@@ -19,6 +19,7 @@ pub(super) struct Sockets {
     pub(super) peer: TcpListener,
     pub(super) peer_address: SocketAddr,
     pub(super) gossip: UdpSocket,
+    pub(super) border: Option<TcpListener>,
 }
 
 impl Sockets {
@@ -29,6 +30,7 @@ impl Sockets {
             admin = %self.admin.address,
             peer = %self.peer_address,
             server_api = self.server_api.as_ref().map(|bound| bound.address.to_string()),
+            border = self.border.as_ref().and_then(|bound| Some(bound.local_addr().ok()?.to_string())),
             version = env!("CARGO_PKG_VERSION"),
             "listening"
         );
@@ -44,6 +46,13 @@ pub(super) async fn bind(config: &NodeConfig) -> anyhow::Result<Sockets> {
         true => Some(listener::bind("server API", listeners.server_api.address).await?),
         false => None,
     };
+    let border = match config.data_center.is_enabled() {
+        true => {
+            let bound = TcpListener::bind(listeners.border).await;
+            Some(bound.map_err(|error| listener::bind_error("data centres", listeners.border, &error))?)
+        }
+        false => None,
+    };
     let (peer, gossip) = pair(listeners.peer).await?;
     let peer_address = peer
         .local_addr()
@@ -56,6 +65,7 @@ pub(super) async fn bind(config: &NodeConfig) -> anyhow::Result<Sockets> {
         peer,
         peer_address,
         gossip,
+        border,
     })
 }
 

@@ -12,6 +12,8 @@ use tim_catalogue::command_line::UNEXPECTED;
 use tim_cluster::links::{Handshaker, Links, PeerServer};
 use tim_cluster::membership;
 use tim_core::map::PartitionMap;
+use tim_node_border::link;
+use tim_node_runtime::datacenters::Phase;
 use tim_node_runtime::redis_presence::{self, RedisPresence};
 use tim_node_runtime::supervisor::Supervisor;
 use tim_node_runtime::{databases, engine, engine_task, streams};
@@ -33,6 +35,7 @@ pub(super) struct Running {
     pub(super) links: Links,
     pub(super) events: tokio::sync::mpsc::Receiver<membership::MembershipEvent>,
     pub(super) peer: TcpListener,
+    pub(super) border: Option<TcpListener>,
     pub(super) presence_keys: Arc<redis_presence::Keys>,
 }
 
@@ -89,7 +92,13 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
         handshaker: running.handshaker,
         grace: PEER_GRACE,
     };
-    let routes = peer_services::routes(&Services {
+    serve_peers(node, server, supervisor);
+    run_border_tasks(node, running.border, supervisor);
+    gauges::register(node);
+}
+
+fn serve_peers(node: &Arc<Node>, server: PeerServer, supervisor: &mut Supervisor) {
+    let mut routes = peer_services::routes(&Services {
         engine: node.engine.clone(),
         peers: Arc::clone(&node.peers),
         sessions: Arc::clone(&node.sessions),
@@ -99,13 +108,45 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
     .add_service(node_control::service(Arc::clone(node)))
     .add_service(crate::overview::service(Arc::clone(node)))
     .add_service(node.control.service());
+    if let Some(link) = &node.border {
+        routes = link.border().add_peer_service(routes);
+    }
     let stop = supervisor.stop().token();
     supervisor.run_to_its_end("peers", async move {
         if let Err(error) = server.serve(routes, stop).await {
             tracing::error!(code = UNEXPECTED.code, %error, "the peer listener has failed");
         }
     });
-    gauges::register(node);
+}
+
+fn run_border_tasks(node: &Node, listener: Option<TcpListener>, supervisor: &mut Supervisor) {
+    let Some((border_link, listener)) = node.border.as_ref().zip(listener) else {
+        let check = link::watch_unconfigured(Arc::clone(&node.runtime));
+        return supervisor.run("data centre check", check);
+    };
+    supervisor.run("border listener", Arc::clone(border_link).serve(listener));
+    supervisor.run("border link", Arc::clone(border_link).run());
+    for (name, task) in border_link.border().tasks() {
+        supervisor.run(name, task);
+    }
+}
+
+/// Delays a task that changes accounts or conversations until the data centre takes clients or is in an `allowed` phase.
+pub(super) fn in_phase<F: Future<Output = ()>>(
+    node: &Node,
+    allowed: fn(Phase) -> bool,
+    task: F,
+) -> impl Future<Output = ()> + use<F> {
+    let (data_centers, task) = (node.data_centers.clone(), Box::pin(task));
+    async move {
+        if let Some(data_centers) = data_centers {
+            tokio::select! {
+                () = data_centers.until_clients_are_admitted() => {}
+                () = data_centers.until_phase(allowed) => {}
+            }
+        }
+        task.await;
+    }
 }
 
 /// Starts the Redis presence store, if it is configured.
@@ -165,14 +206,15 @@ fn run_service_tasks(node: &Arc<Node>, inputs: comings::Inputs, supervisor: &mut
         "online news",
         online_news::follow(Arc::clone(&node.service.online_news)),
     );
-    supervisor.run(
-        "retention",
-        retention::run(Arc::clone(&node.runtime), Arc::clone(&node.walks)),
-    );
+    let retention = retention::run(Arc::clone(&node.runtime), Arc::clone(&node.walks));
+    supervisor.run("retention", in_phase(node, Phase::replicates, retention));
     let accounts = || Arc::clone(&node.service.accounts);
     supervisor.run("blocks", blocks::follow(Arc::clone(&node.runtime)));
     supervisor.run("revocations", revocation::follow(accounts()));
     supervisor.run("token leases", token_sessions::maintain_leases(accounts()));
-    supervisor.run("deletions", deletion::run(accounts()));
+    supervisor.run(
+        "deletions",
+        in_phase(node, Phase::replicates, deletion::run(accounts())),
+    );
     supervisor.run("remembered passwords", remembered::run(accounts()));
 }

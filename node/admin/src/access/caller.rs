@@ -80,10 +80,19 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
 
 /// The node, once its parts are there.
 pub(crate) fn started(state: &AdminState) -> Result<Arc<Service>, Problem> {
-    state.service.get().cloned().ok_or_else(|| {
+    let service = state.service.get().cloned().ok_or_else(|| {
         let observed = "the service is starting; see /readyz";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, &node_causes::STARTING, observed)
-    })
+    })?;
+    let data_centers = service.runtime.data_centers.as_ref();
+    if data_centers.is_some_and(|data_centers| data_centers.is_incomplete()) {
+        let (cause, observed) = (
+            &node_causes::DATA_CENTER_NOT_ACTIVE,
+            "this data centre has not caught up; see /readyz",
+        );
+        return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, cause, observed));
+    }
+    Ok(service)
 }
 
 /// Where a request comes from.
