@@ -113,3 +113,4 @@ mod operation {
 
 mod browser;
 mod client_examples;
+mod datacenters;

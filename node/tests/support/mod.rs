@@ -14,6 +14,7 @@ pub mod administered;
 pub mod authority;
 pub mod collector;
 pub mod databases;
+pub mod datacenters;
 pub mod http;
 pub mod load;
 pub mod nginx;
@@ -52,6 +53,7 @@ pub struct Node {
     pub admin_port: u16,
     pub server_api_port: u16,
     pub peer_port: u16,
+    pub border_port: u16,
     process: Option<Child>,
 }
 
@@ -63,6 +65,8 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     /// Sections added to every node's configuration.
     pub extra: String,
+    /// The section `[data_center]`, or nothing.
+    pub data_center: String,
     /// Whether nodes run several engine shards, each node a different number.
     sharded: bool,
     /// Lines of `[presence.redis]`; there is no such section without.
@@ -128,6 +132,7 @@ impl Cluster {
             nodes: Vec::new(),
             directory,
             extra: String::new(),
+            data_center: String::new(),
             sharded: false,
             redis_config: String::new(),
             redis: None,
@@ -162,6 +167,7 @@ impl Cluster {
             admin_port: free_port().unwrap(),
             server_api_port: free_port().unwrap(),
             peer_port: free_port().unwrap(),
+            border_port: free_port().unwrap(),
             process: None,
         });
     }
@@ -256,6 +262,19 @@ impl Cluster {
         }
     }
 
+    /// Writes the configuration of all nodes. Running ones reload it.
+    pub fn write_configs(&self) {
+        (0..self.nodes.len()).for_each(|index| self.write_config(index));
+    }
+
+    /// The released node does not know the key `border`.
+    fn listener_lines(&self, node: &Node) -> String {
+        match self.data_center.as_str() {
+            "" => self.listeners.clone(),
+            _ => format!("border = \"127.0.0.1:{}\"\n{}", node.border_port, self.listeners),
+        }
+    }
+
     fn write_config(&self, index: usize) {
         let (root, node) = (self.directory.path(), &self.nodes[index]);
         let seeds: Vec<String> = self
@@ -324,9 +343,10 @@ log_filter = "info,tim_node=debug"
             storage = self.storage,
             telemetry = self.telemetry,
             passwords = self.passwords,
-            listeners = self.listeners,
+            listeners = self.listener_lines(node),
         );
-        std::fs::write(node.directory.join("node.toml"), self.redis_section() + &text).unwrap();
+        let text = self.redis_section() + &self.data_center + &text;
+        replace_file(&node.directory.join("node.toml"), &text);
     }
 
     /// Ends a node without a chance to say anything.
