@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, ready};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -14,9 +14,9 @@ use tim_wire::structs::{business, operation};
 use tim_wire::{Command, Encoding, TimMessage, TimNodes, TimPresence, TimReq, WireStruct};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-use crate::driver::{self, Order};
+use crate::driver::{self, DISCONNECTED, Order};
 use crate::session::Outgoing;
-use crate::{Confirmation, ConnectError, Events, Options, RequestError, SendError, Sent, telemetry};
+use crate::{Confirmation, ConnectError, Events, Options, RequestError, SendError, Sent, route, telemetry};
 
 /// `TimReq.rtype` of the history with an account.
 const HISTORY_OF_ACCOUNT: i32 = 1;
@@ -26,7 +26,10 @@ const HISTORY_OF_ACCOUNT: i32 = 1;
 pub struct Client {
     orders: mpsc::Sender<Order>,
     in_flight: Arc<Semaphore>,
-    connected: Arc<AtomicBool>,
+    /// The index of the address in use, or [`DISCONNECTED`].
+    connected: Arc<AtomicUsize>,
+    /// The data centre's name for each address, where known.
+    data_centers: Arc<[Option<String>]>,
     node: Arc<str>,
     encoding: Encoding,
     sent_frame_bytes_max: usize,
@@ -42,7 +45,7 @@ impl Client {
         let encoding = options.encoding;
         let (orders, order_queue) = mpsc::channel(limits.commands_max.max(1));
         let (event_queue, events) = mpsc::channel(limits.events_max.max(1));
-        let connected = Arc::new(AtomicBool::new(true));
+        let connected = Arc::new(AtomicUsize::new(DISCONNECTED));
         let node = driver::start(options, order_queue, event_queue, connected.clone()).await?;
         let client = Self {
             orders,
@@ -50,11 +53,33 @@ impl Client {
                 limits.in_flight_max.clamp(1, Semaphore::MAX_PERMITS),
             )),
             connected,
+            data_centers: Arc::default(),
             node: node.into(),
             encoding,
             sent_frame_bytes_max: limits.sent_frame_bytes_max,
         };
         Ok((client, Events { queue: events }))
+    }
+
+    /// Like [`Self::connect`], but fails over to the server's other data centres, in the order of [`route`](crate::route()).
+    ///
+    /// The list is fetched once, and a server that has none is used as by [`Self::connect`]. Login tokens are valid in one
+    /// data centre only, so use a password or a JWT.
+    ///
+    /// # Errors
+    /// As [`Self::connect`].
+    pub async fn connect_with_failover(mut options: Options) -> Result<(Self, Events), ConnectError> {
+        let name = options.credentials.auth().name.unwrap_or_default();
+        let listed = Box::pin(route(&options.server, &name)).await;
+        let data_centers = route::extend(&mut options.server, listed.unwrap_or_default()).into();
+        let (client, events) = Self::connect(options).await?;
+        Ok((Self { data_centers, ..client }, events))
+    }
+
+    /// The data centre of the current connection, if [`Self::connect_with_failover`] has found its address in the route.
+    #[must_use]
+    pub fn data_center(&self) -> Option<&str> {
+        self.data_centers.get(self.connected.load(Ordering::Relaxed))?.as_deref()
     }
 
     /// The account id that was logged in to.
@@ -66,7 +91,7 @@ impl Client {
     /// Whether there is a connection just now.
     #[must_use]
     pub fn is_connected(&self) -> bool {
-        self.connected.load(Ordering::Relaxed)
+        self.connected.load(Ordering::Relaxed) != DISCONNECTED
     }
 
     /// Sends a message and waits for its echo, across reconnects.

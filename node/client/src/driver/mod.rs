@@ -4,7 +4,7 @@ mod serve;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -16,6 +16,9 @@ use crate::backoff::{Attempt, Backoff};
 use crate::connection::{self, Socket};
 use crate::session::{Outgoing, Session, Waiting};
 use crate::{CloseReason, Confirmation, ConnectError, Event, Options, RequestError};
+
+/// Stands in for the index of the address in use while there is no connection.
+pub(crate) const DISCONNECTED: usize = usize::MAX;
 
 /// What the handle asks for.
 #[derive(Debug)]
@@ -45,12 +48,13 @@ pub(crate) async fn start(
     options: Options,
     orders: mpsc::Receiver<Order>,
     events: mpsc::Sender<Event>,
-    connected: Arc<AtomicBool>,
+    connected: Arc<AtomicUsize>,
 ) -> Result<String, ConnectError> {
     let mut last = ConnectError::NoAddress;
     for (address, place) in options.server.addresses.iter().enumerate() {
         match Box::pin(connection::open(&options, place)).await {
             Ok((socket, node)) => {
+                connected.store(address, Ordering::Relaxed);
                 let mut driver = Driver::new(options, address, orders, events, connected);
                 driver.session.connected(node.clone());
                 tokio::spawn(driver.run(socket));
@@ -71,7 +75,7 @@ struct Driver {
     orders: mpsc::Receiver<Order>,
     events: mpsc::Sender<Event>,
     /// Told to the handles.
-    connected: Arc<AtomicBool>,
+    connected: Arc<AtomicUsize>,
     /// Connections in a row that broke within [`QUICK_BREAK`].
     quick_breaks: u32,
     /// Who waits for the goodbye.
@@ -84,7 +88,7 @@ impl Driver {
         address: usize,
         orders: mpsc::Receiver<Order>,
         events: mpsc::Sender<Event>,
-        connected: Arc<AtomicBool>,
+        connected: Arc<AtomicUsize>,
     ) -> Self {
         let session = Session::new(&options);
         Self {
@@ -109,13 +113,13 @@ impl Driver {
             } else {
                 0
             };
-            self.connected.store(false, Ordering::Relaxed);
+            self.connected.store(DISCONNECTED, Ordering::Relaxed);
             self.session.disconnected();
             match self.find_another(ended).await {
                 Ok(next) => socket = next,
                 Err(reason) => break reason,
             }
-            self.connected.store(true, Ordering::Relaxed);
+            self.connected.store(self.address, Ordering::Relaxed);
         };
         self.end(reason).await;
     }

@@ -1,0 +1,104 @@
+//! Single HTTP requests to the client port.
+
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::header::{HOST, ORIGIN};
+use hyper::{Method, Request};
+use hyper_util::rt::TokioIo;
+use tokio::time::timeout;
+
+use crate::transport::Transport;
+use crate::{AccountError, Address, ConnectError, Server};
+
+/// Responses are small; a larger one is not from a tim server.
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
+
+/// Sends a request to the first reachable address. Returns the response body and that address.
+pub(crate) async fn request(
+    server: &Server,
+    method: Method,
+    path: &str,
+    body: Bytes,
+) -> Result<(Bytes, Address), AccountError> {
+    let mut last = ConnectError::NoAddress;
+    for address in &server.addresses {
+        let limit = server.connect_timeout;
+        let opened = timeout(limit, Transport::open(server, address))
+            .await
+            .unwrap_or_else(|_| {
+                Err(ConnectError::Timeout {
+                    address: address.clone(),
+                    step: "connection",
+                    limit,
+                })
+            });
+        match opened {
+            Ok(transport) => {
+                let limit = server.answer_timeout;
+                let answered = timeout(limit, exchange(transport, address, server, (method, path, body))).await;
+                let body = answered.map_err(|_| AccountError::Broken {
+                    address: address.clone(),
+                    reason: format!("no response within {} s", limit.as_secs_f32()),
+                })??;
+                return Ok((body, address.clone()));
+            }
+            Err(error) => last = error,
+        }
+    }
+    Err(last.into())
+}
+
+/// One request on a connection of its own: these requests are rare.
+async fn exchange(
+    transport: Transport,
+    address: &Address,
+    server: &Server,
+    (method, path, body): (Method, &str, Bytes),
+) -> Result<Bytes, AccountError> {
+    let broken = |reason: String| AccountError::Broken {
+        address: address.clone(),
+        reason,
+    };
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(transport))
+        .await
+        .map_err(|error| broken(error.to_string()))?;
+    let path = format!("{}{path}", address.prefix());
+    let mut request = Request::builder()
+        .method(method)
+        .uri(path.as_str())
+        .header(HOST, address.authority())
+        .header(ORIGIN, address.origin());
+    if let Some(traceparent) = &server.traceparent {
+        request = request.header("traceparent", traceparent);
+    }
+    let request = request
+        .body(Full::new(body))
+        .map_err(|error| broken(error.to_string()))?;
+    let exchange = async {
+        let response = sender
+            .send_request(request)
+            .await
+            .map_err(|error| broken(error.to_string()))?;
+        let status = response.status();
+        if !status.is_success() {
+            let reason = format!("HTTP status {status} at {path}");
+            return Err(AccountError::NotTim {
+                address: address.clone(),
+                reason,
+            });
+        }
+        let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX)
+            .collect()
+            .await;
+        Ok(body.map_err(|error| broken(error.to_string()))?.to_bytes())
+    };
+    // The connection has to be driven for the exchange to move; it ends with it.
+    tokio::pin!(exchange);
+    tokio::select! {
+        answer = &mut exchange => answer,
+        ended = connection => match ended {
+            Ok(()) => exchange.await,
+            Err(error) => Err(broken(error.to_string())),
+        },
+    }
+}
