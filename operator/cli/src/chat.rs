@@ -79,7 +79,7 @@ async fn place(global: &Global, arguments: &ChatArguments) -> Outcome<Place> {
     let found = LocalServer::find(global, arguments.cluster.as_deref()).await?;
     Ok(Place {
         server: found.trusting(authorities)?,
-        accounts: Some(found.folder.chat_accounts()),
+        accounts: Some(found.accounts_file("chat-accounts.json")?),
         password,
         shown: format!("local cluster {}", found.cluster),
     })

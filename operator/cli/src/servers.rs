@@ -8,7 +8,7 @@ use crate::target::{LocalTarget, find_cluster};
 use hyper_rustls::ConfigBuilderExt as _;
 use rand::seq::SliceRandom;
 use rustls::ClientConfig;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::command_line;
@@ -59,6 +59,23 @@ impl LocalServer {
             seen,
             addresses,
         })
+    }
+
+    /// Returns the path of a file with the passwords that this program has generated. Data centres share their accounts, and so
+    /// the file. It starts as a copy of the cluster's own.
+    ///
+    /// # Errors
+    /// The copy fails.
+    pub fn accounts_file(&self, name: &str) -> Outcome<PathBuf> {
+        let own = self.folder.root().join(name);
+        let Some(data_center) = &self.seen.cluster.spec.data_center else {
+            return Ok(own);
+        };
+        let shared = self.folder.root().with_file_name(format!("{}.{name}", data_center.secret_ref.name));
+        if own.exists() && !shared.exists() {
+            std::fs::copy(&own, &shared).map_err(|error| Failure::unexpected(&error))?;
+        }
+        Ok(shared)
     }
 
     /// With trust in the authorities of a file, or else in the cluster's own and the certificate that its nodes show.

@@ -53,7 +53,7 @@ impl Place {
         Ok(Self {
             shown: format!("local cluster {}", found.cluster),
             server: found.trusting(arguments.ca.as_deref())?,
-            accounts_file: found.folder.chat_accounts().with_file_name("bench-accounts.json"),
+            accounts_file: found.accounts_file("bench-accounts.json")?,
             pids,
             nodes: found.seen.nodes.iter().filter_map(LocalNode::of).collect(),
             folder: Some(found.folder),

@@ -85,5 +85,5 @@ fn is_unknown(rejection: &Rejection) -> bool {
 async fn connect(server: &Server, credentials: Credentials) -> Result<Connected, ConnectError> {
     let mut options = Options::new(server.clone(), credentials);
     options.resource = "tim chat".into();
-    Client::connect(options).await
+    Box::pin(Client::connect_with_failover(options)).await
 }
