@@ -6,6 +6,7 @@
 
 import { waitBefore } from "./backoff.js";
 import { Code, refusalOfClose, sentence } from "./errors.js";
+import { failoverUrls } from "./route.js";
 import { Command, clientFrame, confirmation, serverFrame } from "./wire.js";
 
 const PING_EVERY_MS = 15_000;
@@ -28,7 +29,8 @@ function detailed(type, detail) {
 }
 
 export class Session extends EventTarget {
-  #url;
+  // The URL in use comes first.
+  #urls;
   #credentials;
   #socket = null;
   #heard = 0;
@@ -46,7 +48,7 @@ export class Session extends EventTarget {
 
   constructor(url, name, password) {
     super();
-    this.#url = url;
+    this.#urls = [url];
     this.#credentials = { name, pwd: password, resource: "chat page", termtyp: 2 };
   }
 
@@ -92,7 +94,7 @@ export class Session extends EventTarget {
 
   #connect() {
     this.#tell("connecting", { text: "Connecting …" });
-    const socket = new WebSocket(this.#url);
+    const socket = new WebSocket(this.#urls[0]);
     socket.binaryType = "arraybuffer";
     this.#socket = socket;
     // A socket that was given up may still report; only the present one counts.
@@ -129,6 +131,7 @@ export class Session extends EventTarget {
     this.me = ack.n;
     this.server = ack.t;
     this.online = true;
+    if (!this.#wasOnline) this.#findOtherDataCenters();
     this.#wasOnline = true;
     this.#clearTimers();
     this.#every(PING_EVERY_MS, () => this.#ping());
@@ -136,6 +139,10 @@ export class Session extends EventTarget {
       this.#attempt = 0;
     });
     this.#tell("online", { text: "Online" });
+  }
+
+  async #findOtherDataCenters() {
+    this.#urls = await failoverUrls(this.#urls[0], this.#credentials.name);
   }
 
   #loginRefused(ack) {
@@ -172,6 +179,8 @@ export class Session extends EventTarget {
 
   #wait(reason) {
     const wait = waitBefore(this.#attempt, Math.random());
+    // The first retry stays in the data centre, because usually only one node has failed.
+    if (this.#attempt > 0) this.#urls.push(this.#urls.shift());
     this.#attempt += 1;
     const text = `${reason} Reconnecting (attempt ${this.#attempt}) …`;
     this.#tell("waiting", { text });

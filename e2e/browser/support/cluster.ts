@@ -16,6 +16,8 @@ export interface ClusterOptions {
   admin?: boolean;
   /** Puts nginx in front of the client port, under a path such as `/im/`. */
   prefix?: string;
+  /** Adds a second data centre. Everything else refers to the first. */
+  secondDataCenter?: boolean;
 }
 
 /** Omitted settings are false or 0. */

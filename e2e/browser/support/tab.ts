@@ -11,6 +11,8 @@ export class Tab {
   readonly problems: string[] = [];
   /** The browser logs each attempt to reach a killed node: refused, or cancelled by a logout. */
   readonly expectedProblems = [/WebSocket connection to.*(net::ERR_|closed before the connection is established)/];
+  /** URLs outside `base` that the page may request. */
+  readonly expectedUrls: string[] = [];
   /** Whether `verify` requires that the page has opened a WebSocket. */
   expectsWebSocket = true;
   /** The fewest requests that `verify` accepts as proof that they were recorded. */
@@ -39,7 +41,8 @@ export class Tab {
   verify(): void {
     expect(this.problems.filter((text) => !this.expectedProblems.some((known) => known.test(text)))).toEqual([]);
     const socketBase = this.base.replace("http", "ws");
-    expect(this.requests.filter((url) => !url.startsWith(this.base) && !url.startsWith(socketBase))).toEqual([]);
+    const allowed = [this.base, socketBase, ...this.expectedUrls];
+    expect(this.requests.filter((url) => !allowed.some((prefix) => url.startsWith(prefix)))).toEqual([]);
     expect(this.requests.length).toBeGreaterThanOrEqual(this.requestsMin);
     if (this.expectsWebSocket) expect(this.requests).toContainEqual(expect.stringContaining(socketBase));
   }

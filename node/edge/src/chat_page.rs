@@ -1,12 +1,12 @@
 //! The chat page on `/chat`: a client for the browser, of plain files that are part of the program.
 //!
-//! It speaks the JSON form of the protocol with this very port and asks nobody else for anything; the policy sent along
+//! It speaks the JSON form of the protocol with this very port, or with another data centre after a failover; the policy sent along
 //! has browsers hold it to that. Names and messages of strangers are shown there, so text can never become markup:
 //! `require-trusted-types-for` has the browser refuse every attempt.
 
 use crate::edge::Edge;
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderName, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use axum::{Json, Router};
@@ -85,6 +85,7 @@ const FILES: &[File] = files![
     "/chat/request_form.js" SCRIPT "request_form.js",
     "/chat/rooms.js" SCRIPT "rooms.js",
     "/chat/rooms_view.js" SCRIPT "rooms_view.js",
+    "/chat/route.js" SCRIPT "route.js",
     "/chat/scrolling.js" SCRIPT "scrolling.js",
     "/chat/session.js" SCRIPT "session.js",
     "/chat/stream_view.js" SCRIPT "stream_view.js",
@@ -143,9 +144,31 @@ pub(crate) fn router() -> Router<Arc<Edge>> {
         let tag = tag(file.content);
         router.route(
             file.path,
-            get(move |asked: HeaderMap| async move { answer(file, &tag, &asked) }),
+            get(move |State(edge): State<Arc<Edge>>, asked: HeaderMap| async move {
+                let mut response = answer(file, &tag, &asked);
+                if let Some(data_centers) = &edge.runtime.data_centers {
+                    let members = data_centers.peers().into_iter().chain([data_centers.own()]);
+                    let policy = policy_with(members.map(|member| member.client_url));
+                    response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);
+                }
+                response
+            }),
         )
     })
+}
+
+/// Returns the policy with the origins of these WebSocket URLs added to `connect-src`.
+fn policy_with(urls: impl Iterator<Item = String>) -> HeaderValue {
+    let origin = |url: String| {
+        let url: Uri = url.parse().ok()?;
+        let scheme = url.scheme_str().filter(|scheme| ["ws", "wss"].contains(scheme))?;
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte);
+        let authority = url.authority().filter(|text| text.as_str().bytes().all(is_plain))?;
+        Some(format!(" {scheme}://{authority}"))
+    };
+    let sources: String = urls.filter_map(origin).collect();
+    let policy = POLICY.replace("connect-src 'self'", &format!("connect-src 'self'{sources}"));
+    HeaderValue::try_from(policy).unwrap_or(HeaderValue::from_static(POLICY))
 }
 
 /// What tells one version of a file from another.
@@ -176,6 +199,14 @@ fn answer(file: &File, tag: &str, asked: &HeaderMap) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn client_urls_add_only_their_origins_to_the_policy() {
+        let urls = ["wss://west.example:8443/im/tim", "", "wss://a;script-src/", "https://b/"];
+        let policy = policy_with(urls.into_iter().map(str::to_owned));
+        let expected = POLICY.replace("connect-src 'self'", "connect-src 'self' wss://west.example:8443");
+        assert_eq!(policy, expected);
+    }
 
     #[test]
     fn one_file_that_differs_makes_another_version() {

@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
 use crate::support::administered::Administered;
+use crate::support::datacenters::{Deployment, EAST};
 use crate::support::load::Pair;
 use crate::support::nginx::{Nginx, X_FORWARDED_FOR, http_proxy};
 use crate::support::older_node::OlderNode;
@@ -20,7 +21,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::codec::{Framed, LinesCodec};
 
 #[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 struct Options {
     nodes: Option<usize>,
     databases: Option<Vec<String>>,
@@ -32,6 +33,8 @@ struct Options {
     admin: bool,
     /// Puts nginx in front of the client port, under this path.
     prefix: Option<String>,
+    /// Adds a second data centre. The URLs and requests refer to the first.
+    second_data_center: bool,
 }
 
 #[derive(Deserialize)]
@@ -156,8 +159,19 @@ async fn serve(socket: TcpStream) -> Option<()> {
         cluster = it.cluster;
     } else {
         cluster.extra = options.config;
-        cluster.run_all().await;
+        if !options.second_data_center {
+            cluster.run_all().await;
+        }
     }
+    let mut deployment = Deployment::default();
+    let cluster = if options.second_data_center {
+        deployment.adopt(cluster);
+        deployment.add(1);
+        deployment.run_all().await;
+        &mut deployment[EAST]
+    } else {
+        &mut cluster
+    };
     let (mut port, mut _nginx) = (cluster.nodes[0].client_port, None);
     if let Some(prefix) = &options.prefix {
         let block;
@@ -175,7 +189,7 @@ async fn serve(socket: TcpStream) -> Option<()> {
         && let Some(Ok(line)) = lines.next().await
     {
         let request = serde_json::from_str(&line).unwrap();
-        response = Box::pin(respond(&mut cluster, &mut background, request)).await;
+        response = Box::pin(respond(cluster, &mut background, request)).await;
     }
     // A test that failed may have left its chat running.
     background.pair?.check().await;

@@ -1,0 +1,19 @@
+import { test } from "../support/fixtures.ts";
+import { LOGIN, register } from "./steps.ts";
+
+test.use({ clusterOptions: { secondDataCenter: true } });
+
+test("the page fails over to another data centre", async ({ open, cluster }) => {
+  const tab = await open(LOGIN);
+  const route = tab.page.waitForResponse(/\/route\?/).then((response) => response.json());
+  await register(tab, "alice");
+  const { dataCenters } = await route;
+  tab.expectedUrls.push(...dataCenters.map(({ url }: { url: string }) => url));
+  // After each login the page asks its own server for a newer version.
+  tab.expectedProblems.push(/net::ERR_CONNECTION_REFUSED/);
+
+  const elsewhere = tab.page.waitForEvent("websocket", (socket) => !socket.url().includes(new URL(cluster.url).host));
+  await cluster.kill();
+  await elsewhere;
+  await tab.shows("#connection", "Online");
+});
