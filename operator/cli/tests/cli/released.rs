@@ -101,3 +101,31 @@ fn released_data_directory_starts_and_serves_its_content() {
         });
     }
 }
+
+#[test]
+fn stored_move_resumes_and_rolls_back() {
+    ensure_node_program();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let place = Place::empty();
+    let fixtures = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../e2e/fixtures/level-2");
+    let facts = fixture::extract(&fixtures, "pending-move", place.folder.path()).unwrap();
+    write_manifest(&place, &runtime.block_on(serve_webhook(Arc::default())));
+    let _up = place.start(&["up", "chat.yaml"]);
+    let await_first_range_in = |database: &str| {
+        await_that("the range has its database", || {
+            let status = place.run(&["status", "chat", "-o", "json"]).stdout;
+            let status: serde_json::Value = serde_json::from_slice(&status).unwrap_or_default();
+            status["partitions"][0]["database"] == database
+        });
+    };
+    await_first_range_in("d0");
+    for (command, database) in [(&["approve"][..], "d1"), (&["rollback", "--yes"], "d0")] {
+        let output = place.run(&[&["repartition"], command, &["chat", "--wait"]].concat());
+        assert!(output.status.success(), "{output:?}");
+        await_first_range_in(database);
+    }
+    let status = place.await_healthy(1);
+    let url = status["nodes"][0]["clientUrl"].as_str().unwrap();
+    let chat = async { tokio::time::timeout(PATIENCE, check_chat(url, &facts)).await };
+    runtime.block_on(Box::pin(chat)).unwrap();
+}
