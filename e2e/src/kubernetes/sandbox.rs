@@ -7,7 +7,7 @@ use kube::api::{DeleteParams, ObjectMeta, PostParams};
 use kube::{Api, Resource};
 
 use super::Surroundings;
-use super::command::{expect, kubectl};
+use super::command::{Output, expect, kubectl, run};
 use super::evidence;
 use super::surroundings::RESTRICTED;
 
@@ -106,6 +106,17 @@ impl Sandbox {
         let mut all = vec!["--namespace", &self.namespace];
         all.extend(arguments);
         kubectl(&all).await
+    }
+
+    /// Runs the `tim` that was built together with this test, in this namespace.
+    ///
+    /// # Errors
+    /// It cannot be started.
+    pub async fn tim(&self, arguments: &[&str]) -> anyhow::Result<Output> {
+        let test = std::env::current_exe()?;
+        let directory = test.ancestors().nth(2).context("find the build directory")?;
+        let arguments = [arguments, &["--namespace", self.namespace.as_str()]].concat();
+        run(directory.join("tim"), &arguments, None).await
     }
 
     /// Applies a file of the repository as a user does.

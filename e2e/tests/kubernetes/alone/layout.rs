@@ -90,20 +90,21 @@ async fn roll_back_first_step(sandbox: &Sandbox, cluster: &Cluster, chat: &mut C
         })
         .await
     };
-    let patch = async |spec: Value| {
-        let patch = json!({ "spec": spec }).to_string();
-        let arguments = [
-            "patch",
-            "timrepartition",
-            FIRST_STEP,
-            "--type=merge",
-            "--patch",
-            &patch,
-        ];
-        sandbox.kubectl(&arguments).await
+    let command = async |verb: &str, options: &[&str]| {
+        let arguments = [&["repartition", verb, "chat"], options].concat();
+        let output = sandbox.tim(&arguments).await?;
+        anyhow::ensure!(output.success, "{output:?}");
+        Ok(output.stdout)
     };
     until_phase(Phase::ReadyToCutOver).await?;
-    patch(json!({"cutover": {"approved": true}})).await?;
+    command("throttle", &["--rows-per-second", "20000"]).await?;
+    command("pause", &[]).await?;
+    until_phase(Phase::Paused).await?;
+    command("resume", &[]).await?;
+    until_phase(Phase::ReadyToCutOver).await?;
+    let status = command("status", &[]).await?;
+    anyhow::ensure!(status.contains("ReadyToCutOver"), "{status}");
+    command("approve", &[]).await?;
     let switched = until_phase(Phase::Switched).await?;
     let cutover = switched
         .status
@@ -114,7 +115,7 @@ async fn roll_back_first_step(sandbox: &Sandbox, cluster: &Cluster, chat: &mut C
         "{cutover:?}"
     );
     chat.until_all_chat(SOME, PATIENCE).await?;
-    patch(json!({"rollback": {"requested": true}})).await?;
+    command("rollback", &["--yes"]).await?;
     until_phase(Phase::RolledBack).await?;
     cluster.until_condition("Stalled", "True", "TIM-R124").await?;
     until_there(&cluster.api, "chat", "one range", PATIENCE, |object| {

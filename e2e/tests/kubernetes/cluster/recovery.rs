@@ -7,28 +7,15 @@ use kube::ResourceExt as _;
 use serde_json::Value;
 use tim_crds::labels;
 use tim_e2e::kubernetes::Sandbox;
-use tim_e2e::kubernetes::command::{Output, run};
 use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
 
 /// The nodes' status pages cannot be watched.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Runs the `tim` that was built together with this test.
-async fn tim(sandbox: &Sandbox, arguments: &[&str]) -> anyhow::Result<Output> {
-    let test = std::env::current_exe()?;
-    let program = test
-        .ancestors()
-        .nth(2)
-        .context("find the build directory")?
-        .join("tim");
-    let arguments = [arguments, &["--namespace", sandbox.namespace.as_str()]].concat();
-    run(program, &arguments, None).await
-}
-
 async fn until_status(sandbox: &Sandbox, wanted: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
     let begin = Instant::now();
     loop {
-        let output = tim(sandbox, &["status", "chat", "--output", "json"]).await?;
+        let output = sandbox.tim(&["status", "chat", "--output", "json"]).await?;
         let status: Value = serde_json::from_str(&output.stdout).context(output.stderr)?;
         if wanted(&status) {
             return Ok(status);
@@ -57,7 +44,7 @@ async fn lost_quorum_is_recovered_by_one_command() -> anyhow::Result<()> {
         .await?;
         anyhow::ensure!(lost["roomToLoseANode"] == false, "{lost:#}");
 
-        let recovered = tim(sandbox, &["recover", "chat", "--yes"]).await?;
+        let recovered = sandbox.tim(&["recover", "chat", "--yes"]).await?;
         anyhow::ensure!(recovered.success, "{recovered:?}");
         until_status(sandbox, has_three_voters).await?;
         let object = cluster.get().await?;
@@ -65,7 +52,7 @@ async fn lost_quorum_is_recovered_by_one_command() -> anyhow::Result<()> {
             !object.annotations().contains_key(labels::ANNOTATION_RECOVER),
             "the request remains"
         );
-        let again = tim(sandbox, &["recover", "chat", "--yes", "--force"]).await?;
+        let again = sandbox.tim(&["recover", "chat", "--yes", "--force"]).await?;
         anyhow::ensure!(again.stderr.contains("TIM-N133"), "{again:?}");
         Ok(())
     })
