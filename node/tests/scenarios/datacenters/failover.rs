@@ -1,0 +1,112 @@
+//! Clients fail over when their data centre is killed under load.
+
+use crate::support::datacenters::{Deployment, EAST, WEST};
+use crate::support::load::at;
+use crate::support::raw::DOMAIN;
+use crate::support::{Cluster, PATIENCE};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+use tim_client::{Client, Credentials, Event, Events, Options};
+use tim_wire::TimMessage;
+use tim_wire::structs::operation;
+
+const EARLY: usize = 20;
+const ALL: usize = 200;
+
+/// The client knows only this cluster, and shows every repeated delivery.
+async fn connect(cluster: &Cluster, name: &str) -> (Client, Events) {
+    let mut options = Options::new(at(cluster, [0]), Credentials::password(name, "secret", DOMAIN));
+    options.limits.remembered_max = 0;
+    options.limits.send_timeout = PATIENCE;
+    Box::pin(Client::connect_with_failover(options)).await.unwrap()
+}
+
+fn numbers(messages: &[TimMessage]) -> impl Iterator<Item = (usize, i64)> {
+    let number = |message: &TimMessage| Some((message.data_string.as_ref()?.parse().ok()?, message.mid?));
+    messages.iter().filter_map(number)
+}
+
+/// Counts deliveries by message number until `count` different ones have arrived.
+async fn receive(client: &Client, events: &mut Events, counts: &mut BTreeMap<usize, usize>, count: usize) {
+    while counts.len() < count {
+        let event = tokio::time::timeout(PATIENCE, events.next()).await.unwrap().unwrap();
+        if matches!(event, Event::Connected { .. }) {
+            client.request_offline().await.ok();
+        }
+        for (number, _) in numbers(event.messages()) {
+            *counts.entry(number).or_default() += 1;
+        }
+    }
+}
+
+/// Returns the whole history as pairs of `mid` and message number.
+async fn history(client: &Client, peer: &str) -> BTreeSet<(i64, usize)> {
+    let mut listed = BTreeSet::new();
+    loop {
+        let before = listed.len();
+        let oldest = listed.first().map(|(mid, _)| *mid);
+        let page = client.history(peer, oldest, 100).await.unwrap();
+        listed.extend(numbers(&page).map(|(number, mid)| (mid, number)));
+        if listed.len() == before {
+            return listed;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_of_a_killed_data_center_fail_over_and_lose_nothing() {
+    let mut deployment = Deployment::start(&[1, 1]).await;
+    let (_, to) = deployment[EAST].friends("alice", "bob").await;
+    let (alice, _) = connect(&deployment[EAST], "alice").await;
+    let (bob, mut events) = connect(&deployment[EAST], "bob").await;
+    assert_eq!(alice.data_center(), Some("east"));
+    let submit = async |number: usize| {
+        let mut message = TimMessage::direct(&to, operation::NORMAL);
+        message.data_string = Some(number.to_string());
+        alice.submit(message).await.unwrap()
+    };
+    let mut counts = BTreeMap::new();
+    for number in 0..EARLY {
+        submit(number).await.await.unwrap();
+    }
+    receive(&bob, &mut events, &mut counts, EARLY).await;
+    // Confirmations that are this old must have reached the other data centre.
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    deployment.in_sync().await;
+
+    // The latency leaves acknowledged messages behind in east, and makes west store some of the resent ones as twins.
+    deployment.delay(EAST, WEST, Duration::from_millis(200));
+    let mut receipts = std::collections::VecDeque::new();
+    for number in EARLY..ALL {
+        receipts.push_back(submit(number).await);
+        if number < ALL / 2 && receipts.len() > 8 {
+            receipts.pop_front().unwrap().await.unwrap();
+        } else if number == ALL / 2 {
+            deployment.kill(EAST);
+        }
+    }
+    let killed = Instant::now();
+    for receipt in receipts {
+        receipt.await.unwrap();
+    }
+    println!("all messages were acknowledged {:?} after the kill", killed.elapsed());
+    assert_eq!(alice.data_center(), Some("west"));
+
+    deployment.heal(EAST, WEST);
+    deployment.run(EAST).await;
+    receive(&bob, &mut events, &mut counts, ALL).await;
+    assert!(counts.values().take(EARLY).all(|count| *count == 1), "{counts:?}");
+    let (returned, _events) = connect(&deployment[EAST], "alice").await;
+    let deadline = Instant::now() + PATIENCE;
+    let listed = loop {
+        deployment.in_sync().await;
+        let (east, west) = (history(&returned, &to).await, history(&alice, &to).await);
+        if east == west {
+            break east;
+        }
+        assert!(Instant::now() < deadline, "{east:?}\n{west:?}");
+    };
+    let mut listed: Vec<usize> = listed.into_iter().map(|(_, number)| number).collect();
+    listed.sort_unstable();
+    assert_eq!(listed, Vec::from_iter(0..ALL));
+}
