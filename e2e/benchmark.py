@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from benchmarks.databases import DATABASES, Database
+from benchmarks.datacenters import datacenters
 from benchmarks.repartition import repartition
 from benchmarks.support import Figures, free_port, rate, run, spread
 
@@ -218,6 +219,10 @@ def parse() -> argparse.Namespace:
     part.add_argument("--rows-per-second", type=positive, default=5_000, help="limit of the throttled copy")
     part.add_argument("--runs", type=positive, default=3, help="of each throughput measurement")
     part.add_argument("--cutovers", type=positive, default=30, help="samples of the write pause")
+    part = parts.add_parser("datacenters", parents=[common], help="replicate between two data centres")
+    part.set_defaults(part=datacenters)
+    part.add_argument("--messages", nargs="+", type=positive, default=[100_000, 1_000_000], help="sizes of the backlog")
+    part.add_argument("--runs", type=positive, default=3, help="of each latency and throughput measurement")
     return parser.parse_args()
 
 
