@@ -19,7 +19,6 @@ pub mod snapshot;
 use std::sync::Arc;
 
 use tim_core::id::DataCenterNumber;
-use tokio::sync::watch;
 
 use crate::store::{Database, Shared, Store};
 
@@ -59,12 +58,6 @@ impl Store {
     #[must_use]
     pub fn topology(&self) -> Option<Arc<Topology>> {
         self.shared.topology()
-    }
-
-    /// Returns a receiver that is signalled after this process has made a conversation or an account owed.
-    #[must_use]
-    pub fn owed_changes(&self) -> watch::Receiver<()> {
-        self.shared.owed.subscribe()
     }
 }
 

@@ -10,7 +10,6 @@ use tim_core::feature::FeatureGate;
 use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::map::HomePlacement;
-use tokio::sync::watch;
 use tracing::Span;
 
 use crate::connection::{Connections, Limits};
@@ -51,8 +50,6 @@ pub(crate) struct Shared {
     features: FeatureGate,
     pub(crate) skipped_entries: AtomicU64,
     pub(crate) topology: RwLock<Option<Arc<Topology>>>,
-    /// Signalled after a commit that made a conversation or an account owed.
-    pub(crate) owed: watch::Sender<()>,
 }
 
 /// One database. Cloning is cheap.
@@ -123,7 +120,6 @@ impl Store {
             features: FeatureGate::default(),
             skipped_entries: AtomicU64::default(),
             topology: RwLock::default(),
-            owed: watch::Sender::new(()),
         };
         Self {
             shared: Arc::new(shared),

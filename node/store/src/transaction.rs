@@ -50,8 +50,6 @@ pub(crate) struct Transaction {
     /// The fences taken so far.
     pub(crate) fences: Vec<Fence>,
     changes: Vec<Row>,
-    /// Whether the commit signals [`crate::Store::owed_changes`].
-    pub(crate) signals_owed: bool,
 }
 
 impl Transaction {
@@ -295,21 +293,13 @@ impl Transaction {
             changes.dedup_by(|later, first| later[..3] == first[..3]);
             self.upsert_quietly(&CHANGE, changes).await?;
         }
-        let Self {
-            inner,
-            database,
-            signals_owed,
-            ..
-        } = self;
+        let Self { inner, database, .. } = self;
         let span = database.statement_span(summary("COMMIT", ""));
         database.count_statement();
         let committed = match inner {
             Inner::Server(lease) => lease.into_inner().commit().instrument(span).await,
             Inner::Sqlite(inner) => database.limited(inner.commit()).instrument(span).await,
         };
-        if signals_owed {
-            database.inner.shared.owed.send_replace(());
-        }
         committed.map_err(|error| database.commit_error(error))
     }
 
@@ -374,7 +364,6 @@ impl Database {
             database: self.clone(),
             fences: Vec::new(),
             changes: Vec::new(),
-            signals_owed: false,
         }
     }
 

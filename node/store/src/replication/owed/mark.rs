@@ -46,7 +46,6 @@ pub enum Resend {
 #[derive(Debug, Default)]
 pub(crate) struct Marks {
     rows: BTreeMap<OwedKey, Row>,
-    is_urgent: bool,
 }
 
 impl Marks {
@@ -80,7 +79,6 @@ impl Marks {
                 },
                 row,
             );
-            self.is_urgent |= subject.kind() != OwedKind::Cursor;
         }
         Ok(())
     }
@@ -142,7 +140,6 @@ impl Transaction {
             Engine::MySql => WIDEN_MYSQL,
             Engine::Sqlite | Engine::Postgres => WIDEN,
         };
-        self.signals_owed |= marks.is_urgent;
         self.write(&OWED, marks.rows.into_values().collect(), Manner::Merge(clause))
             .await?;
         // A change record needs the row's new version, which only the database knows.

@@ -16,9 +16,7 @@ on_every_engine!(
 async fn events_are_owed_to_every_peer_but_their_origin(engine: Engine) {
     let two = Two::new(engine, &[], &[3]).await;
     let Two { east, west, pair, .. } = &two;
-    let changes = east.store.owed_changes();
     east.submit(vec![pair.message(b"3"), pair.message(b"4")]).await;
-    assert!(changes.has_changed().unwrap());
     let since_ns = east.owed(2, OwedKind::Conversation).await[0].since_ns;
     east.send(pair.message(b"5")).await;
     assert_eq!(east.owed(2, OwedKind::Conversation).await[0].since_ns, since_ns);
