@@ -7,7 +7,7 @@ use crate::listing::list_both;
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::authorisation::{self, Basis};
-use tim_core::conversation::{Entry, Operation, Refusal, RoomOperation};
+use tim_core::conversation::{Operation, Refusal, RoomOperation};
 use tim_core::id::{AccountId, Mid, RoomId};
 use tim_core::placement;
 use tim_node_runtime::session::Envelope;
@@ -66,13 +66,8 @@ impl Service {
     /// A database error counts as `false`: a friend's burn is retried later and must not fail here.
     async fn was_sent_within_room(&self, from: &AccountId, to: &AccountId, mid: Mid) -> bool {
         let conversation = placement::direct_conversation(from, to);
-        let page = self
-            .runtime
-            .databases
-            .history(&conversation, Some(mid), None, 1)
-            .await;
-        let is_match = |entry: &Entry| entry.mid() == mid && Envelope::is_within_room(entry);
-        page.is_ok_and(|entries| entries.iter().any(is_match))
+        let found = self.runtime.databases.entry_by_mid(&conversation, mid).await;
+        found.is_ok_and(|entry| entry.as_ref().is_some_and(Envelope::is_within_room))
     }
 
     /// A message that has passed this check can still overtake a removal from the room.
