@@ -50,8 +50,8 @@ pub use judge::{Decision, Found, decide, may_send, may_send_as_vouched, may_send
 pub use refusal::Refusal;
 pub use relation::{Relation, Relations, Side};
 pub use replica::{
-    Baseline, Creation, CursorPosition, CursorWalk, EventHeader, EventRecord, EventRef, KnownEvent, Leaders,
-    MalformedEvent, MemberRegisters, Part, Registers, Replica, Replicated, Replication, Write,
+    Baseline, Creation, CursorPosition, CursorWalk, EventHeader, EventRecord, EventRef, Floor, KnownEvent,
+    Leaders, MalformedEvent, MemberRegisters, Part, Registers, Replica, Replicated, Replication, Write,
 };
 pub use room::{
     Applied, MAX_MANAGERS, MAX_QUIET_RUNS, MAX_WINDOWS, QuietRun, QuietRuns, Rank, Room, RoomBody,

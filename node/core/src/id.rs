@@ -90,12 +90,25 @@ name_type!(
 
 /// Who sends what no account sends. The separator of frames is in it, which no account's id may hold.
 const SYSTEM: &str = "|system";
+const VACANT: &str = "|vacant";
 
 impl AccountId {
     /// The sender of system messages.
     #[must_use]
     pub fn system() -> Self {
         Self(Arc::from(SYSTEM))
+    }
+
+    /// Stands for a room's deleted founder until data centres agree on a successor.
+    #[must_use]
+    pub fn vacant() -> Self {
+        Self(Arc::from(VACANT))
+    }
+
+    /// Returns whether this is [`Self::system`] or [`Self::vacant`], which no account can be.
+    #[must_use]
+    pub fn is_reserved(&self) -> bool {
+        [SYSTEM, VACANT].contains(&self.as_str())
     }
 }
 

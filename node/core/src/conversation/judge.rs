@@ -9,8 +9,8 @@ use bytes::Bytes;
 
 use crate::conversation::room::{self, Step};
 use crate::conversation::{
-    ConversationBatch, ConversationState, Entry, EntryKind, EventRecord, EventRef, KnownEntry, Operation, Refusal, Relation,
-    Relations, Replication, RoomMember, RoomOperation, Side, Submission, Verdict,
+    ConversationBatch, ConversationState, Entry, EntryKind, EventRecord, EventRef, KnownEntry, Operation,
+    Refusal, Relation, Relations, Replication, RoomMember, RoomOperation, Side, Submission, Verdict,
 };
 use crate::id::{AccountId, Mid, Seq};
 
@@ -70,7 +70,11 @@ pub fn decide(
             .submissions
             .iter()
             // A matching entry does not show that an event is stored: it may be its twin.
-            .map(|submission| find(known, submission).filter(|_| submission.replicated.is_none()).cloned())
+            .map(|submission| {
+                find(known, submission)
+                    .filter(|_| submission.replicated.is_none())
+                    .cloned()
+            })
             .collect();
         return Decision::Conflict { known };
     }

@@ -11,12 +11,14 @@
 //!
 //! 1. Load the conversation's [`Replica`] into the state, and the events that have one of the
 //!    [`Submission::event_lookups`](super::Submission::event_lookups) as [`KnownEvent`]s.
-//! 2. Load the erasure targets: by [`Mid::as_seq`], or else at [`KnownEvent::content`].
+//! 2. Load the erasure targets: by [`Mid::as_seq`](crate::id::Mid::as_seq), or else at [`KnownEvent::content`].
 //! 3. Write each entry from its verdict, not from its submission, and then the replica and the [`EventRecord`]s.
 
+mod baseline;
 mod clock;
 mod cursor;
 mod event;
+mod floor;
 mod registers;
 mod scrub;
 #[cfg(test)]
@@ -25,11 +27,12 @@ mod tests;
 use serde::{Deserialize, Serialize};
 
 use super::ConversationState;
-use crate::id::{DataCenterNumber, Mid, Seq};
-use crate::mutation::Mutations;
+use crate::id::{AccountId, DataCenterNumber, Seq};
 
+pub use baseline::Baseline;
 pub use cursor::{CursorPosition, CursorWalk};
-pub use event::{Baseline, EventHeader, EventRecord, EventRef, MAX_DEPENDENCIES, MalformedEvent, Replicated};
+pub use event::{EventHeader, EventRecord, EventRef, MAX_DEPENDENCIES, MalformedEvent, Replicated};
+pub use floor::Floor;
 pub(super) use registers::Shared;
 pub use registers::{Creation, Leaders, MemberRegisters, Part, Register, Registers, Write};
 
@@ -40,10 +43,12 @@ pub struct Replica {
     pub base: Seq,
     /// The events that no other event depends on, in ascending order.
     pub heads: Vec<EventRef>,
-    /// The highest `mid` that retention has deleted. Dependencies up to it count as present.
-    pub floor: Mid,
+    /// The events that retention has deleted. They count as present.
+    pub floor: Floor,
     /// The registers, except those of room members, which are in their rows.
     pub registers: Registers,
+    /// The two accounts of a direct conversation, once an event has changed their friendship. A baseline names them.
+    pub parties: Option<(AccountId, AccountId)>,
 }
 
 impl Replica {
@@ -53,8 +58,9 @@ impl Replica {
         Self {
             base: state.head,
             heads: Vec::new(),
-            floor: Mid(0),
+            floor: Floor::default(),
             registers: Registers::of(state),
+            parties: None,
         }
     }
 
@@ -88,6 +94,4 @@ pub struct Replication<'a> {
     pub data_center: DataCenterNumber,
     /// The stored events with the `mid`s that the submissions look up.
     pub events: &'a [KnownEvent],
-    /// Bugs planted by the simulator.
-    pub mutations: Mutations,
 }

@@ -141,7 +141,7 @@ impl Room {
     /// Who leads it with the highest rank, if anybody does.
     #[must_use]
     pub fn founder(&self) -> Option<&AccountId> {
-        Some(&self.founder).filter(|founder| **founder != AccountId::system())
+        Some(&self.founder).filter(|founder| !founder.is_reserved())
     }
 
     /// What an account may do.
@@ -169,7 +169,8 @@ impl Room {
     /// Whom applications are told to.
     #[must_use]
     pub fn leaders(&self) -> Vec<AccountId> {
-        std::iter::once(&self.founder)
+        self.founder()
+            .into_iter()
             .chain(&self.managers)
             .cloned()
             .collect()
@@ -331,14 +332,18 @@ pub fn concerned(submission: &Submission) -> Vec<AccountId> {
     if submission.peer != submission.sender {
         accounts.push(submission.peer.clone());
     }
-    for write in submission.replicated.iter().flat_map(|replicated| replicated.writes()) {
+    for write in submission
+        .replicated
+        .iter()
+        .flat_map(|replicated| replicated.writes())
+    {
         accounts.extend(write.member().cloned());
         if let Write::Leaders(leaders) = write {
             accounts.extend(leaders.accounts().cloned());
         }
     }
     // It is in no room.
-    accounts.retain(|account| *account != AccountId::system());
+    accounts.retain(|account| !account.is_reserved());
     if operation == RoomOperation::Modify
         && let Some(change) = RoomChange::from_body(&submission.body)
     {

@@ -8,9 +8,9 @@ use super::{Allowed, Judge, find};
 use crate::conversation::replica::Shared;
 use crate::conversation::room::Step;
 use crate::conversation::{
-    Applied, Baseline, Entry, EntryKind, EventHeader, EventRecord, EventRef, KnownEntry, KnownEvent, Operation,
-    Refusal, Registers, Relation, Replica, Replicated, RoomMember, RoomMove, RoomOperation, Side, Standing,
-    Submission, Verdict, Write,
+    Applied, Baseline, Entry, EntryKind, EventHeader, EventRecord, EventRef, KnownEntry, KnownEvent,
+    Operation, Refusal, Registers, Relation, Replica, Replicated, Room, RoomMember, RoomMove, RoomOperation,
+    Side, Standing, Submission, Verdict, Write,
 };
 use crate::id::{AccountId, DataCenterNumber, MessageKey, Mid, Seq};
 
@@ -28,8 +28,10 @@ impl Judge<'_> {
             id: submission.key,
         };
         let mut replica = self.take_replica();
+        self.replace_missing_founder(&replica.registers, submission, &mut allowed);
         let writes = self.writes_of(&replica.registers, submission, &allowed);
         if !writes.is_empty() {
+            note_parties(&mut replica, submission);
             let member = allowed.step.as_mut().and_then(|step| step.member.as_mut());
             let mut shared = Shared {
                 room: self.state.room.as_deref().cloned(),
@@ -38,7 +40,9 @@ impl Judge<'_> {
             // The room's rules have checked that every new leader is a member.
             let before = replica.registers.clone();
             let stamped = writes.iter().map(|write| (event, write));
-            replica.registers.apply(stamped, &mut shared, |account| !before.is_absent(account));
+            replica
+                .registers
+                .apply(stamped, &mut shared, |account| !before.is_absent(account));
             if let (Some(member), Some(merged)) = (member, shared.member) {
                 member.registers = merged.registers;
             }
@@ -57,13 +61,32 @@ impl Judge<'_> {
         self.store(submission, allowed, entry)
     }
 
+    /// Concurrent changes can leave a room without a leader. The next member who sends a message becomes its founder.
+    fn replace_missing_founder(&self, registers: &Registers, submission: &Submission, allowed: &mut Allowed) {
+        if submission.operation == Operation::Room(RoomOperation::Message)
+            && let Some(room) = self
+                .state
+                .room
+                .as_deref()
+                .filter(|room| registers.is_leaderless(room))
+            && let Some(step) = &mut allowed.step
+        {
+            step.room = Some(Room {
+                founder: submission.sender.clone(),
+                ..room.clone()
+            });
+        }
+    }
+
     fn writes_of(&self, registers: &Registers, submission: &Submission, allowed: &Allowed) -> Vec<Write> {
         let before = self.state.room.as_deref();
         match (submission.operation, &allowed.step) {
             (Operation::AddFriend | Operation::RemoveFriend | Operation::BlockAccount, _) => {
                 registers.writes_for_relations(allowed.relations)
             }
-            (Operation::Room(RoomOperation::Restate), _) => before.map(Registers::restate).unwrap_or_default(),
+            (Operation::Room(RoomOperation::Restate), _) => {
+                before.map(Registers::restate).unwrap_or_default()
+            }
             (_, Some(step)) if step.room.is_some() || step.member.is_some() => {
                 let member = step.member.as_ref();
                 let member = member.map(|after| (self.row(&after.account), after.standing));
@@ -76,7 +99,12 @@ impl Judge<'_> {
     }
 
     /// Merges what another data centre has decided. Its permissions were checked there.
-    pub(super) fn merge(&mut self, known: &[KnownEntry], submission: &Submission, of: &Replicated) -> Verdict {
+    pub(super) fn merge(
+        &mut self,
+        known: &[KnownEntry],
+        submission: &Submission,
+        of: &Replicated,
+    ) -> Verdict {
         let creates = of.writes().any(|write| matches!(write, Write::Creation(_)));
         let is_room = matches!(submission.operation, Operation::Room(_));
         let merged = match of {
@@ -102,23 +130,30 @@ impl Judge<'_> {
         let same = find(known, submission).or_else(|| find(&self.fresh, submission));
         if self.has(event) {
             let stored = same.filter(|entry| (entry.key, entry.mid) == (event.id, Some(event.mid)));
-            return stored.cloned().map(Verdict::Known).ok_or(Refusal::AlreadyReplicated);
+            return stored
+                .cloned()
+                .map(Verdict::Known)
+                .ok_or(Refusal::AlreadyReplicated);
         }
-        let twin_of = same.map(|entry| entry.seq);
-        let floor = self.state.replica.as_ref().map_or(Mid(0), |replica| replica.floor);
-        if !header.deps.iter().all(|dep| dep.mid <= floor || self.has(*dep)) {
+        let writes: Vec<_> = header.writes.iter().map(|write| (event, write)).collect();
+        if self.is_deleted(event) {
+            // Its writes are new only if its origin lost it, see `Floor`.
+            return self.merge_state(submission, twin_key(event), &writes, &Baseline::default());
+        }
+        if !header
+            .deps
+            .iter()
+            .all(|dep| self.is_deleted(*dep) || self.has(*dep))
+        {
             return Err(Refusal::MissingDependency);
         }
-        let kind = match twin_of {
-            Some(_) => EntryKind::Unannounced,
-            // It has expired, and may have been delivered before retention deleted it.
-            None if header.mid <= floor => EntryKind::Tombstone,
-            None => header.kind,
-        };
+        let twin_of = same.map(|entry| entry.seq);
+        let kind = twin_of.map_or(header.kind, |_| EntryKind::Unannounced);
         let mut replica = self.take_replica();
-        let writes: Vec<_> = header.writes.iter().map(|write| (event, write)).collect();
         let mut allowed = self.apply_writes(&mut replica, submission, &writes, (kind, &header.audience));
-        allowed.erases = header.erases.and_then(|target| Some((target, self.message_of(target)?)));
+        allowed.erases = header
+            .erases
+            .and_then(|target| Some((target, self.message_of(known, target)?)));
         let mut entry = self.entry(submission, &allowed, Some(header.mid));
         // An entry that is silent only here keeps its body, for relaying.
         entry.body = match kind.has_content() {
@@ -138,18 +173,46 @@ impl Judge<'_> {
         submission: &Submission,
         baseline: &Baseline,
     ) -> Result<Verdict, Refusal> {
-        if find(known, submission).or_else(|| find(&self.fresh, submission)).is_some() {
+        if find(known, submission)
+            .or_else(|| find(&self.fresh, submission))
+            .is_some()
+        {
             return Err(Refusal::AlreadyReplicated);
         }
-        let mut replica = self.take_replica();
-        let writes: Vec<_> = baseline.writes.iter().map(|(stamp, write)| (*stamp, write)).collect();
-        let allowed = self.apply_writes(&mut replica, submission, &writes, (EntryKind::Unannounced, &[]));
-        replica.floor = replica.floor.max(baseline.floor);
+        let writes: Vec<_> = baseline
+            .writes
+            .iter()
+            .map(|(stamp, write)| (*stamp, write))
+            .collect();
+        self.merge_state(submission, submission.key, &writes, baseline)
+    }
+
+    /// Applies the writes of deleted events and a baseline's floor. A change takes a silent entry that is not an event.
+    fn merge_state(
+        &mut self,
+        submission: &Submission,
+        key: MessageKey,
+        writes: &[(EventRef, &Write)],
+        baseline: &Baseline,
+    ) -> Result<Verdict, Refusal> {
+        let before = self.state.replica.as_deref().cloned();
+        let before = before.unwrap_or_else(|| Replica::begin(&self.state));
+        let mut replica = before.clone();
+        let allowed = self.apply_writes(&mut replica, submission, writes, (EntryKind::Unannounced, &[]));
+        replica.adopt_floor(baseline, |head| self.has(head));
+        let member = allowed.step.as_ref().and_then(|step| step.member.as_ref());
+        if replica == before && member.is_none_or(|row| row.registers == self.row(&row.account).registers) {
+            return Err(Refusal::AlreadyReplicated);
+        }
         self.state.replica = Some(Arc::new(replica));
         // The next local event must win against these writes and lie above the floor.
-        let latest = writes.iter().map(|(stamp, _)| stamp.mid).fold(baseline.floor, Mid::max);
+        let stamps = writes.iter().map(|(stamp, _)| stamp.mid);
+        let latest = stamps.chain(baseline.floor.mids()).max().unwrap_or_default();
         let entry = Entry {
+            key,
+            client_id: None,
             timestamp_ns: latest.timestamp_ns(),
+            body: Bytes::new(),
             ..self.entry(submission, &allowed, None)
         };
         Ok(self.store(submission, allowed, entry))
@@ -177,13 +240,21 @@ impl Judge<'_> {
             room: self.state.room.as_deref().cloned(),
             member: before.clone(),
         };
+        if !writes.is_empty() {
+            note_parties(replica, submission);
+        }
         let is_member = |account: &AccountId| self.row(account).standing.is_member();
-        replica.registers.apply(writes.iter().copied(), &mut shared, is_member);
+        replica
+            .registers
+            .apply(writes.iter().copied(), &mut shared, is_member);
         let standing = before.map(|row| row.standing).unwrap_or_default();
         let step = is_room.then(|| self.room_step(shared, standing, submission, (kind, audience)));
         Allowed {
             step,
-            ..Allowed::of(self.direct_kind(replica, submission, kind), replica.registers.relations())
+            ..Allowed::of(
+                self.direct_kind(replica, submission, kind),
+                replica.registers.relations(),
+            )
         }
     }
 
@@ -213,7 +284,10 @@ impl Judge<'_> {
     ) -> Step {
         let (previous, seq) = (self.state.head, self.state.head.next());
         let after = member.as_ref().map(|row| row.standing).unwrap_or_default();
-        let (joined, left) = (after.is_member() && !before.is_member(), before.is_member() && !after.is_member());
+        let (joined, left) = (
+            after.is_member() && !before.is_member(),
+            before.is_member() && !after.is_member(),
+        );
         let is_told = match kind {
             EntryKind::RoomPassed | EntryKind::RoomPulled => joined,
             EntryKind::RoomKicked => left,
@@ -287,16 +361,32 @@ impl Judge<'_> {
 
     fn has(&self, event: EventRef) -> bool {
         let is_head = |replica: &Arc<Replica>| replica.heads.contains(&event);
-        self.state.replica.as_ref().is_some_and(is_head) || self.known_events().any(|known| known.event == event)
+        self.state.replica.as_ref().is_some_and(is_head)
+            || self.known_events().any(|known| known.event == event)
+    }
+
+    fn is_deleted(&self, event: EventRef) -> bool {
+        let covers = |replica: &Arc<Replica>| replica.floor.covers(event.mid);
+        self.state.replica.as_ref().is_some_and(covers)
     }
 
     /// Returns the place of an event's message, unless it is already erased.
-    fn message_of(&self, target: EventRef) -> Option<Seq> {
+    fn message_of(&self, known: &[KnownEntry], target: EventRef) -> Option<Seq> {
         let content = || Some(self.known_events().find(|known| known.event == target)?.content);
-        let seq = target.mid.as_seq().or_else(content)?;
-        let mut entries = self.targets.iter().chain(&self.fresh);
-        let is_message = entries.any(|entry| entry.seq == seq && entry.kind.is_message());
+        let place = target.mid.as_seq();
+        let seq = place.or_else(content)?;
+        // The content of a twin from this batch was found by its client ID, not as a target.
+        let mut entries = self.targets.iter().chain(&self.fresh).chain(known);
+        let is_message = entries.any(|entry| {
+            entry.seq == seq && entry.kind.is_message() && (place.is_none() || entry.mid.is_none())
+        });
         (is_message && !self.erased.contains(&seq)).then_some(seq)
+    }
+}
+
+fn note_parties(replica: &mut Replica, submission: &Submission) {
+    if replica.parties.is_none() && !matches!(submission.operation, Operation::Room(_)) {
+        replica.parties = Some((submission.sender.clone(), submission.peer.clone()));
     }
 }
 

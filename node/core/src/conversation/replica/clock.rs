@@ -6,6 +6,8 @@ use crate::id::{DataCenterNumber, Mid, Seq};
 const EPOCH_NS: i64 = 1_767_225_600_000_000_000;
 /// A sixteenth of a millisecond.
 const TICK_NS: i64 = 62_500;
+/// The wall clock counts up to this tick, in 2095. The rest is left for events after a clock was set too far ahead.
+const MAX_WALL_TICK: u64 = (Mid::MAX.0 >> 8) - (1 << 36);
 
 impl Mid {
     /// The lowest `mid` of an event. Lower values are the `seq` of an entry that is older than replication.
@@ -17,7 +19,7 @@ impl Mid {
     #[must_use]
     pub fn next(now_ns: i64, last_timestamp_ns: i64, origin: DataCenterNumber) -> Self {
         let tick = |ns: i64| u64::try_from(ns.saturating_sub(EPOCH_NS).div_euclid(TICK_NS)).unwrap_or(0);
-        let tick = tick(now_ns).max(tick(last_timestamp_ns) + 1);
+        let tick = tick(now_ns).min(MAX_WALL_TICK).max(tick(last_timestamp_ns) + 1);
         let tick = tick.clamp(Self::FIRST_EVENT.0 >> 8, Self::MAX.0 >> 8);
         Self(tick << 8 | u64::from(origin.0))
     }

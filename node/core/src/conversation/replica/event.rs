@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Write;
+use super::{Baseline, Write};
 use crate::conversation::{Entry, EntryKind, MAX_MANAGERS, Operation, Submission};
 use crate::id::{AccountId, ContentHash, ConversationId, DeviceClass, MessageKey, Mid, Seq};
 
@@ -41,15 +41,6 @@ pub struct EventHeader {
     pub erases: Option<EventRef>,
     /// The registers that it changes. They concern at most one room member.
     pub writes: Vec<Write>,
-}
-
-/// Stands in for events that the sender's retention has deleted and the receiver lacks.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Baseline {
-    /// The sender's floor in the last part of a baseline, and 0 in the parts before it.
-    pub floor: Mid,
-    /// Register values with the events that wrote them. They concern at most one room member.
-    pub writes: Vec<(EventRef, Write)>,
 }
 
 /// The part of a submission that comes from another data centre. Such a submission is merged without authorisation.
@@ -95,10 +86,9 @@ impl Replicated {
         let is_room = matches!(operation, Operation::Room(_));
         match self {
             Self::Event(header) => {
-                let is_valid = (Mid::FIRST_EVENT..=Mid::MAX).contains(&header.mid);
-                require(is_valid && header.mid.origin().0 != 0, "invalid mid")?;
+                require(is_event(header.mid), "invalid mid")?;
                 require(header.deps.len() <= MAX_DEPENDENCIES, "too many dependencies")?;
-                let is_older = |dep: &EventRef| (Mid::FIRST_EVENT..header.mid).contains(&dep.mid);
+                let is_older = |dep: &EventRef| is_event(dep.mid) && dep.mid < header.mid;
                 require(header.deps.iter().all(is_older), "invalid dependency")?;
                 require(header.audience.len() <= MAX_MANAGERS + 1, "audience too large")?;
                 let fits = !header.kind.has_content() || header.kind.is_of_room() == is_room;
@@ -108,7 +98,11 @@ impl Replicated {
             }
             Self::Baseline(baseline) => {
                 let stamps = baseline.writes.iter().map(|(stamp, _)| stamp.mid);
-                require(stamps.chain([baseline.floor]).all(|mid| mid <= Mid::MAX), "invalid mid")?;
+                require(stamps.max() <= Some(Mid::MAX), "invalid mid")?;
+                require(baseline.floor.mids().all(is_event), "invalid floor")?;
+                require(baseline.heads.len() <= MAX_DEPENDENCIES, "too many heads")?;
+                let is_deleted = |head: &EventRef| is_event(head.mid) && baseline.floor.covers(head.mid);
+                require(baseline.heads.iter().all(is_deleted), "head is above the floor")?;
             }
         }
         require(self.writes().count() <= MAX_WRITES, "too many writes")?;
@@ -116,7 +110,10 @@ impl Replicated {
         require(self.writes().all(fits), "write does not fit the conversation")?;
         let mut members = self.writes().filter_map(Write::member);
         let first = members.next();
-        require(members.all(|member| Some(member) == first), "writes concern several members")
+        require(
+            members.all(|member| Some(member) == first),
+            "writes concern several members",
+        )
     }
 }
 
@@ -140,11 +137,12 @@ impl Submission {
 
     /// Returns the `mid`s of the stored events that a decision about this submission needs.
     pub fn event_lookups(&self) -> impl Iterator<Item = Mid> {
-        let header = self.event().map(|(_, header)| header);
-        let own = header.into_iter().flat_map(|header| {
-            let deps = header.deps.iter().map(|dep| dep.mid);
-            deps.chain([header.mid])
-        });
+        let (own, refs) = match self.replicated.as_deref() {
+            Some(Replicated::Event(header)) => (Some(header.mid), header.deps.as_slice()),
+            Some(Replicated::Baseline(baseline)) => (None, baseline.heads.as_slice()),
+            None => (None, [].as_slice()),
+        };
+        let own = refs.iter().map(|event| event.mid).chain(own);
         own.chain(self.operation.target().filter(|target| target.as_seq().is_none()))
     }
 
@@ -186,30 +184,6 @@ impl Submission {
     }
 }
 
-impl Baseline {
-    /// Wraps this part in a submission. `key` must be random.
-    #[must_use]
-    pub fn into_submission(self, conversation: ConversationId, is_room: bool, key: MessageKey) -> Submission {
-        Submission {
-            key,
-            conversation,
-            sender: AccountId::system(),
-            peer: AccountId::system(),
-            sender_class: DeviceClass(0),
-            operation: match is_room {
-                true => Operation::Room(crate::conversation::RoomOperation::Restate),
-                false => Operation::System,
-            },
-            client_id: None,
-            content_hash: ContentHash::default(),
-            attempt: 1,
-            vouched: false,
-            body: Bytes::new(),
-            replicated: Some(Arc::new(Replicated::Baseline(self))),
-        }
-    }
-}
-
 /// An event as a data centre stores it, next to its entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventRecord {
@@ -237,11 +211,17 @@ impl EventRecord {
         event_ref(&self.header, self.id)
     }
 
-    /// Rebuilds the event for another data centre from the entry at [`Self::content`].
+    /// Rebuilds the event for another data centre from the entry at [`Self::content`]. If retention has deleted that
+    /// entry, pass the one at [`Self::seq`].
     #[must_use]
-    pub fn to_submission(&self, conversation: ConversationId, entry: &Entry, hash: ContentHash) -> Submission {
+    pub fn to_submission(
+        &self,
+        conversation: ConversationId,
+        entry: &Entry,
+        hash: ContentHash,
+    ) -> Submission {
         let mut header = self.header.clone();
-        if entry.kind == EntryKind::Tombstone {
+        if entry.kind == EntryKind::Tombstone || entry.seq != self.content {
             header.kind = EntryKind::Tombstone;
         }
         Submission {
@@ -259,6 +239,10 @@ impl EventRecord {
             replicated: Some(Arc::new(Replicated::Event(header))),
         }
     }
+}
+
+fn is_event(mid: Mid) -> bool {
+    (Mid::FIRST_EVENT..=Mid::MAX).contains(&mid) && mid.origin().0 != 0
 }
 
 fn event_ref(header: &EventHeader, id: MessageKey) -> EventRef {

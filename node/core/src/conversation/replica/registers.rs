@@ -1,13 +1,15 @@
 //! Last-writer-wins registers, and the friendships, memberships and rooms that follow from them.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
-use super::{Baseline, EventRef, Replica};
+use super::EventRef;
 use crate::conversation::{
     ConversationState, MAX_MANAGERS, QuietRuns, Relation, Relations, Room, RoomMember, RoomProfile, Side,
     Standing,
 };
-use crate::id::{AccountId, Mid, RoomId, Seq};
+use crate::id::{AccountId, RoomId, Seq};
 
 const SIDES: [Side; 2] = [Side::Smaller, Side::Larger];
 
@@ -79,6 +81,14 @@ impl Leaders {
     /// Returns the founder and the managers.
     pub fn accounts(&self) -> impl Iterator<Item = &AccountId> {
         std::iter::once(&self.founder).chain(&self.managers)
+    }
+
+    /// The result does not depend on the data centre, so it needs no new stamp.
+    pub(super) fn remove_account(&mut self, account: &AccountId) {
+        self.managers.retain(|manager| manager != account);
+        if self.founder == *account {
+            self.founder = AccountId::vacant();
+        }
     }
 }
 
@@ -163,7 +173,7 @@ impl MemberRegisters {
         }
     }
 
-    fn stamped(self, account: &AccountId) -> [(EventRef, Write); 3] {
+    pub(super) fn stamped(self, account: &AccountId) -> [(EventRef, Write); 3] {
         let (part, banned, blocked) = (self.part, self.banned, self.blocked);
         [
             (part.stamp, Write::Part(account.clone(), part.value)),
@@ -173,17 +183,18 @@ impl MemberRegisters {
     }
 }
 
-/// The registers of a conversation. Where the value is in the [`Room`], only the stamp is here.
+/// The registers of a conversation. They are equal in data centres that hold the same events and have deleted the same
+/// accounts. Where the value is in the [`Room`], only the stamp is here.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registers {
     pub(super) added: [Register<bool>; 2],
     pub(super) blocked: [Register<bool>; 2],
     creation: Register<()>,
     profile: Register<()>,
-    cancelled: Register<()>,
+    pub(super) cancelled: Register<bool>,
     pub(super) leaders: Register<Leaders>,
     /// The accounts in `leaders` that are not members, and so have no rank.
-    pub(super) absent: Vec<AccountId>,
+    pub(super) absent: BTreeSet<AccountId>,
 }
 
 /// The room and the one member row that a set of writes applies to.
@@ -196,14 +207,15 @@ pub(in crate::conversation) struct Shared {
 impl Registers {
     pub(super) fn of(state: &ConversationState) -> Self {
         let is = |relation| SIDES.map(|side| Register::initial(state.relations.get(side) == relation));
+        let ended = state.room.as_deref().filter(|room| room.cancelled);
         Self {
             added: is(Relation::Added),
             blocked: is(Relation::Blocked),
             creation: Register::default(),
             profile: Register::default(),
-            cancelled: Register::default(),
+            cancelled: Register::initial(ended.is_some()),
             leaders: Register::initial(Leaders::of(state.room.as_deref())),
-            absent: Vec::new(),
+            absent: ended.and_then(Room::founder).into_iter().cloned().collect(),
         }
     }
 
@@ -224,7 +236,7 @@ impl Registers {
     pub(super) fn effective_leaders(&self) -> Leaders {
         let mut leaders = self.leaders.value.clone();
         leaders.managers.retain(|manager| !self.absent.contains(manager));
-        if self.absent.contains(&leaders.founder) && !leaders.managers.is_empty() {
+        if self.is_absent(&leaders.founder) && !leaders.managers.is_empty() {
             leaders.founder = leaders.managers.remove(0);
         }
         leaders
@@ -232,7 +244,33 @@ impl Registers {
 
     /// Returns whether an account is a leader without being a member.
     pub(in crate::conversation) fn is_absent(&self, account: &AccountId) -> bool {
-        self.absent.contains(account)
+        self.absent.contains(account) || *account == AccountId::vacant()
+    }
+
+    /// Returns whether a room that goes on has no member who leads it.
+    pub(in crate::conversation) fn is_leaderless(&self, room: &Room) -> bool {
+        !room.cancelled && self.is_absent(&room.founder)
+    }
+
+    /// Returns the friendship registers.
+    pub(super) fn of_friendship(&self) -> impl Iterator<Item = (EventRef, Write)> {
+        SIDES.into_iter().flat_map(|side| {
+            let (added, blocked) = (self.added[side as usize], self.blocked[side as usize]);
+            [
+                (added.stamp, Write::Added(side, added.value)),
+                (blocked.stamp, Write::Blocked(side, blocked.value)),
+            ]
+        })
+    }
+
+    /// Returns the room's registers.
+    pub(super) fn of_room(&self, room: &Room) -> Vec<(EventRef, Write)> {
+        vec![
+            (self.creation.stamp, Write::Creation(creation(room))),
+            (self.profile.stamp, Write::Profile(Box::new(room.profile.clone()))),
+            (self.cancelled.stamp, Write::Cancelled(self.cancelled.value)),
+            (self.leaders.stamp, Write::Leaders(self.leaders.value.clone())),
+        ]
     }
 
     /// Returns the writes that make the registers yield `relations`.
@@ -268,10 +306,10 @@ impl Registers {
         if before.is_some_and(|before| before.cancelled != after.cancelled) {
             writes.push(Write::Cancelled(after.cancelled));
         }
-        // A former leader who joins again must not regain the rank that the register still lists.
+        // The register may still list former leaders. They must not regain their rank by joining, or when a stand-in leaves.
         let leaders = Leaders::of(Some(after));
-        let concerns_absent = member.is_some_and(|(row, _)| self.is_absent(&row.account));
-        if leaders != self.leaders.value && (leaders != Leaders::of(before) || concerns_absent) {
+        let moves = |(row, _): (&RoomMember, _)| self.is_absent(&row.account) || row.account == after.founder;
+        if leaders != self.leaders.value && (leaders != Leaders::of(before) || member.is_some_and(moves)) {
             writes.push(Write::Leaders(leaders));
         }
         if let Some((row, standing)) = member {
@@ -285,7 +323,10 @@ impl Registers {
 
     /// Returns the writes that assert a room's leaders and whether it has ended, changed or not.
     pub(in crate::conversation) fn restate(room: &Room) -> Vec<Write> {
-        vec![Write::Leaders(Leaders::of(Some(room))), Write::Cancelled(room.cancelled)]
+        vec![
+            Write::Leaders(Leaders::of(Some(room))),
+            Write::Cancelled(room.cancelled),
+        ]
     }
 
     /// Applies writes, and updates the member's standing and the room's attributes and leaders from the result.
@@ -296,7 +337,11 @@ impl Registers {
         shared: &mut Shared,
         is_member: impl Fn(&AccountId) -> bool,
     ) {
-        let mut member = shared.member.as_ref().map(MemberRegisters::of).unwrap_or_default();
+        let mut member = shared
+            .member
+            .as_ref()
+            .map(MemberRegisters::of)
+            .unwrap_or_default();
         for (stamp, write) in writes {
             match write {
                 Write::Added(side, value) => _ = self.added[*side as usize].set(stamp, *value),
@@ -306,17 +351,21 @@ impl Registers {
                 Write::BlocksRoom(_, value) => _ = member.blocked.set(stamp, *value),
                 Write::Leaders(leaders) => {
                     if self.leaders.set(stamp, leaders.clone()) {
-                        self.absent = leaders.accounts().filter(|one| !is_member(one)).cloned().collect();
+                        let is_absent = |one: &&AccountId| !one.is_reserved() && !is_member(one);
+                        self.absent = leaders.accounts().filter(is_absent).cloned().collect();
                     }
                 }
+                Write::Cancelled(value) => _ = self.cancelled.set(stamp, *value),
                 _ => self.apply_attribute(stamp, write, &mut shared.room),
             }
         }
         if let Some(row) = &mut shared.member {
-            (row.registers, row.standing) = (Some(member), member.standing());
-            self.absent.retain(|account| *account != row.account);
+            if member != MemberRegisters::of(row) {
+                (row.registers, row.standing) = (Some(member), member.standing());
+            }
+            self.absent.remove(&row.account);
             if !row.standing.is_member() && self.leaders.value.accounts().any(|one| *one == row.account) {
-                self.absent.push(row.account.clone());
+                self.absent.insert(row.account.clone());
             }
         }
         if let Some(room) = &mut shared.room {
@@ -324,6 +373,7 @@ impl Registers {
                 founder: room.founder,
                 managers: room.managers,
             } = self.effective_leaders();
+            room.cancelled = self.cancelled.value;
         }
     }
 
@@ -336,58 +386,7 @@ impl Registers {
             (Write::Profile(profile), Some(room)) if self.profile.set(stamp, ()) => {
                 room.profile = RoomProfile::clone(profile);
             }
-            (Write::Cancelled(value), Some(room)) if self.cancelled.set(stamp, ()) => room.cancelled = *value,
             _ => {}
-        }
-    }
-}
-
-impl Replica {
-    /// Returns the first part of a baseline: the conversation's own registers. Send [`Self::member_baseline`] for each row of
-    /// a room after it, and [`Self::floor_baseline`] last.
-    #[must_use]
-    pub fn baseline(&self, room: Option<&Room>) -> Baseline {
-        let registers = &self.registers;
-        let Some(room) = room else {
-            return self.deleted_writes(SIDES.into_iter().flat_map(|side| {
-                let (added, blocked) = (registers.added[side as usize], registers.blocked[side as usize]);
-                [
-                    (added.stamp, Write::Added(side, added.value)),
-                    (blocked.stamp, Write::Blocked(side, blocked.value)),
-                ]
-            }));
-        };
-        let writes = vec![
-            (registers.creation.stamp, Write::Creation(creation(room))),
-            (registers.profile.stamp, Write::Profile(Box::new(room.profile.clone()))),
-            (registers.cancelled.stamp, Write::Cancelled(room.cancelled)),
-            (registers.leaders.stamp, Write::Leaders(registers.leaders.value.clone())),
-        ];
-        Baseline { floor: Mid(0), writes }
-    }
-
-    /// Returns the part of a baseline for one member's row, unless the remaining events write all of its registers.
-    #[must_use]
-    pub fn member_baseline(&self, member: &RoomMember) -> Option<Baseline> {
-        let baseline = self.deleted_writes(member.registers?.stamped(&member.account));
-        (!baseline.writes.is_empty()).then_some(baseline)
-    }
-
-    /// Returns the last part of a baseline.
-    #[must_use]
-    pub fn floor_baseline(&self) -> Baseline {
-        Baseline {
-            floor: self.floor,
-            writes: Vec::new(),
-        }
-    }
-
-    /// Later writes are left to their events, so that members join and leave at the right entries.
-    fn deleted_writes(&self, writes: impl IntoIterator<Item = (EventRef, Write)>) -> Baseline {
-        let is_deleted = |(stamp, _): &(EventRef, Write)| (Mid::FIRST_EVENT..=self.floor).contains(&stamp.mid);
-        Baseline {
-            floor: Mid(0),
-            writes: writes.into_iter().filter(is_deleted).collect(),
         }
     }
 }

@@ -2,32 +2,31 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::{EventHeader, EventRecord, Leaders, Replica, Replicated, Write};
-use crate::conversation::{Entry, Operation, Room, SentMessages, Submission};
+use crate::conversation::{Entry, EntryKind, Operation, Room, SentMessages, Submission};
 use crate::id::{AccountId, Seq};
 
 impl Replica {
     /// Updates the registers after an account was deleted from the conversation. `room` is the room without the account.
     ///
-    /// Data centres may choose different successors for a founder. Returns whether one was chosen, in which case the caller
-    /// submits [`RoomOperation::Restate`](crate::conversation::RoomOperation::Restate) so that one choice wins.
+    /// The founder's place in the register becomes vacant. The successor in `room` is a local choice, so this returns whether
+    /// the place is vacant or `room` differs from the registers. The caller then submits
+    /// [`RoomOperation::Restate`](crate::conversation::RoomOperation::Restate). The call may be repeated.
     pub fn remove_account(&mut self, account: &AccountId, room: Option<&Room>) -> bool {
         let registers = &mut self.registers;
         let Some(room) = room else {
-            let all = registers.added.iter_mut().chain(&mut registers.blocked);
-            all.for_each(|register| register.value = false);
+            // The stamps go too: data centres that learned of the deletion earlier never applied some of the writes.
+            (registers.added, registers.blocked) = Default::default();
+            self.parties = None;
             return false;
         };
-        let was_founder =
-            registers.leaders.value.founder == *account || registers.effective_leaders().founder == *account;
-        if was_founder {
-            registers.leaders.value = Leaders::of(Some(room));
-            registers.absent.clear();
-        } else {
-            registers.leaders.value.managers.retain(|manager| manager != account);
-            registers.absent.retain(|absent| absent != account);
-        }
-        was_founder
+        registers.leaders.value.remove_account(account);
+        registers.absent.remove(account);
+        registers.leaders.value.founder == AccountId::vacant()
+            || registers.effective_leaders() != Leaders::of(Some(room))
+            || registers.cancelled.value != room.cancelled
     }
 }
 
@@ -51,15 +50,29 @@ impl Submission {
         let mut left = self.clone();
         let is_room = matches!(self.operation, Operation::Room(_));
         let is_concerned = is_room || self.sender == *account || self.peer == *account;
-        match left.replicated.as_mut().filter(|_| is_concerned).map(Arc::make_mut) {
+        match left
+            .replicated
+            .as_mut()
+            .filter(|_| is_concerned)
+            .map(Arc::make_mut)
+        {
             None => return left,
             Some(Replicated::Baseline(baseline)) => {
-                baseline.writes.retain_mut(|(_, write)| write.remove_account(account));
+                baseline
+                    .writes
+                    .retain_mut(|(_, write)| write.remove_account(account));
+                if left.sender == *account {
+                    left.sender = AccountId::system();
+                }
             }
             Some(Replicated::Event(header)) => {
                 if let Some(entry) = self.as_entry(header).without_account(account, sent, is_room) {
                     (left.sender, left.client_id, left.body) = (entry.sender, entry.client_id, entry.body);
                     header.kind = entry.kind;
+                }
+                // The deletion removes the account's system conversation as a whole.
+                if self.operation == Operation::System {
+                    (header.kind, left.body) = (EntryKind::Tombstone, Bytes::new());
                 }
                 header.remove_account(account);
             }
@@ -99,8 +112,8 @@ impl Write {
         match self {
             Self::Added(..) | Self::Blocked(..) => false,
             Self::Leaders(leaders) => {
-                leaders.managers.retain(|manager| manager != account);
-                leaders.founder != *account
+                leaders.remove_account(account);
+                true
             }
             _ => self.member() != Some(account),
         }

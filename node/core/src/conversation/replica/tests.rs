@@ -1,1 +1,446 @@
 //! Rules of the replication model that the simulator does not show.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use proptest::prelude::*;
+
+use super::*;
+use crate::conversation::{
+    ConversationBatch, Decision, Entry, EntryKind, Found, KnownEntry, Operation, Refusal, Relations,
+    RoomBody, RoomChange, RoomCreation, RoomMember, RoomOperation, RoomProfile, SentMessages, Side,
+    Submission, Verdict, decide,
+};
+use crate::fixture::account;
+use crate::id::{ContentHash, ConversationId, DeviceClass, Epoch, MessageKey, Mid, RoomId};
+
+/// 2026-12-26T00:00:00Z.
+const NOW_NS: i64 = 1_798_243_200_000_000_000;
+
+/// One conversation in one data centre, whose clock stands still.
+#[derive(Clone, Default)]
+struct Site {
+    number: u8,
+    state: ConversationState,
+    entries: Vec<(Entry, ContentHash)>,
+    records: Vec<EventRecord>,
+    members: Vec<RoomMember>,
+}
+
+impl Site {
+    fn of_friends(number: u8) -> Self {
+        let mut site = Self::default().numbered(number);
+        site.state.relations = Relations::FRIENDS;
+        site
+    }
+
+    fn numbered(&self, number: u8) -> Self {
+        Self {
+            number,
+            ..self.clone()
+        }
+    }
+
+    /// Loads only the events and targets that the store loads.
+    fn commit(&mut self, submissions: Vec<Submission>) -> Vec<Verdict> {
+        let mids: Vec<Mid> = submissions.iter().flat_map(Submission::event_lookups).collect();
+        let records = self
+            .records
+            .iter()
+            .filter(|record| mids.contains(&record.header.mid));
+        let events: Vec<_> = records
+            .map(|record| KnownEvent {
+                event: record.event(),
+                content: record.content,
+            })
+            .collect();
+        let known: Vec<_> = self
+            .entries
+            .iter()
+            .map(|(entry, hash)| KnownEntry::of(entry, *hash))
+            .collect();
+        let is_target = |seq| {
+            let mut targets = submissions.iter().filter_map(|one| one.operation.target());
+            targets.any(|mid| {
+                events
+                    .iter()
+                    .any(|known| (known.event.mid, known.content) == (mid, seq))
+            })
+        };
+        let targets: Vec<_> = known
+            .iter()
+            .filter(|entry| is_target(entry.seq))
+            .cloned()
+            .collect();
+        let found = Found {
+            known: &known,
+            targets: &targets,
+            members: &self.members,
+            replication: Some(Replication {
+                data_center: DataCenterNumber(self.number),
+                events: &events,
+            }),
+        };
+        let batch = ConversationBatch {
+            conversation: ConversationId([7; 16]),
+            expected_version: self.state.version,
+            epoch: Epoch(1),
+            room_members_max: 10,
+            submissions: submissions.into_iter().map(Arc::new).collect(),
+        };
+        let Decision::Apply {
+            verdicts,
+            state,
+            members,
+            events,
+            ..
+        } = decide(&self.state, found, &batch, NOW_NS)
+        else {
+            panic!("conflict");
+        };
+        for (verdict, submission) in verdicts.iter().zip(&batch.submissions) {
+            if let Verdict::Store { entry, erases, .. } = verdict {
+                self.entries.push((Entry::clone(entry), submission.content_hash));
+                for (target, _) in self
+                    .entries
+                    .iter_mut()
+                    .filter(|(one, _)| Some(one.seq) == *erases)
+                {
+                    *target = target.erased();
+                }
+            }
+        }
+        self.state = state;
+        self.members.extend(members);
+        self.records.extend(events);
+        verdicts
+    }
+
+    /// Stores a local operation and returns its `mid`.
+    fn submit(&mut self, submission: Submission) -> Mid {
+        match &self.commit(vec![submission])[0] {
+            Verdict::Store { entry, .. } => entry.mid(),
+            other => panic!("not stored: {other:?}"),
+        }
+    }
+
+    fn events(&self) -> Vec<Submission> {
+        let event = |record: &EventRecord| {
+            let (entry, hash) = &self.entries[record.content.0 as usize - 1];
+            record.to_submission(ConversationId([7; 16]), entry, *hash)
+        };
+        self.records.iter().map(event).collect()
+    }
+
+    fn kinds(&self) -> Vec<EntryKind> {
+        self.entries.iter().map(|(entry, _)| entry.kind).collect()
+    }
+}
+
+fn exchange(one: &mut Site, other: &mut Site) {
+    other.commit(one.events());
+    one.commit(other.events());
+}
+
+fn submission(number: u8, sender: &str, peer: &str, operation: Operation) -> Submission {
+    Submission {
+        key: MessageKey([number; 16]),
+        conversation: ConversationId([7; 16]),
+        sender: account(sender),
+        peer: account(peer),
+        sender_class: DeviceClass(1),
+        operation,
+        client_id: Some(number.into()),
+        content_hash: ContentHash([number; 16]),
+        attempt: 1,
+        vouched: false,
+        body: Bytes::from_static(b"hi"),
+        replicated: None,
+    }
+}
+
+fn message(number: u8) -> Submission {
+    submission(number, "a", "b", Operation::Message)
+}
+
+fn in_room(number: u8, sender: &str, operation: RoomOperation) -> Submission {
+    submission(number, sender, sender, Operation::Room(operation))
+}
+
+/// Returns an open room that `a` has founded, with the members `b` and `c`.
+fn room() -> Site {
+    let creation = RoomCreation {
+        id: RoomId::new("r").unwrap(),
+        private: false,
+        profile: RoomProfile::default(),
+    };
+    let mut site = Site::default().numbered(1);
+    site.submit(Submission {
+        body: creation.to_body(),
+        ..in_room(1, "a", RoomOperation::Create)
+    });
+    site.submit(in_room(2, "b", RoomOperation::Join));
+    site.submit(in_room(3, "c", RoomOperation::Join));
+    site
+}
+
+/// Returns two data centres: `a` has handed the room to `b` in the first, and `b` has left in the second.
+fn handover_and_leave() -> (Site, Site) {
+    let (mut east, mut west) = (room(), room().numbered(2));
+    let change = RoomChange {
+        founder: Some(account("b")),
+        ..RoomChange::default()
+    };
+    east.submit(Submission {
+        body: change.to_body(),
+        ..in_room(4, "a", RoomOperation::Modify)
+    });
+    west.submit(in_room(5, "b", RoomOperation::Leave));
+    (east, west)
+}
+
+fn founders(sites: [&Site; 2]) -> [&str; 2] {
+    sites.map(|site| site.state.room.as_ref().unwrap().founder.as_str())
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+proptest! {
+    #[test]
+    fn mids_rise_whatever_the_clocks_show(events in prop::collection::vec((any::<i64>(), 1..=255_u8), 1..20)) {
+        let (mut last, mut last_ns) = (Mid(0), 0);
+        for (now_ns, origin) in events {
+            let mid = Mid::next(now_ns, last_ns, DataCenterNumber(origin));
+            prop_assert!(last < mid && mid <= Mid::MAX && last_ns < mid.timestamp_ns());
+            prop_assert_eq!((mid.as_seq(), mid.origin()), (None, DataCenterNumber(origin)));
+            (last, last_ns) = (mid, mid.timestamp_ns());
+        }
+    }
+
+    #[test]
+    fn a_damaged_event_is_refused_or_merged_without_panic(event in 0..3_usize, place: prop::sample::Index, byte: u8) {
+        let mut site = room();
+        let mut bytes = site.events()[event].encode_replicated().unwrap().to_vec();
+        let place = place.index(bytes.len());
+        prop_assert!(Submission::decode_replicated(&bytes[..place]).is_err());
+        bytes[place] = byte;
+        if let Ok(damaged) = Submission::decode_replicated(&bytes) {
+            prop_assert_eq!(site.commit(vec![damaged]).len(), 1);
+        }
+    }
+}
+
+#[test]
+fn a_mid_counts_sixteenths_of_a_millisecond_since_2026() {
+    let mid = Mid::next(NOW_NS + 70_000, 0, DataCenterNumber(3));
+    assert_eq!(mid, Mid((359 * 86_400_000 * 16 + 1) * 256 + 3));
+    assert_eq!(mid.timestamp_ns(), NOW_NS + 62_503);
+}
+
+#[test]
+fn the_floor_does_not_cover_concurrent_events_of_other_origins() {
+    let mid = |tick: u64, origin| Mid(Mid::FIRST_EVENT.0 + tick * 256 + origin);
+    let mut floor = Floor::default();
+    for deleted in [mid(9, 3), mid(5, 1), mid(4, 1)] {
+        floor.raise(deleted);
+    }
+    let asked = [mid(5, 1), mid(6, 1), mid(1, 2), mid(8, 3)];
+    assert_eq!(asked.map(|mid| floor.covers(mid)), [true, false, false, true]);
+}
+
+#[test]
+fn malformed_events_are_refused() {
+    fn later(header: &EventHeader) -> EventRef {
+        let (mid, id) = (header.mid, MessageKey::default());
+        EventRef { mid, id }
+    }
+    type Damage = fn(&mut EventHeader);
+    let damages: [(Damage, &str); 11] = [
+        (|header| header.mid = Mid(5), "invalid mid"),
+        (|header| header.mid = Mid(u64::MAX), "invalid mid"),
+        (|header| header.mid = Mid::FIRST_EVENT, "invalid mid"),
+        (
+            |header| header.deps = vec![header.deps[0]; 65],
+            "too many dependencies",
+        ),
+        (|header| header.deps = vec![later(header)], "invalid dependency"),
+        (
+            |header| header.audience = vec![account("a"); 258],
+            "audience too large",
+        ),
+        (
+            |header| header.kind = EntryKind::Message,
+            "entry kind does not fit the conversation",
+        ),
+        (
+            |header| header.erases = Some(later(header)),
+            "target does not fit the operation",
+        ),
+        (
+            |header| header.writes = vec![Write::Cancelled(true); 17],
+            "too many writes",
+        ),
+        (
+            |header| header.writes.push(Write::Added(Side::Larger, true)),
+            "write does not fit the conversation",
+        ),
+        (
+            |header| header.writes.push(Write::Banned(account("z"), true)),
+            "writes concern several members",
+        ),
+    ];
+    let join = room().events().remove(1);
+    let decode = |event: &Submission| Submission::decode_replicated(&event.encode_replicated().unwrap());
+    assert_eq!(decode(&join).as_ref(), Ok(&join));
+    for (damage, fault) in damages {
+        let mut header = join.event().unwrap().1.clone();
+        damage(&mut header);
+        let damaged = Submission {
+            replicated: Some(Arc::new(Replicated::Event(header))),
+            ..join.clone()
+        };
+        assert_eq!(decode(&damaged), Err(MalformedEvent(fault)));
+    }
+    assert_eq!(
+        Submission::decode_replicated(&[2]),
+        Err(MalformedEvent("unknown format"))
+    );
+}
+
+#[test]
+fn an_event_of_the_other_kind_of_conversation_is_refused() {
+    let mut direct = Site::of_friends(2);
+    direct.submit(message(9));
+    assert_eq!(
+        room().commit(direct.events()),
+        [Verdict::Refuse(Refusal::Malformed)]
+    );
+    assert_eq!(
+        direct.commit(room().events())[0],
+        Verdict::Refuse(Refusal::Malformed)
+    );
+}
+
+#[test]
+fn a_mid_that_a_restored_data_center_used_twice_cannot_be_revoked() {
+    let (mut before, mut restored) = (Site::of_friends(1), Site::of_friends(1));
+    let mid = before.submit(message(1));
+    assert_eq!(restored.submit(message(2)), mid);
+    exchange(&mut before, &mut restored);
+    let verdicts = restored.commit(vec![submission(3, "a", "b", Operation::Revoke(mid))]);
+    assert_eq!(verdicts, [Verdict::Refuse(Refusal::NoSuchMessage)]);
+    assert_eq!(restored.kinds(), [EntryKind::Message; 2]);
+}
+
+#[test]
+fn a_revoked_message_travels_without_its_body_and_erases_its_twin() {
+    let (mut east, mut west) = (Site::of_friends(1), Site::of_friends(2));
+    let mid = east.submit(message(1));
+    east.submit(submission(2, "a", "b", Operation::Revoke(mid)));
+    west.submit(Submission {
+        key: MessageKey([9; 16]),
+        ..message(1)
+    });
+    assert_eq!(east.events()[0].body, Bytes::new());
+    west.commit(east.events());
+    assert_eq!(
+        west.kinds(),
+        [EntryKind::Tombstone, EntryKind::Unannounced, EntryKind::Revoke]
+    );
+}
+
+#[test]
+fn the_second_of_two_crossing_friend_requests_is_an_acceptance() {
+    let (mut east, mut west) = (Site::default().numbered(1), Site::default().numbered(2));
+    east.submit(submission(1, "a", "b", Operation::AddFriend));
+    west.submit(submission(2, "b", "a", Operation::AddFriend));
+    exchange(&mut east, &mut west);
+    for site in [east, west] {
+        assert_eq!(
+            site.kinds(),
+            [EntryKind::FriendRequest, EntryKind::FriendAccepted]
+        );
+        assert!(site.state.relations.are_friends());
+    }
+}
+
+#[test]
+fn a_message_that_is_concurrent_with_a_block_is_delivered() {
+    let (mut east, mut west) = (Site::of_friends(1), Site::of_friends(2));
+    east.submit(message(1));
+    west.submit(submission(2, "b", "a", Operation::BlockAccount));
+    exchange(&mut east, &mut west);
+    assert_eq!(west.kinds(), [EntryKind::Unannounced, EntryKind::Message]);
+    assert_eq!(
+        east.commit(vec![message(3)]),
+        [Verdict::Refuse(Refusal::NotFriends)]
+    );
+}
+
+#[test]
+fn a_room_without_a_leader_goes_to_the_next_member_who_writes() {
+    let (mut east, mut west) = handover_and_leave();
+    east.submit(in_room(6, "a", RoomOperation::Leave));
+    exchange(&mut east, &mut west);
+    west.submit(in_room(7, "c", RoomOperation::Message));
+    exchange(&mut east, &mut west);
+    assert_eq!(founders([&east, &west]), ["c"; 2]);
+}
+
+#[test]
+fn a_stand_in_who_ends_the_room_stays_its_founder() {
+    let (mut east, mut west) = handover_and_leave();
+    exchange(&mut east, &mut west);
+    east.submit(in_room(6, "c", RoomOperation::Leave));
+    east.submit(in_room(7, "a", RoomOperation::Cancel));
+    exchange(&mut east, &mut west);
+    assert_eq!(founders([&east, &west]), ["a"; 2]);
+}
+
+#[test]
+fn a_system_message_to_a_deleted_account_loses_its_body() {
+    let mut east = Site::default().numbered(1);
+    east.submit(Submission {
+        sender: AccountId::system(),
+        ..submission(1, "a", "b", Operation::System)
+    });
+    let left = east.events()[0].without_account(&account("b"), SentMessages::Kept);
+    assert_eq!(
+        (left.event().unwrap().1.kind, left.body.len()),
+        (EntryKind::Tombstone, 0)
+    );
+    assert_eq!(left.peer, AccountId::system());
+}
+
+/// These bytes are stored and cross the link, so a change needs a new format version.
+#[test]
+fn encodings_are_pinned() {
+    let (mut site, west) = handover_and_leave();
+    site.commit(west.events());
+    site.submit(submission(6, "a", "c", Operation::Room(RoomOperation::Ban)));
+    let mut replica = Replica::clone(site.state.replica.as_ref().unwrap());
+    replica.floor.raise(replica.heads[0].mid);
+    let mut direct = Site::of_friends(2);
+    direct.submit(submission(1, "b", "a", Operation::BlockAccount));
+    let floor = replica
+        .floor_baseline()
+        .into_submission(ConversationId([7; 16]), true, MessageKey([8; 16]));
+    let link = [
+        site.events().remove(0),
+        site.events().remove(5),
+        direct.events().remove(0),
+        floor,
+    ];
+    let mut lines = link
+        .map(|event| hex(&event.encode_replicated().unwrap()))
+        .to_vec();
+    lines.push(hex(&postcard::to_stdvec(&replica).unwrap()));
+    lines.push(hex(&postcard::to_stdvec(&direct.state.replica).unwrap()));
+    lines.push(hex(&postcard::to_stdvec(&site.records[4]).unwrap()));
+    lines.push(hex(
+        &postcard::to_stdvec(&site.members.last().unwrap().registers).unwrap()
+    ));
+    assert_eq!(lines, include_str!("encodings.hex").lines().collect::<Vec<_>>());
+}

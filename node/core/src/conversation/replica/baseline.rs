@@ -1,0 +1,119 @@
+//! Baselines: the state that stands in for events that the sender's retention has deleted and the receiver lacks.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{EventRef, Floor, Replica, Replicated, Write};
+use crate::conversation::{Operation, Room, RoomMember, RoomOperation, Submission};
+use crate::id::{AccountId, ContentHash, ConversationId, DeviceClass, MessageKey};
+
+/// One part of a baseline.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Baseline {
+    /// The sender's floor in the last part; empty in the parts before it.
+    pub floor: Floor,
+    /// The sender's heads that `floor` covers.
+    pub heads: Vec<EventRef>,
+    /// Register values with the events that wrote them. They concern at most one room member.
+    pub writes: Vec<(EventRef, Write)>,
+    /// See [`Replica::parties`]. They travel as the submission's sender and peer.
+    #[serde(skip)]
+    parties: Option<(AccountId, AccountId)>,
+}
+
+impl Baseline {
+    /// Wraps this part in a submission. `key` must be random.
+    #[must_use]
+    pub fn into_submission(
+        mut self,
+        conversation: ConversationId,
+        is_room: bool,
+        key: MessageKey,
+    ) -> Submission {
+        let parties = self.parties.take();
+        let operation = match parties {
+            _ if is_room => Operation::Room(RoomOperation::Restate),
+            Some(_) => Operation::AddFriend,
+            None => Operation::System,
+        };
+        let (sender, peer) = parties.unwrap_or_else(|| (AccountId::system(), AccountId::system()));
+        Submission {
+            key,
+            conversation,
+            sender,
+            peer,
+            sender_class: DeviceClass(0),
+            operation,
+            client_id: None,
+            content_hash: ContentHash::default(),
+            attempt: 1,
+            vouched: false,
+            body: Bytes::new(),
+            replicated: Some(Arc::new(Replicated::Baseline(self))),
+        }
+    }
+}
+
+impl Replica {
+    /// Returns the first part of a baseline: the conversation's own registers. Send [`Self::member_baseline`] for each row of
+    /// a room after it, and [`Self::floor_baseline`] last.
+    #[must_use]
+    pub fn baseline(&self, room: Option<&Room>) -> Baseline {
+        match room {
+            Some(room) => Baseline {
+                writes: self.registers.of_room(room),
+                ..Baseline::default()
+            },
+            None => Baseline {
+                parties: self.parties.clone(),
+                ..self.deleted_writes(self.registers.of_friendship())
+            },
+        }
+    }
+
+    /// Returns the part of a baseline for one member's row, unless the remaining events write all of its registers.
+    #[must_use]
+    pub fn member_baseline(&self, member: &RoomMember) -> Option<Baseline> {
+        let baseline = self.deleted_writes(member.registers?.stamped(&member.account));
+        (!baseline.writes.is_empty()).then_some(baseline)
+    }
+
+    /// Returns the last part of a baseline.
+    #[must_use]
+    pub fn floor_baseline(&self) -> Baseline {
+        let heads = self.heads.iter().filter(|head| self.floor.covers(head.mid));
+        Baseline {
+            floor: self.floor.clone(),
+            heads: heads.copied().collect(),
+            ..Baseline::default()
+        }
+    }
+
+    /// Later writes are left to their events, so that members join and leave at the right entries.
+    fn deleted_writes(&self, writes: impl IntoIterator<Item = (EventRef, Write)>) -> Baseline {
+        let is_deleted = |(stamp, _): &(EventRef, Write)| self.floor.covers(stamp.mid);
+        Baseline {
+            writes: writes.into_iter().filter(is_deleted).collect(),
+            ..Baseline::default()
+        }
+    }
+
+    /// Counts the events below a baseline's floor as present. `is_stored` is asked about the baseline's heads.
+    pub(in crate::conversation) fn adopt_floor(
+        &mut self,
+        baseline: &Baseline,
+        is_stored: impl Fn(EventRef) -> bool,
+    ) {
+        // The sender holds a descendant of every event that it has deleted, except of its heads.
+        self.heads
+            .retain(|head| !baseline.floor.covers(head.mid) || baseline.heads.contains(head));
+        for head in &baseline.heads {
+            if !is_stored(*head) && !self.floor.covers(head.mid) {
+                self.advance(*head, &[]);
+            }
+        }
+        baseline.floor.mids().for_each(|mid| self.floor.raise(mid));
+    }
+}
