@@ -1,0 +1,331 @@
+//! The replicated form of an account.
+//!
+//! An account travels whole. [`AccountRecord::merge`] is commutative, associative and idempotent, so data centres that have
+//! seen the same changes hold the same record, in whatever order and however often the records arrived.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::conversation::SentMessages;
+use crate::id::{AccountId, DataCenterNumber, DeviceClass};
+
+/// The end of the block on a name that was created twice: the last millisecond of the year 9999. Administrators' blocks end at
+/// whole seconds, so the value is unambiguous.
+pub const DUPLICATE_BLOCKED_UNTIL_MS: i64 = 253_402_300_799_999;
+
+/// The most creations of one name that a record lists.
+const MAX_CREATIONS: usize = 64;
+const FORMAT: u8 = 1;
+
+/// The time of a write in Unix milliseconds, with its data centre in the lowest byte. 0 is the value at creation.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Stamp(u64);
+
+/// When and where a change is made.
+#[derive(Debug, Clone, Copy)]
+pub struct Writer {
+    /// This data centre.
+    pub data_center: DataCenterNumber,
+    /// The wall clock in Unix milliseconds.
+    pub now_ms: u64,
+}
+
+impl Stamp {
+    /// Rises even if the writer's clock is behind.
+    fn advance(&mut self, writer: Writer) {
+        let ms = writer.now_ms.max((self.0 >> 8) + 1).min(u64::MAX >> 8);
+        self.0 = ms << 8 | u64::from(writer.data_center.0);
+    }
+}
+
+/// Why a password hash changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CredentialChange {
+    /// A new password.
+    Password,
+    /// A JWT login locks or unlocks the password. It loses to a concurrent new password.
+    Lock,
+    /// The same password gets a stronger hash. It loses to every concurrent change.
+    Rehash,
+}
+
+/// The order of the fields is their precedence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct CredentialVersion {
+    /// How many creations of the name were known when the password was set.
+    creations: usize,
+    stamp: Stamp,
+    locks: u32,
+    rehashes: u32,
+}
+
+/// The replication state that is stored with an account. It is stored with postcard, so its fields are fixed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stamps {
+    /// The creation times in Unix nanoseconds; more than one if the name was created twice.
+    creations: BTreeSet<i64>,
+    credential: CredentialVersion,
+    /// The latest revocation of sessions and tokens.
+    revoked: Stamp,
+    profile: Stamp,
+    block: Stamp,
+    /// Kept here because the rows of expired blocks are deleted.
+    blocked_until_ms: i64,
+}
+
+impl Stamps {
+    /// Returns the stamps of an account that has not changed since its creation, or since replication began.
+    #[must_use]
+    pub fn initial(created_ns: i64, blocked_until_ms: i64) -> Self {
+        Self {
+            creations: BTreeSet::from([created_ns]),
+            credential: CredentialVersion {
+                creations: 1,
+                stamp: Stamp::default(),
+                locks: 0,
+                rehashes: 0,
+            },
+            revoked: Stamp::default(),
+            profile: Stamp::default(),
+            block: Stamp::default(),
+            blocked_until_ms,
+        }
+    }
+
+    /// Records a new password hash.
+    pub fn change_credential(&mut self, change: CredentialChange, writer: Writer) {
+        let version = &mut self.credential;
+        match change {
+            CredentialChange::Password => {
+                version.stamp.advance(writer);
+                (version.creations, version.locks, version.rehashes) = (self.creations.len(), 0, 0);
+            }
+            CredentialChange::Lock => version.locks = version.locks.saturating_add(1),
+            CredentialChange::Rehash => version.rehashes = version.rehashes.saturating_add(1),
+        }
+    }
+
+    /// Records a revocation of the account's sessions and tokens.
+    pub fn revoke(&mut self, writer: Writer) {
+        self.revoked.advance(writer);
+    }
+
+    /// Records a new profile.
+    pub fn change_profile(&mut self, writer: Writer) {
+        self.profile.advance(writer);
+    }
+
+    /// Records a block, or its end if the time has passed.
+    pub fn block(&mut self, until_ms: i64, writer: Writer) {
+        self.block.advance(writer);
+        self.blocked_until_ms = until_ms;
+    }
+
+    /// Returns the earliest creation time in Unix nanoseconds.
+    #[must_use]
+    pub fn created_ns(&self) -> i64 {
+        self.creations.first().copied().unwrap_or_default()
+    }
+
+    /// Returns whether the name was created twice and no password has been set since that became known. Accounts without a
+    /// password belong to an external user system, which gives a name to one user only.
+    #[must_use]
+    pub fn is_duplicate(&self, password_hash: &str) -> bool {
+        self.creations.len() > self.credential.creations && !password_hash.is_empty()
+    }
+
+    /// Returns until when the account may not log in, in Unix milliseconds.
+    #[must_use]
+    pub fn blocked_until_ms(&self, password_hash: &str) -> i64 {
+        match self.is_duplicate(password_hash) {
+            true => DUPLICATE_BLOCKED_UNTIL_MS,
+            false => self.blocked_until_ms,
+        }
+    }
+
+    /// Returns numbers for the credential, the profile and the block that never fall in a merge.
+    #[must_use]
+    pub fn progress(&self) -> [u64; 3] {
+        let version = self.credential;
+        let stamp = version.stamp.0.min((1 << 52) - 1);
+        let credential = (version.creations as u64) << 57 | stamp << 5 | u64::from(version.locks.min(31));
+        [credential, self.profile.0, self.block.0]
+    }
+
+    /// Returns bytes that differ if two data centres have seen different changes. They leave out the end of the block,
+    /// which its stamp stands for, so that a block from before replication can expire.
+    #[must_use]
+    pub fn fingerprint(&self) -> Vec<u8> {
+        let stamps = (self.credential, self.revoked, self.profile, self.block);
+        postcard::to_extend(&(&self.creations, stamps), Vec::new()).unwrap_or_default()
+    }
+}
+
+/// An account that has not been deleted.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LiveAccount {
+    /// The versions of its fields.
+    pub stamps: Stamps,
+    /// Empty if the account has no password.
+    pub password_hash: String,
+    /// The encoded profile.
+    pub profile: Vec<u8>,
+    /// The device classes that have logged in anywhere.
+    pub classes: BTreeSet<DeviceClass>,
+}
+
+impl std::fmt::Debug for LiveAccount {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut shown = formatter.debug_struct("LiveAccount");
+        shown
+            .field("stamps", &self.stamps)
+            .field("classes", &self.classes);
+        shown.finish_non_exhaustive()
+    }
+}
+
+impl LiveAccount {
+    /// Returns until when the account may not log in, in Unix milliseconds.
+    #[must_use]
+    pub fn blocked_until_ms(&self) -> i64 {
+        self.stamps.blocked_until_ms(&self.password_hash)
+    }
+
+    /// See [`Stamps::is_duplicate`].
+    #[must_use]
+    pub fn is_duplicate(&self) -> bool {
+        self.stamps.is_duplicate(&self.password_hash)
+    }
+
+    /// Returns whether the sessions and tokens that were granted under `before` must end.
+    #[must_use]
+    pub fn revokes(&self, before: &Self) -> bool {
+        // The credential counts by itself, because a later revocation may hide the one that came with it.
+        let password = |account: &Self| CredentialVersion {
+            rehashes: 0,
+            ..account.stamps.credential
+        };
+        self.stamps.revoked != before.stamps.revoked
+            || password(self) != password(before)
+            || (self.is_duplicate() && !before.is_duplicate())
+    }
+
+    /// Equal versions are ordered by value, so that the result never depends on the order of the arguments.
+    fn merge(&self, other: &Self) -> Self {
+        let (ours, theirs) = (&self.stamps, &other.stamps);
+        let (credential, password_hash) =
+            (ours.credential, &self.password_hash).max((theirs.credential, &other.password_hash));
+        let (profile_stamp, profile) = (ours.profile, &self.profile).max((theirs.profile, &other.profile));
+        let (block, blocked_until_ms) =
+            (ours.block, ours.blocked_until_ms).max((theirs.block, theirs.blocked_until_ms));
+        let creations = ours.creations.union(&theirs.creations);
+        Self {
+            stamps: Stamps {
+                creations: creations.take(MAX_CREATIONS).copied().collect(),
+                credential,
+                revoked: ours.revoked.max(theirs.revoked),
+                profile: profile_stamp,
+                block,
+                blocked_until_ms,
+            },
+            password_hash: password_hash.clone(),
+            profile: profile.clone(),
+            classes: &self.classes | &other.classes,
+        }
+    }
+}
+
+/// Whether an account exists.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AccountState {
+    /// It exists.
+    Live(LiveAccount),
+    /// It was deleted, which is final.
+    Deleted(SentMessages),
+}
+
+/// Everything that data centres share about one account.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccountRecord {
+    /// The account.
+    pub id: AccountId,
+    /// Its state.
+    pub state: AccountState,
+}
+
+/// A record that cannot be merged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("malformed account record: {0}")]
+pub struct MalformedRecord(pub &'static str);
+
+impl AccountRecord {
+    /// Returns the record of a new account.
+    #[must_use]
+    pub fn new(id: AccountId, created_ns: i64, password_hash: String, profile: Vec<u8>) -> Self {
+        let state = AccountState::Live(LiveAccount {
+            stamps: Stamps::initial(created_ns, 0),
+            password_hash,
+            profile,
+            classes: BTreeSet::new(),
+        });
+        Self { id, state }
+    }
+
+    /// Returns the account unless it is deleted.
+    #[must_use]
+    pub fn live(&self) -> Option<&LiveAccount> {
+        match &self.state {
+            AccountState::Live(account) => Some(account),
+            AccountState::Deleted(_) => None,
+        }
+    }
+
+    /// Combines two records of the same account.
+    #[must_use]
+    pub fn merge(&self, other: &Self) -> Self {
+        use AccountState::{Deleted, Live};
+        let state = match (&self.state, &other.state) {
+            (Live(ours), Live(theirs)) => Live(ours.merge(theirs)),
+            (Deleted(ours), Deleted(theirs)) => Deleted(*ours.max(theirs)),
+            (Deleted(sent), Live(_)) | (Live(_), Deleted(sent)) => Deleted(*sent),
+        };
+        Self {
+            id: self.id.clone(),
+            state,
+        }
+    }
+
+    /// Encodes the record for another data centre.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        // Writing to a vector cannot fail.
+        postcard::to_extend(self, vec![FORMAT]).unwrap_or_default()
+    }
+
+    /// Decodes and validates the result of [`Self::encode`].
+    ///
+    /// # Errors
+    /// If the bytes are damaged, have a newer format, or describe a record that no data centre creates.
+    pub fn decode(bytes: &[u8]) -> Result<Self, MalformedRecord> {
+        let [FORMAT, bytes @ ..] = bytes else {
+            return Err(MalformedRecord("unknown format"));
+        };
+        let Ok((record, [])) = postcard::take_from_bytes::<Self>(bytes) else {
+            return Err(MalformedRecord("cannot be decoded"));
+        };
+        if record.id.is_reserved() {
+            return Err(MalformedRecord("reserved account ID"));
+        }
+        if let Some(LiveAccount { stamps, .. }) = record.live()
+            && !(stamps.creations.len() <= MAX_CREATIONS
+                && (1..=stamps.creations.len()).contains(&stamps.credential.creations))
+        {
+            return Err(MalformedRecord("invalid creations"));
+        }
+        Ok(record)
+    }
+}

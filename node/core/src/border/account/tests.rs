@@ -1,0 +1,144 @@
+use proptest::prelude::*;
+
+use super::CredentialChange::{Lock, Password, Rehash};
+use super::*;
+
+fn created(created_ns: i64, password_hash: &str) -> AccountRecord {
+    let id = AccountId::new("alice").unwrap();
+    AccountRecord::new(id, created_ns, password_hash.to_owned(), Vec::new())
+}
+
+fn at(data_center: u8, now_ms: u64) -> Writer {
+    let data_center = DataCenterNumber(data_center);
+    Writer { data_center, now_ms }
+}
+
+#[derive(Debug, Clone)]
+enum Change {
+    Credential(CredentialChange, u8),
+    Revoke,
+    Profile(u8),
+    Block(i64),
+    Class(i8),
+    Delete(SentMessages),
+}
+
+fn changed(record: &AccountRecord, change: &Change, writer: Writer) -> AccountRecord {
+    let mut record = record.clone();
+    let AccountState::Live(account) = &mut record.state else {
+        return record;
+    };
+    match *change {
+        Change::Credential(kind, hash) => {
+            account.password_hash = hash.to_string();
+            account.stamps.change_credential(kind, writer);
+        }
+        Change::Revoke => account.stamps.revoke(writer),
+        Change::Profile(profile) => {
+            account.profile = vec![profile];
+            account.stamps.change_profile(writer);
+        }
+        Change::Block(until_ms) => account.stamps.block(until_ms, writer),
+        Change::Class(class) => _ = account.classes.insert(DeviceClass(class)),
+        Change::Delete(sent) => record.state = AccountState::Deleted(sent),
+    }
+    record
+}
+
+fn change() -> impl Strategy<Value = Change> {
+    let kind = prop::sample::select(vec![Password, Lock, Rehash]);
+    let sent = prop::sample::select(vec![SentMessages::Kept, SentMessages::Erased]);
+    prop_oneof![
+        20 => (kind, 0..4_u8).prop_map(|(kind, hash)| Change::Credential(kind, hash)),
+        5 => Just(Change::Revoke),
+        10 => (0..4_u8).prop_map(Change::Profile),
+        10 => (0..4_i64).prop_map(Change::Block),
+        5 => (0..4_i8).prop_map(Change::Class),
+        1 => sent.prop_map(Change::Delete),
+    ]
+}
+
+proptest! {
+    /// Each step changes the account in one data centre, whose clock is arbitrary, and then delivers any earlier record to it.
+    #[test]
+    fn data_centers_converge(
+        creations in prop::array::uniform3(1..3_i64),
+        steps in prop::collection::vec((0..3_u8, 0..5_u64, change(), any::<prop::sample::Index>()), 0..30),
+    ) {
+        let mut held = creations.map(|ns| created(ns, &ns.to_string()));
+        let mut sent = held.to_vec();
+        for (number, now_ms, change, delivered) in steps {
+            let record = &mut held[usize::from(number)];
+            let after = changed(record, &change, at(number + 1, now_ms));
+            prop_assert_eq!(&after.merge(record), &after, "a change overrides the state that it has seen");
+            *record = after.merge(delivered.get(&sent));
+            sent.push(after);
+        }
+        let [east, west, north] = &held;
+        let all = east.merge(west).merge(north);
+        prop_assert_eq!(&north.merge(west).merge(east), &all);
+        prop_assert_eq!(&west.merge(&north.merge(east)), &all);
+        for record in &sent {
+            prop_assert_eq!(&all.merge(record), &all);
+        }
+        prop_assert_eq!(AccountRecord::decode(&all.encode()), Ok(all));
+    }
+
+    #[test]
+    fn damaged_record_is_refused_or_stays_valid(place: prop::sample::Index, byte: u8, cut: prop::sample::Index) {
+        let whole = created(7, "hash").encode();
+        prop_assert!(AccountRecord::decode(&whole[..cut.index(whole.len())]).is_err());
+        let mut damaged = whole.clone();
+        damaged[place.index(whole.len())] = byte;
+        if let Ok(record) = AccountRecord::decode(&damaged) {
+            let merged = created(8, "other").merge(&record);
+            prop_assert_eq!(AccountRecord::decode(&merged.encode()), Ok(merged));
+        }
+    }
+}
+
+#[test]
+fn later_rewrite_of_a_hash_loses_to_a_concurrent_change() {
+    let before = created(1, "old");
+    for (winner, loser) in [(Password, Lock), (Password, Rehash), (Lock, Rehash)] {
+        let earlier = changed(&before, &Change::Credential(winner, 1), at(1, 100));
+        let later = changed(&before, &Change::Credential(loser, 2), at(2, 200));
+        assert_eq!(later.merge(&earlier), earlier, "{winner:?} and {loser:?}");
+    }
+}
+
+#[test]
+fn new_password_revokes_even_behind_a_later_revocation_and_a_rehash_does_not() {
+    let before = changed(&created(1, "old"), &Change::Revoke, at(2, 200));
+    let revokes = |kind| {
+        let elsewhere = changed(&created(1, "old"), &Change::Credential(kind, 1), at(1, 100));
+        let merged = before.merge(&elsewhere);
+        merged.live().unwrap().revokes(before.live().unwrap())
+    };
+    assert_eq!([Password, Lock, Rehash].map(revokes), [true, true, false]);
+}
+
+#[test]
+fn name_created_twice_is_blocked_until_a_password_is_set_in_knowledge_of_both() {
+    let until = |record: &AccountRecord| record.live().unwrap().blocked_until_ms();
+    let (first, second) = (created(1, "first"), created(2, "second"));
+    let both = first.merge(&second);
+    assert_eq!(until(&both), DUPLICATE_BLOCKED_UNTIL_MS);
+    assert_eq!(
+        until(&changed(&both, &Change::Block(0), at(1, 50))),
+        DUPLICATE_BLOCKED_UNTIL_MS
+    );
+
+    let unaware = changed(&second, &Change::Credential(Password, 2), at(2, 900));
+    assert_eq!(until(&both.merge(&unaware)), DUPLICATE_BLOCKED_UNTIL_MS);
+    let resolved = changed(&both, &Change::Credential(Password, 1), at(1, 100));
+    assert_eq!(until(&resolved), 0);
+    assert_eq!(resolved.merge(&unaware), resolved);
+    assert_eq!(
+        until(&resolved.merge(&created(3, "third"))),
+        DUPLICATE_BLOCKED_UNTIL_MS
+    );
+
+    assert_eq!(until(&created(1, "").merge(&created(2, ""))), 0);
+    assert_eq!(until(&created(1, "").merge(&second)), DUPLICATE_BLOCKED_UNTIL_MS);
+}
