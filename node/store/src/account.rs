@@ -1,13 +1,16 @@
 //! Accounts: made once, found by their keyed id, with a sealed credential and a sealed profile.
 
+mod digest;
+mod record;
+
 use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
-use tim_core::id::{AccountId, Epoch};
+use tim_core::border::account::{CredentialChange, Stamps};
+use tim_core::id::{AccountId, Epoch, Slot};
 use tim_core::placement;
 
 use crate::admit::{Admitted, BY_ACCOUNT};
 use crate::contents::Fields;
-use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
@@ -18,6 +21,9 @@ use crate::seal::Place;
 use crate::statement::{Cell, Row, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
+
+pub use digest::AccountDigest;
+pub use record::Merged;
 
 /// An account as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,7 +97,17 @@ pub enum Created {
     Exists,
 }
 
+/// An account with the parts of its row that only the store uses.
+#[derive(Debug, Clone)]
+struct Stored {
+    account: Account,
+    /// Absent until the account changes in a cluster that replicates.
+    stamps: Option<Stamps>,
+    version: i64,
+}
+
 /// The sealed form of the credential. `revoked_ms` follows it in rows that have been revoked; older nodes ignore those bytes.
+/// The stamps come last.
 #[derive(Serialize, Deserialize)]
 struct Credential {
     id: AccountId,
@@ -99,23 +115,26 @@ struct Credential {
     created_ns: i64,
 }
 
+/// The credential, `revoked_ms` and the stamps.
+type CredentialFields = (Credential, i64, Option<Stamps>);
+
 impl Credential {
-    fn encode(account: &Account) -> postcard::Result<Vec<u8>> {
+    fn encode(account: &Account, stamps: Option<&Stamps>) -> postcard::Result<Vec<u8>> {
         let credential = Self {
             id: account.id.clone(),
             password_hash: account.password_hash.clone(),
             created_ns: account.created_ns,
         };
-        match account.revoked_ms {
-            0 => postcard::to_stdvec(&credential),
-            revoked_ms => postcard::to_stdvec(&(credential, revoked_ms)),
+        match (account.revoked_ms, stamps) {
+            (0, None) => postcard::to_stdvec(&credential),
+            (revoked_ms, None) => postcard::to_stdvec(&(credential, revoked_ms)),
+            (revoked_ms, stamps) => postcard::to_stdvec(&(credential, revoked_ms, stamps)),
         }
     }
 
-    /// Returns the credential and `revoked_ms`.
-    fn decode(plain: &[u8]) -> postcard::Result<(Self, i64)> {
+    fn decode(plain: &[u8]) -> postcard::Result<CredentialFields> {
         let mut fields = Fields(plain);
-        Ok((fields.required()?, fields.added()?))
+        Ok((fields.required()?, fields.added()?, fields.added()?))
     }
 }
 
@@ -125,13 +144,16 @@ impl Database {
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it may be there.
     pub async fn create_account(&self, epoch: Epoch, account: &Account) -> Result<Created, StoreError> {
-        let row = &self.account_row(account, 1)?;
+        let row = &self.account_row(account, None, 1)?;
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
                 transaction
                     .admit_one(account.id.as_bytes(), epoch, Access::Write)
                     .await?;
                 let made = transaction.insert_absent(&ACCOUNT, vec![row.clone()]).await?;
+                if made == 1 {
+                    transaction.owe_account(&account.id, None).await?;
+                }
                 Ok((
                     transaction,
                     if made == 1 { Created::New } else { Created::Exists },
@@ -156,7 +178,7 @@ impl Database {
                     .admit_one(account.as_bytes(), epoch, Access::Read)
                     .await?;
                 let found = transaction.account(account, "").await?;
-                Ok((transaction, found.map(|(account, _)| account)))
+                Ok((transaction, found.map(|stored| stored.account)))
             })
         })
         .await
@@ -232,33 +254,49 @@ impl Database {
         account: &AccountId,
         change: &(dyn Fn(&mut Account) -> bool + Send + Sync),
     ) -> Result<Option<Account>, StoreError> {
+        self.change_account_as(epoch, account, CredentialChange::Password, change)
+            .await
+    }
+
+    /// Like [`Self::change_account`], but states what a different hash means. That decides between concurrent changes in
+    /// several data centres.
+    ///
+    /// # Errors
+    /// As for [`Self::change_account`].
+    pub async fn change_account_as(
+        &self,
+        epoch: Epoch,
+        account: &AccountId,
+        kind: CredentialChange,
+        change: &(dyn Fn(&mut Account) -> bool + Send + Sync),
+    ) -> Result<Option<Account>, StoreError> {
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
                 transaction
                     .admit_one(account.as_bytes(), epoch, Access::Write)
                     .await?;
-                let suffix = if transaction.engine() == Engine::Sqlite {
-                    ""
-                } else {
-                    " FOR UPDATE"
-                };
-                let Some((mut found, version)) = transaction.account(account, suffix).await? else {
+                let Some(before) = transaction.account(account, transaction.row_lock()).await? else {
                     return Ok((transaction, None));
                 };
-                if change(&mut found) {
-                    let row = transaction.database.account_row(&found, version + 1)?;
-                    transaction.upsert(&ACCOUNT, vec![row]).await?;
+                let mut after = before.account.clone();
+                if change(&mut after) {
+                    transaction.write_change(&before, &after, kind).await?;
                 }
-                Ok((transaction, Some(found)))
+                Ok((transaction, Some(after)))
             })
         })
         .await
     }
 
-    fn account_row(&self, account: &Account, version: i64) -> Result<Row, StoreError> {
+    fn account_row(
+        &self,
+        account: &Account,
+        stamps: Option<&Stamps>,
+        version: i64,
+    ) -> Result<Row, StoreError> {
         let key = self.keys().account(&account.id);
         let credential =
-            Credential::encode(account).map_err(|_| self.corrupt(&ACCOUNT, "encoding failed"))?;
+            Credential::encode(account, stamps).map_err(|_| self.corrupt(&ACCOUNT, "encoding failed"))?;
         let seal = |column, plain: &[u8]| {
             let place = Place {
                 table: &ACCOUNT,
@@ -280,19 +318,18 @@ impl Database {
     /// deleted, whose credential is empty.
     fn opened_account(
         &self,
-        id: &AccountId,
+        key: &RowKey,
         row: &QueryResult,
         column: usize,
-    ) -> Result<Option<(Account, i64)>, StoreError> {
-        let key = self.keys().account(id);
-        let Some((credential, revoked_ms)) = self.opened_credential(&key, row, column)? else {
+    ) -> Result<Option<Stored>, StoreError> {
+        let Some((credential, revoked_ms, stamps)) = self.opened_credential(key, row, column)? else {
             return Ok(None);
         };
         let profile = row.try_get_by_index::<Vec<u8>>(column + 1);
         let place = Place {
             table: &ACCOUNT,
             column: "profile",
-            keys: &[&key],
+            keys: &[key],
         };
         let account = Account {
             id: credential.id,
@@ -302,16 +339,20 @@ impl Database {
             revoked_ms,
         };
         let version = row.try_get_by_index(column + 2);
-        Ok(Some((account, version.map_err(|error| self.error(error))?)))
+        Ok(Some(Stored {
+            account,
+            stamps,
+            version: version.map_err(|error| self.error(error))?,
+        }))
     }
 
-    /// Decrypts the credential in `column` and returns it with `revoked_ms`; `None` for a deleted account.
+    /// Decrypts the credential in `column` and the fields after it; `None` for a deleted account.
     fn opened_credential(
         &self,
         key: &RowKey,
         row: &QueryResult,
         column: usize,
-    ) -> Result<Option<(Credential, i64)>, StoreError> {
+    ) -> Result<Option<CredentialFields>, StoreError> {
         let sealed = row
             .try_get_by_index::<Vec<u8>>(column)
             .map_err(|error| self.error(error))?;
@@ -352,27 +393,31 @@ impl Transaction {
         for row in rows {
             let place = read::place(&row, 0).map_err(|error| self.database.error(error))?;
             let opened = self.database.opened_credential(&wanted[place].keys[0], &row, 1)?;
-            found[place] =
-                Ok(opened
-                    .map(|(credential, revoked_ms)| SecurityStamp::of(credential.created_ns, revoked_ms)));
+            found[place] = Ok(opened
+                .map(|(credential, revoked_ms, _)| SecurityStamp::of(credential.created_ns, revoked_ms)));
         }
         Ok(found)
     }
 
-    /// The account and the version of its row.
-    async fn account(&self, id: &AccountId, suffix: &str) -> Result<Option<(Account, i64)>, StoreError> {
+    async fn account(&self, id: &AccountId, suffix: &str) -> Result<Option<Stored>, StoreError> {
+        let (slot, key) = (placement::slot(id.as_bytes()), self.database.keys().account(id));
+        let row = self.account_columns(slot, &key, suffix).await?;
+        row.map_or(Ok(None), |row| self.database.opened_account(&key, &row, 0))
+    }
+
+    /// Returns the credential, the profile and the version of an account's row, even if the account is deleted.
+    async fn account_columns(
+        &self,
+        slot: Slot,
+        key: &RowKey,
+        suffix: &str,
+    ) -> Result<Option<QueryResult>, StoreError> {
         let text = format!(
             "SELECT credential, profile, version FROM tim_account WHERE slot = ? AND account = ?{suffix}"
         );
-        let values = vec![
-            (placement::slot(id.as_bytes()).0 as i32).into(),
-            self.database.keys().account(id).to_vec().into(),
-        ];
+        let values = vec![(slot.0 as i32).into(), key.to_vec().into()];
         let rows = self.rows(summary("SELECT", "tim_account"), &text, values).await?;
-        match rows.first() {
-            Some(row) => self.database.opened_account(id, row, 0),
-            None => Ok(None),
-        }
+        Ok(rows.into_iter().next())
     }
 
     async fn accounts(
@@ -394,8 +439,9 @@ impl Transaction {
         let (rows, mut found) = self.admit_each::<AccountRow, 1>(&wanted, query).await?;
         for row in rows {
             let place = read::place(&row, 0).map_err(|error| self.database.error(error))?;
-            let account = self.database.opened_account(&accounts[place].0, &row, 1)?;
-            found[place] = Ok(account.map_or(AccountRow::Deleted, |(account, _)| AccountRow::There(account)));
+            let account = self.database.opened_account(&wanted[place].keys[0], &row, 1)?;
+            found[place] =
+                Ok(account.map_or(AccountRow::Deleted, |stored| AccountRow::There(stored.account)));
         }
         Ok(found)
     }

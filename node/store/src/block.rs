@@ -51,26 +51,16 @@ impl Database {
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it is done again.
     pub async fn block_account(&self, epoch: Epoch, block: &Block, now_ms: i64) -> Result<(), StoreError> {
-        let key = self.keys().account(&block.account);
-        let slot = placement::slot(block.account.as_bytes()).0 as i32;
-        let sealed = self.seal(place(&[&key]), block.account.as_bytes())?;
-        let row = &vec![
-            Cell::Number(i64::from(slot)),
-            Cell::bytes(&key),
-            Cell::Number(block.until_ms),
-            Cell::Bytes(sealed),
-            Cell::Number(0),
-        ];
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
                 transaction
                     .admit_one(block.account.as_bytes(), epoch, Access::Write)
                     .await?;
-                let before = transaction.block_version(slot, &key).await?;
-                let mut row = row.clone();
-                // Never lower than one that was swept: what was copied elsewhere must not win over it.
-                row[4] = Cell::Number(before.map_or(now_ms, |before| now_ms.max(before + 1)));
-                transaction.upsert(&ACCOUNT_BLOCK, vec![row]).await?;
+                if !transaction.replicate_block(block, now_ms).await? {
+                    transaction
+                        .write_block(&block.account, block.until_ms, now_ms)
+                        .await?;
+                }
                 Ok((transaction, ()))
             })
         })
@@ -87,23 +77,12 @@ impl Database {
         account: &AccountId,
         now_ms: i64,
     ) -> Result<Option<i64>, StoreError> {
-        let key = self.keys().account(account);
-        let slot = placement::slot(account.as_bytes()).0 as i32;
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
                 transaction
                     .admit_one(account.as_bytes(), epoch, Access::Read)
                     .await?;
-                let text = "SELECT until_ms FROM tim_account_block WHERE slot = ? AND account = ?";
-                let values = vec![slot.into(), key.to_vec().into()];
-                let rows = transaction
-                    .rows(summary("SELECT", ACCOUNT_BLOCK.name), text, values)
-                    .await?;
-                let until = rows
-                    .first()
-                    .map(|row| row.try_get_by_index::<i64>(0))
-                    .transpose()
-                    .map_err(|error| transaction.database.error(error))?;
+                let until = transaction.stored_block(account).await?;
                 Ok((transaction, until.filter(|until| *until > now_ms)))
             })
         })
@@ -155,6 +134,41 @@ fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
 }
 
 impl Transaction {
+    /// Returns the end of an account's block, even if it has passed.
+    pub(crate) async fn stored_block(&self, account: &AccountId) -> Result<Option<i64>, StoreError> {
+        let key = self.database.keys().account(account);
+        let slot = placement::slot(account.as_bytes()).0 as i32;
+        let text = "SELECT until_ms FROM tim_account_block WHERE slot = ? AND account = ?";
+        let values = vec![slot.into(), key.to_vec().into()];
+        let rows = self
+            .rows(summary("SELECT", ACCOUNT_BLOCK.name), text, values)
+            .await?;
+        rows.first()
+            .map(|row| row.try_get_by_index::<i64>(0))
+            .transpose()
+            .map_err(|error| self.database.error(error))
+    }
+
+    pub(crate) async fn write_block(
+        &mut self,
+        account: &AccountId,
+        until_ms: i64,
+        now_ms: i64,
+    ) -> Result<(), StoreError> {
+        let key = self.database.keys().account(account);
+        let slot = placement::slot(account.as_bytes()).0 as i32;
+        let before = self.block_version(slot, &key).await?;
+        let row = vec![
+            Cell::Number(i64::from(slot)),
+            Cell::bytes(&key),
+            Cell::Number(until_ms),
+            Cell::Bytes(self.database.seal(place(&[&key]), account.as_bytes())?),
+            // Never lower than one that was swept: what was copied elsewhere must not win over it.
+            Cell::Number(before.map_or(now_ms, |before| now_ms.max(before + 1))),
+        ];
+        self.upsert(&ACCOUNT_BLOCK, vec![row]).await
+    }
+
     async fn block_version(&self, slot: i32, key: &RowKey) -> Result<Option<i64>, StoreError> {
         let lock = if self.engine() == Engine::Sqlite {
             ""

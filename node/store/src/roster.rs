@@ -4,7 +4,7 @@
 //! goes only after it has ended. Whether two accounts are friends, and whether an account is in a room, is asked of the
 //! conversation. A class of devices is listed once it has a cursor wherever it needs one.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use serde::{Deserialize, Serialize};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, RoomId, Slot};
@@ -16,6 +16,7 @@ use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::queries::Query;
 use crate::read;
+use crate::replication::Subject;
 use crate::schema::{ACCOUNT, ACCOUNT_CONVERSATION};
 use crate::seal::Place;
 use crate::statement::{Cell, KeyRows, Row, join, key_rows};
@@ -72,9 +73,9 @@ pub struct AccountList {
 }
 
 /// `listed` of a conversation.
-const CONVERSATION: i64 = 1;
+pub(crate) const CONVERSATION: i64 = 1;
 /// `listed` of a class of devices.
-const DEVICE_CLASS: i64 = 2;
+pub(crate) const DEVICE_CLASS: i64 = 2;
 
 /// What became of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,7 +104,7 @@ impl Database {
             .map(|entry| self.list_row(entry))
             .collect::<Result<Vec<Row>, StoreError>>()?;
         let owners = entries.iter().map(|entry| use_of(&entry.account, entry.epoch));
-        self.list(&owners.collect::<Vec<_>>(), &rows).await
+        self.list(&owners.collect::<Vec<_>>(), &rows, &[]).await
     }
 
     /// Puts classes of devices into lists; those that are in them already stay.
@@ -113,13 +114,19 @@ impl Database {
     pub async fn list_classes(&self, entries: &[ClassEntry]) -> Result<Vec<Admitted<Listing>>, StoreError> {
         let rows = entries
             .iter()
-            .map(|entry| self.class_row(entry))
+            .map(|entry| self.class_row(&entry.account, entry.class))
             .collect::<Result<Vec<Row>, StoreError>>()?;
         let owners = entries.iter().map(|entry| use_of(&entry.account, entry.epoch));
-        self.list(&owners.collect::<Vec<_>>(), &rows).await
+        self.list(&owners.collect::<Vec<_>>(), &rows, entries).await
     }
 
-    async fn list(&self, uses: &[(Slot, Epoch)], rows: &[Row]) -> Result<Vec<Admitted<Listing>>, StoreError> {
+    /// `classes` holds the entries behind `rows` if those are device classes, which are replicated with their accounts.
+    async fn list(
+        &self,
+        uses: &[(Slot, Epoch)],
+        rows: &[Row],
+        classes: &[ClassEntry],
+    ) -> Result<Vec<Admitted<Listing>>, StoreError> {
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
                 let admitted = transaction.admit(uses, Access::Write).await?;
@@ -145,6 +152,15 @@ impl Database {
                 transaction
                     .insert_absent(&ACCOUNT_CONVERSATION, admitted_rows)
                     .await?;
+                let listed = classes
+                    .iter()
+                    .zip(&answers)
+                    .filter(|(_, answer)| **answer == Ok(Listing::Listed));
+                let owners: BTreeSet<&AccountId> = listed.map(|(entry, _)| &entry.account).collect();
+                let owed: Vec<Subject> = owners.into_iter().map(|id| self.account_subject(id)).collect();
+                if !owed.is_empty() {
+                    transaction.owe(&owed, None).await?;
+                }
                 Ok((transaction, answers))
             })
         })
@@ -186,9 +202,9 @@ impl Database {
         self.row_of(&entry.account, &key, CONVERSATION, &entry.listed)
     }
 
-    fn class_row(&self, entry: &ClassEntry) -> Result<Row, StoreError> {
-        let key = self.keys().device_class(&entry.account, entry.class);
-        self.row_of(&entry.account, &key, DEVICE_CLASS, &entry.class)
+    pub(crate) fn class_row(&self, account: &AccountId, class: DeviceClass) -> Result<Row, StoreError> {
+        let key = self.keys().device_class(account, class);
+        self.row_of(account, &key, DEVICE_CLASS, &class)
     }
 
     fn row_of(
@@ -218,8 +234,35 @@ impl Database {
 }
 
 impl Transaction {
+    /// Returns the device classes in an account's list.
+    pub(crate) async fn classes_of(&self, account: &AccountId) -> Result<BTreeSet<DeviceClass>, StoreError> {
+        let owner = self.database.keys().account(account);
+        let text = format!(
+            "SELECT conversation, sealed FROM tim_account_conversation \
+             WHERE slot = ? AND account = ? AND listed = {DEVICE_CLASS}"
+        );
+        let slot = placement::slot(account.as_bytes()).0 as i32;
+        let values = vec![slot.into(), owner.to_vec().into()];
+        let rows = self
+            .rows(summary("SELECT", ACCOUNT_CONVERSATION.name), &text, values)
+            .await?;
+        let error = |error| self.database.error(error);
+        rows.iter()
+            .map(|row| {
+                let key = read::key(row, 0).map_err(error)?;
+                let place = Place {
+                    table: &ACCOUNT_CONVERSATION,
+                    column: "sealed",
+                    keys: &[&owner, &key],
+                };
+                self.database
+                    .decrypt(place, row.try_get_by_index(1).map_err(error)?)
+            })
+            .collect()
+    }
+
     /// Which of the admitted rows are of accounts that were deleted.
-    async fn deleted_among(
+    pub(crate) async fn deleted_among(
         &self,
         rows: &[Row],
         admitted: &[Admitted<()>],

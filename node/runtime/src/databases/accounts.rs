@@ -2,9 +2,12 @@
 
 use super::Databases;
 use tim_catalogue::Report;
-use tim_core::id::{AccountId, DatabaseName, Epoch};
+use tim_core::border::account::{AccountRecord, CredentialChange};
+use tim_core::conversation::SentMessages;
+use tim_core::id::{AccountId, DataCenterNumber, DatabaseName, Epoch, Slot};
 use tim_store::{
-    Account, AccountRow, Created, Database, ListEntry, ListedConversation, Listing, SecurityStamp, StoreError,
+    Account, AccountRow, Created, Database, ListEntry, ListedConversation, Listing, Merged, SecurityStamp,
+    StoreError,
 };
 
 /// How often an operation is repeated with a newer map before it fails.
@@ -14,9 +17,22 @@ const MAP_WAIT_MS: u64 = 50;
 
 impl Databases {
     /// Runs an operation where the id is, and again with a newer map when the fence refuses.
-    pub(super) async fn at<T, F>(
+    pub(super) fn at<T, F>(
         &self,
         id: &[u8],
+        wrote: bool,
+        operation: impl Fn(Database, Epoch) -> F,
+    ) -> impl Future<Output = Result<T, Report>>
+    where
+        F: Future<Output = Result<T, StoreError>> + Send,
+    {
+        self.at_slot(tim_core::placement::slot(id), wrote, operation)
+    }
+
+    /// [`Self::at`] for a slot.
+    pub(super) async fn at_slot<T, F>(
+        &self,
+        slot: Slot,
         wrote: bool,
         operation: impl Fn(Database, Epoch) -> F,
     ) -> Result<T, Report>
@@ -26,7 +42,11 @@ impl Databases {
         let mut attempt = 0;
         loop {
             attempt += 1;
-            let (name, epoch): (DatabaseName, Epoch) = self.place(id);
+            let (name, epoch): (DatabaseName, Epoch) = {
+                let map = self.map.load();
+                let range = map.range_of(slot);
+                (range.database.clone(), range.epoch)
+            };
             let database = self.database(&name)?;
             let result = operation(database, epoch).await;
             self.note(&name, &result, wrote);
@@ -97,6 +117,73 @@ impl Databases {
         .await
     }
 
+    /// Changes an account; see [`Database::change_account_as`].
+    pub async fn change_account_as(
+        &self,
+        account: &AccountId,
+        kind: CredentialChange,
+        change: &(dyn Fn(&mut Account) -> bool + Send + Sync),
+    ) -> Result<Option<Account>, Report> {
+        self.at(account.as_bytes(), true, |database, epoch| async move {
+            database.change_account_as(epoch, account, kind, change).await
+        })
+        .await
+    }
+
+    /// Returns an account's replicated record, or `None` if it has never existed here.
+    pub async fn account_record(&self, account: &AccountId) -> Result<Option<AccountRecord>, Report> {
+        self.at(account.as_bytes(), false, |database, epoch| async move {
+            database.account_record(epoch, account).await
+        })
+        .await
+    }
+
+    /// Returns the records in rows of one database; see [`Database::account_records`].
+    pub async fn account_records(
+        &self,
+        name: &DatabaseName,
+        rows: &[(Slot, [u8; 16])],
+    ) -> Result<Vec<Result<Option<AccountRecord>, StoreError>>, Report> {
+        let map = self.map();
+        let with_epoch = |&(slot, key): &(Slot, [u8; 16])| (slot, key, map.range_of(slot).epoch);
+        let rows: Vec<_> = rows.iter().map(with_epoch).collect();
+        let result = self.database(name)?.account_records(&rows).await;
+        self.note(name, &result, false);
+        let records = result.map_err(|error| error.report())?;
+        if records
+            .iter()
+            .any(|record| matches!(record, Err(StoreError::FenceRefused { .. })))
+        {
+            self.need_map.notify_one();
+        }
+        Ok(records)
+    }
+
+    /// Merges a record from another data centre; see [`Database::merge_account`].
+    pub async fn merge_account(
+        &self,
+        record: &AccountRecord,
+        from: DataCenterNumber,
+    ) -> Result<Merged, Report> {
+        self.at(record.id.as_bytes(), true, |database, epoch| async move {
+            database
+                .merge_account(epoch, record, from, crate::clock::wall_ms())
+                .await
+        })
+        .await
+    }
+
+    /// Returns, for each account that is deleted, what becomes of the messages it has sent.
+    pub async fn deleted_accounts(
+        &self,
+        accounts: &[AccountId],
+    ) -> Result<Vec<Option<SentMessages>>, Report> {
+        self.of_each(accounts, AccountId::as_bytes, |database, asked| async move {
+            database.deleted_accounts(&asked).await
+        })
+        .await
+    }
+
     /// Puts a conversation into the lists of accounts, durably; one answer each.
     pub async fn list_for_each(
         &self,
@@ -112,6 +199,27 @@ impl Databases {
             let entries: Vec<ListEntry> = asked.into_iter().map(entry).collect();
             database.list_conversations(&entries).await
         })
+        .await
+    }
+
+    /// Adds each conversation to its account's list, with one transaction per database. Returns one answer each.
+    pub async fn list_all(
+        &self,
+        entries: &[(AccountId, ListedConversation)],
+    ) -> Result<Vec<Listing>, Report> {
+        self.of_each(
+            entries,
+            |(account, _)| account.as_bytes(),
+            |database, asked| async move {
+                let entry = |((account, listed), epoch)| ListEntry {
+                    account,
+                    epoch,
+                    listed,
+                };
+                let entries: Vec<ListEntry> = asked.into_iter().map(entry).collect();
+                database.list_conversations(&entries).await
+            },
+        )
         .await
     }
 

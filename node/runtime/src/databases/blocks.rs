@@ -2,6 +2,7 @@
 
 use super::Databases;
 use tim_catalogue::Report;
+use tim_core::border::account::DUPLICATE_BLOCKED_UNTIL_MS;
 use tim_core::id::{AccountId, DatabaseName};
 use tim_store::{Block, BlockQuery};
 
@@ -22,6 +23,20 @@ impl Databases {
             database.blocked_until(epoch, account, now_ms).await
         })
         .await
+    }
+
+    /// Counts the accounts of one database whose name was created twice, up to [`tim_store::block::MAX_LISTED_BLOCKS`].
+    pub async fn duplicate_accounts(&self, name: &DatabaseName) -> Result<usize, Report> {
+        let query = BlockQuery {
+            now_ms: DUPLICATE_BLOCKED_UNTIL_MS - 1,
+            said_after_ms: 0,
+            after: None,
+        };
+        let page = self.database(name)?.list_blocks(query).await;
+        self.note(name, &page, false);
+        let (blocks, _) = page.map_err(|error| error.report())?;
+        let is_duplicate = |block: &&Block| block.until_ms == DUPLICATE_BLOCKED_UNTIL_MS;
+        Ok(blocks.iter().filter(is_duplicate).count())
     }
 
     /// The blocks of one database that are in force and were said after a time; at most `most`.

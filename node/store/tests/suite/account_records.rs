@@ -1,0 +1,293 @@
+//! Accounts in several data centres: stamps, owed rows and merges.
+
+use tim_core::border::account::{AccountRecord, AccountState, CredentialChange, DUPLICATE_BLOCKED_UNTIL_MS};
+use tim_core::conversation::SentMessages;
+use tim_core::id::{AccountId, DataCenterNumber, DeviceClass};
+use tim_store::replication::{OwedKind, OwedOrder, OwedQuery, Subject, Topology};
+use tim_store::{Account, Block, ClassEntry, Created, Database, DeletedId, Deletion, Store};
+
+use crate::support::{EPOCH, Engine, Fresh, account, on_every_engine, whole};
+
+on_every_engine!(
+    concurrent_changes_to_an_older_account_merge_and_are_relayed,
+    name_created_twice_is_blocked_until_a_new_password,
+    deletion_is_final_and_starts_a_foreign_task,
+);
+
+const NOW_MS: i64 = 1_800_000_000_000;
+
+/// One of the data centres 1, 2 and 3.
+struct Site {
+    number: DataCenterNumber,
+    store: Store,
+    database: Database,
+    fresh: Fresh,
+}
+
+impl Site {
+    async fn inactive(engine: Engine, number: u8) -> Self {
+        let fresh = Fresh::new(engine).await;
+        let (store, database) = fresh.raw_node();
+        database.prepare().await.unwrap();
+        database.create_fences(&whole("d0")).await.unwrap();
+        let number = DataCenterNumber(number);
+        Self {
+            number,
+            store,
+            database,
+            fresh,
+        }
+    }
+
+    async fn pair(engine: Engine) -> (Self, Self) {
+        let sites = tokio::join!(Self::inactive(engine, 1), Self::inactive(engine, 2));
+        sites.0.activate();
+        sites.1.activate();
+        sites
+    }
+
+    fn activate(&self) {
+        let peers = (1..=3).map(DataCenterNumber).filter(|peer| *peer != self.number);
+        self.store.set_topology(Topology {
+            own: self.number,
+            peers: peers.collect(),
+            is_active: true,
+        });
+    }
+
+    async fn create(&self, created_ns: i64, password_hash: &str) -> Created {
+        let account = Account {
+            id: alice(),
+            password_hash: password_hash.to_owned(),
+            created_ns,
+            profile: Vec::new(),
+            revoked_ms: 0,
+        };
+        self.database.create_account(EPOCH, &account).await.unwrap()
+    }
+
+    async fn set_hash(&self, kind: CredentialChange, hash: &str) {
+        let change = |account: &mut Account| {
+            hash.clone_into(&mut account.password_hash);
+            true
+        };
+        self.database
+            .change_account_as(EPOCH, &alice(), kind, &change)
+            .await
+            .unwrap();
+    }
+
+    async fn block(&self, until_ms: i64) {
+        let block = Block {
+            account: alice(),
+            until_ms,
+        };
+        self.database.block_account(EPOCH, &block, NOW_MS).await.unwrap();
+    }
+
+    async fn blocked_until(&self) -> Option<i64> {
+        self.database
+            .blocked_until(EPOCH, &alice(), NOW_MS)
+            .await
+            .unwrap()
+    }
+
+    async fn account(&self) -> Option<Account> {
+        self.database.find_account(EPOCH, &alice()).await.unwrap()
+    }
+
+    async fn record(&self) -> AccountRecord {
+        self.database
+            .account_record(EPOCH, &alice())
+            .await
+            .unwrap()
+            .unwrap()
+    }
+
+    /// Returns the records that are owed to a peer, and clears their rows.
+    async fn take_owed(&self, peer: u8) -> Vec<AccountRecord> {
+        let query = OwedQuery {
+            peer: DataCenterNumber(peer),
+            kind: OwedKind::Account,
+            order: OwedOrder::Oldest(None),
+            limit: 10,
+        };
+        let owed = self.database.owed(query).await.unwrap();
+        let rows = owed.iter().map(|owed| match owed.subject {
+            Subject::Account { slot, key } => (slot, key, EPOCH),
+            _ => panic!("{owed:?}"),
+        });
+        let records = self
+            .database
+            .account_records(&rows.collect::<Vec<_>>())
+            .await
+            .unwrap();
+        self.database.clear_owed(&owed).await.unwrap();
+        records
+            .into_iter()
+            .map(|record| record.unwrap().unwrap())
+            .collect()
+    }
+
+    /// Returns how many records were owed.
+    async fn send_to(&self, other: &Self) -> usize {
+        let records = self.take_owed(other.number.0).await;
+        for record in &records {
+            other
+                .database
+                .merge_account(EPOCH, record, self.number, NOW_MS)
+                .await
+                .unwrap();
+        }
+        records.len()
+    }
+}
+
+fn alice() -> AccountId {
+    account("alice")
+}
+
+async fn concurrent_changes_to_an_older_account_merge_and_are_relayed(engine: Engine) {
+    let (east, west) = tokio::join!(Site::inactive(engine, 1), Site::inactive(engine, 2));
+    for site in [&east, &west] {
+        site.create(42, "imported").await;
+        site.block(NOW_MS + 5).await;
+        assert_eq!(site.fresh.sql("SELECT COUNT(*) FROM tim_owed").await, "0");
+        site.activate();
+    }
+    let stamp = west.account().await.unwrap().security_stamp();
+
+    east.set_hash(CredentialChange::Password, "changed").await;
+    west.set_hash(CredentialChange::Rehash, "rehashed").await;
+    let rename = |account: &mut Account| {
+        account.profile = b"Ally".to_vec();
+        true
+    };
+    west.database
+        .change_account(EPOCH, &alice(), &rename)
+        .await
+        .unwrap();
+    west.take_owed(1).await;
+    assert_eq!(east.send_to(&west).await, 1);
+    assert_eq!(
+        west.send_to(&east).await,
+        1,
+        "a receiver that knows more responds with it"
+    );
+    assert_eq!(
+        east.send_to(&west).await,
+        0,
+        "nothing returns to a sender that has it all"
+    );
+    for site in [&east, &west] {
+        let account = site.account().await.unwrap();
+        assert_eq!(
+            (account.password_hash.as_str(), &account.profile[..]),
+            ("changed", &b"Ally"[..])
+        );
+        assert_eq!(site.blocked_until().await, Some(NOW_MS + 5));
+    }
+    assert!(west.account().await.unwrap().security_stamp() > stamp);
+    assert_eq!(east.account().await.unwrap().security_stamp(), stamp);
+
+    west.take_owed(3).await;
+    east.block(0).await;
+    assert_eq!(east.send_to(&west).await, 1);
+    assert_eq!(west.blocked_until().await, None);
+    assert_eq!(west.take_owed(3).await, [east.record().await]);
+
+    let class = DeviceClass(2);
+    let entry = ClassEntry {
+        account: alice(),
+        epoch: EPOCH,
+        class,
+    };
+    west.database.list_classes(&[entry]).await.unwrap();
+    assert_eq!(west.send_to(&east).await, 1);
+    let list = east
+        .database
+        .lists_of(&[(alice(), EPOCH)])
+        .await
+        .unwrap()
+        .remove(0)
+        .unwrap();
+    assert_eq!(list.classes, [class]);
+
+    east.take_owed(3).await;
+    let record = west.record().await;
+    let repeated = east
+        .database
+        .merge_account(EPOCH, &record, west.number, NOW_MS)
+        .await
+        .unwrap();
+    assert_eq!((repeated.before, repeated.after), (Some(record.clone()), record));
+    assert_eq!(east.take_owed(3).await, []);
+}
+
+async fn name_created_twice_is_blocked_until_a_new_password(engine: Engine) {
+    let (east, west) = Site::pair(engine).await;
+    east.create(1_000_000_000, "first").await;
+    west.create(2_000_000_000, "second").await;
+    let stamp = west.account().await.unwrap().security_stamp();
+    east.send_to(&west).await;
+    west.block(0).await;
+    west.send_to(&east).await;
+    for site in [&east, &west] {
+        assert_eq!(site.blocked_until().await, Some(DUPLICATE_BLOCKED_UNTIL_MS));
+    }
+    assert!(west.account().await.unwrap().security_stamp() > stamp);
+
+    east.set_hash(CredentialChange::Password, "third").await;
+    east.send_to(&west).await;
+    for site in [&east, &west] {
+        assert_eq!(site.blocked_until().await, None);
+        assert_eq!(site.account().await.unwrap().password_hash, "third");
+    }
+}
+
+async fn deletion_is_final_and_starts_a_foreign_task(engine: Engine) {
+    let (east, west) = Site::pair(engine).await;
+    east.create(42, "hash").await;
+    east.send_to(&west).await;
+    assert_eq!(west.account().await, east.account().await);
+    west.set_hash(CredentialChange::Password, "concurrent").await;
+    let asked = [(alice(), EPOCH), (account("bob"), EPOCH)];
+    assert_eq!(
+        east.database.deleted_accounts(&asked).await.unwrap(),
+        [Ok(None), Ok(None)]
+    );
+
+    for sent in [SentMessages::Kept, SentMessages::Erased] {
+        let deletion = Deletion {
+            account: alice(),
+            begun_ms: 7,
+            sent,
+            foreign: false,
+        };
+        east.database
+            .begin_deletion(EPOCH, &deletion, false)
+            .await
+            .unwrap();
+        west.send_to(&east).await;
+        assert_eq!(east.send_to(&west).await, 1);
+        let foreign = Deletion {
+            begun_ms: NOW_MS,
+            foreign: true,
+            ..deletion.clone()
+        };
+        assert_eq!(east.database.deletions().await.unwrap(), [deletion]);
+        assert_eq!(west.database.deletions().await.unwrap(), [foreign]);
+    }
+    for site in [&east, &west] {
+        site.database
+            .finish_deletion(EPOCH, &alice(), DeletedId::Taken)
+            .await
+            .unwrap();
+        assert_eq!(site.account().await, None);
+        assert_eq!(site.create(43, "again").await, Created::Exists);
+        let deleted = site.database.deleted_accounts(&asked).await.unwrap();
+        assert_eq!(deleted, [Ok(Some(SentMessages::Erased)), Ok(None)]);
+        let state = AccountState::Deleted(SentMessages::Erased);
+        assert_eq!(site.take_owed(3).await, [AccountRecord { id: alice(), state }]);
+    }
+}
