@@ -146,6 +146,14 @@ pub(super) async fn block(
         BlockError::NoSuchAccount => Problem::no_such_account(),
         BlockError::Database(report) => Problem::database(report),
         BlockError::Users(refusal) => refusal.into(),
+        BlockError::CreatedTwice => {
+            let observed = "the account stays blocked until it gets a new password";
+            Problem::new(
+                StatusCode::CONFLICT,
+                &node_causes::ACCOUNT_CREATED_TWICE,
+                observed,
+            )
+        }
     })
 }
 

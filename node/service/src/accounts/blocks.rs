@@ -6,7 +6,7 @@
 //! they came: later ones have asked the database, which also knows of blocks that were lifted without this node being
 //! told.
 
-use super::{deletion, revocation};
+use super::{deletion, revocation, users};
 use crate::accounts::Accounts;
 use crate::error::Error;
 use moka::sync::Cache;
@@ -43,6 +43,9 @@ pub enum BlockError {
     /// Who knows the users cannot be asked now; nothing was changed.
     #[error(transparent)]
     Users(Error),
+    /// The block cannot be lifted; nothing was changed.
+    #[error("the account's name was created twice")]
+    CreatedTwice,
 }
 
 /// What this node has been told lately: until when accounts are blocked, and when it was told.
@@ -78,6 +81,14 @@ pub async fn block(
     if !is_known(accounts, account).await? {
         return Err(BlockError::NoSuchAccount);
     }
+    if until_ms <= clock::wall_ms()
+        && accounts
+            .is_duplicate(account)
+            .await
+            .map_err(BlockError::Database)?
+    {
+        return Err(BlockError::CreatedTwice);
+    }
     let block = Block {
         account: account.clone(),
         until_ms,
@@ -95,12 +106,24 @@ pub async fn block(
 
 /// Whether there is somebody to block. Users that are elsewhere have no row here before their first login.
 async fn is_known(accounts: &Accounts, account: &AccountId) -> Result<bool, BlockError> {
-    let found = accounts.runtime.databases.find_account(account).await;
-    if found.map_err(BlockError::Database)?.is_some() {
+    if accounts
+        .find(account)
+        .await
+        .map_err(BlockError::Database)?
+        .is_some()
+    {
         return Ok(true);
     }
     let is_elsewhere = Box::pin(accounts.is_elsewhere(account)).await;
-    is_elsewhere.map_err(BlockError::Users)
+    let is_elsewhere = is_elsewhere.map_err(BlockError::Users)?;
+    if is_elsewhere && accounts.replicates() {
+        // A block is replicated with its account's row. Rows without a password cannot conflict, so a block need not wait for
+        // the registrar.
+        let row = users::without_password(account);
+        let created = Box::pin(accounts.runtime.databases.create_account(&row)).await;
+        created.map_err(BlockError::Database)?;
+    }
+    Ok(is_elsewhere)
 }
 
 /// Lifts a block.
@@ -120,7 +143,7 @@ pub async fn list(runtime: &Runtime) -> Result<Vec<Block>, Report> {
     Ok(all)
 }
 
-async fn tell_all(accounts: &Accounts, account: &AccountId, until_ms: i64) -> Vec<NodeName> {
+pub(super) async fn tell_all(accounts: &Accounts, account: &AccountId, until_ms: i64) -> Vec<NodeName> {
     end_here(accounts, account, until_ms);
     tell_others(&accounts.runtime, account, Ending::Blocked { until_ms }).await
 }

@@ -4,6 +4,8 @@ use super::Accounts;
 use crate::error::Error;
 use moka::sync::Cache;
 use std::time::Duration;
+use tim_catalogue::Report;
+use tim_core::conversation::SentMessages;
 use tim_core::id::AccountId;
 use tim_store::AccountRow;
 
@@ -11,6 +13,8 @@ use tim_store::AccountRow;
 /// long.
 const EXISTING_MAX: u64 = 50_000;
 const EXISTING_KEPT: Duration = Duration::from_secs(60);
+/// The longest time for which replicated events may treat a deleted account as existing.
+const DELETIONS_TTL_MAX: Duration = Duration::from_secs(10);
 
 /// What was known of accounts a moment ago.
 #[derive(Debug)]
@@ -18,10 +22,14 @@ pub(super) struct Existing {
     there: Cache<AccountId, ()>,
     /// Those that this node was told lately to be deleted: what was read before that must not be remembered after it.
     deleted: Cache<AccountId, ()>,
+    /// The results of [`Accounts::deleted_among`].
+    deletions: Cache<AccountId, Option<SentMessages>>,
 }
 
-impl Default for Existing {
-    fn default() -> Self {
+impl Existing {
+    pub(super) fn new(config: &tim_config::Deletion) -> Self {
+        // A stale result must expire before the deletion task erases what it let through.
+        let ttl = DELETIONS_TTL_MAX.min(Duration::from_secs(config.settle_seconds) / 4);
         let lately = |kept| {
             let cache = Cache::builder().max_capacity(EXISTING_MAX).time_to_live(kept);
             cache.build()
@@ -29,6 +37,10 @@ impl Default for Existing {
         Self {
             there: lately(EXISTING_KEPT),
             deleted: lately(2 * EXISTING_KEPT),
+            deletions: Cache::builder()
+                .max_capacity(EXISTING_MAX)
+                .time_to_live(ttl)
+                .build(),
         }
     }
 }
@@ -43,9 +55,32 @@ impl Accounts {
     }
 
     /// Forgets that an account exists.
-    pub(super) fn forget(&self, account: &AccountId) {
+    pub fn forget(&self, account: &AccountId) {
         self.existing.deleted.insert(account.clone(), ());
         self.existing.there.invalidate(account);
+        self.existing.deletions.invalidate(account);
+    }
+
+    /// Returns the deleted ones among `accounts`, with what becomes of their messages. An account that has not arrived from
+    /// another data centre yet is not deleted.
+    pub async fn deleted_among(
+        &self,
+        accounts: &[AccountId],
+    ) -> Result<Vec<(AccountId, SentMessages)>, Report> {
+        let (mut deleted, mut unknown) = (Vec::new(), Vec::new());
+        for account in accounts {
+            match self.existing.deletions.get(account) {
+                Some(Some(sent)) => deleted.push((account.clone(), sent)),
+                Some(None) if !self.was_told_deleted(account) => {}
+                _ => unknown.push(account.clone()),
+            }
+        }
+        let found = Box::pin(self.runtime.databases.deleted_accounts(&unknown)).await?;
+        for (account, sent) in unknown.into_iter().zip(found) {
+            self.existing.deletions.insert(account.clone(), sent);
+            deleted.extend(sent.map(|sent| (account, sent)));
+        }
+        Ok(deleted)
     }
 
     /// Whether this node was told lately that an account is deleted.
@@ -71,7 +106,7 @@ impl Accounts {
             let deleted = self.runtime.databases.is_deleted(account).await;
             !deleted? && self.users.exists(account).await?
         } else {
-            self.there(account).await?
+            self.find(account).await?.is_some()
         };
         if exists {
             self.remember_existing(account);
@@ -101,6 +136,16 @@ impl Accounts {
         for account in &there {
             self.remember_existing(&account.id);
         }
-        Ok(there.len() == found.len())
+        for (account, row) in accounts.iter().zip(&found) {
+            let exists = match row {
+                AccountRow::There(_) => true,
+                AccountRow::Deleted => false,
+                AccountRow::Missing => Box::pin(self.fetch(account)).await?.is_some(),
+            };
+            if !exists {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 }

@@ -3,6 +3,7 @@
 
 use super::{Accounts, Asker, passwords};
 use crate::error::Error;
+use tim_core::border::account::CredentialChange;
 use tim_core::id::AccountId;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::{Account, Created};
@@ -42,7 +43,11 @@ pub(super) async fn renewed(
         }
         present
     };
-    match accounts.runtime.databases.change_account(account, &change).await {
+    let databases = &accounts.runtime.databases;
+    match databases
+        .change_account_as(account, CredentialChange::Rehash, &change)
+        .await
+    {
         Ok(Some(changed)) if changed.password_hash == fresh => fresh,
         _ => stored,
     }
@@ -93,8 +98,7 @@ impl Accounts {
             profile,
             revoked_ms: 0,
         };
-        let created = self.runtime.databases.create_account(&made).await;
-        created.map_err(Error::from)
+        self.create_account(&made).await
     }
 }
 

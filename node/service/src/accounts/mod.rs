@@ -14,8 +14,10 @@ mod login_tokens;
 pub mod online;
 pub mod password_change;
 mod passwords;
+mod registrar;
 mod registration;
 pub mod remembered;
+pub mod replication;
 pub mod revocation;
 pub mod token_sessions;
 mod users;
@@ -48,6 +50,7 @@ pub struct Accounts {
     workers: PasswordWorkers,
     pub remembered: Remembered,
     existing: Existing,
+    lookups: registrar::Lookups,
     pub deletion_news: DeletionNews,
     /// Blocks that this node was told of lately.
     pub block_news: BlockNews,
@@ -93,7 +96,8 @@ impl Accounts {
                 config.limits.failed_logins_per_address_per_minute,
             ),
             address_rates: AddressRates::new(&config.limits),
-            existing: Existing::default(),
+            existing: Existing::new(&config.accounts.deletion),
+            lookups: registrar::Lookups::default(),
             deletion_news: DeletionNews::default(),
             tokens: jwt::Tokens::new(&config.accounts.jwt, Arc::clone(board)),
             users: Users::new(config, board),

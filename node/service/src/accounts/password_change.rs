@@ -3,6 +3,7 @@
 use super::passwords::{Stored, marks};
 use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, imported, online, parameters};
 use crate::error::Error;
+use tim_core::border::account::DUPLICATE_BLOCKED_UNTIL_MS;
 use tim_core::id::{AccountId, SessionId};
 use tim_node_runtime::clock;
 use tim_store::Account;
@@ -38,6 +39,9 @@ impl Accounts {
                 new.len()
             )));
         }
+        if self.replicates() && self.find(account).await?.is_none() {
+            return Ok(false);
+        }
         let fresh = self.workers.hash(Asker::Administrator, new).await?;
         let fresh = self.approved_by_administrator(fresh);
         Box::pin(replace_hash(self, account, (None, &fresh), None)).await
@@ -65,7 +69,12 @@ impl Accounts {
             return Ok(PasswordChange::WrongPassword);
         }
         self.may_guess(asker)?;
-        let found = self.runtime.databases.find_account(account).await?;
+        // Knowing one of the two passwords does not decide whose account it is.
+        if self.is_duplicate(account).await? {
+            let until_ms = DUPLICATE_BLOCKED_UNTIL_MS;
+            return Err(Error::Banned { until_ms });
+        }
+        let found = self.find(account).await?;
         let Some(stored) = found.map(|account| account.password_hash) else {
             return Ok(PasswordChange::WrongPassword);
         };

@@ -33,7 +33,7 @@ impl Accounts {
     pub async fn create(&self, auth: &TimAuth, asker: Asker) -> Result<AccountId, Error> {
         self.users.refuse_changes()?;
         let (id, password) = credentials(&self.runtime, auth)?;
-        if self.exists(&id).await? {
+        if self.there(&id).await? {
             return Err(Error::AccountExists);
         }
         let account = Account {
@@ -43,15 +43,14 @@ impl Accounts {
             profile: Vec::new(),
             revoked_ms: 0,
         };
-        match self.runtime.databases.create_account(&account).await {
-            Ok(Created::New) => {
+        match self.create_account(&account).await? {
+            Created::New => {
                 // Who has just chosen it logs in with it next.
                 let tag = self.remembered.tag(&id, &account.password_hash, password);
                 remembered::tell(self, &id, tag);
                 Ok(id)
             }
-            Ok(Created::Exists) => Err(Error::AccountExists),
-            Err(report) => Err(report.into()),
+            Created::Exists => Err(Error::AccountExists),
         }
     }
 }

@@ -44,7 +44,11 @@ impl Accounts {
             return Ok(account.map(Verified::from));
         }
         let (id, password) = credentials(&self.runtime, auth)?;
-        let found = self.runtime.databases.find_account(&id).await?;
+        let mut found = self.runtime.databases.find_account(&id).await?;
+        if found.is_none() && self.replicates() {
+            self.may_guess(asker)?;
+            found = Box::pin(self.fetch(&id)).await?;
+        }
         let stamp = found.as_ref().map(Account::security_stamp);
         let stored = found.map(|account| account.password_hash);
         // Of nobody's password as well: who is there must not be seen by the time it takes.

@@ -55,7 +55,12 @@ pub async fn begin(
         account: account.clone(),
         begun_ms: clock::wall_ms(),
         sent,
+        foreign: false,
     };
+    if accounts.replicates() {
+        // The account may have been created in another data centre a moment ago.
+        accounts.find(account).await?;
+    }
     // Of those who were never here there may be something all the same: what others have said to them.
     let unknown_too = accounts.users.are_elsewhere();
     let Some(deletion) = accounts
@@ -73,10 +78,15 @@ pub async fn begin(
 /// Until when nobody logs in as a deleted account. One that belongs to another system may come back when nothing of it can
 /// be under way any more; the database keeps it out until its deletion has ended.
 fn out_until_ms(accounts: &Accounts) -> i64 {
-    if !accounts.users.are_elsewhere() {
+    if !frees_ids(accounts) {
         return FOR_EVER_MS;
     }
     clock::wall_ms().saturating_add(settle_ms(&accounts.runtime))
+}
+
+/// Whether a deleted ID may be used again. With several data centres a deletion is final, so that late changes cannot undo it.
+fn frees_ids(accounts: &Accounts) -> bool {
+    accounts.users.are_elsewhere() && !accounts.replicates()
 }
 
 fn settle_ms(runtime: &Runtime) -> i64 {

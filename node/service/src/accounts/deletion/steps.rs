@@ -1,11 +1,14 @@
 //! The steps over all conversations of an account, wherever their partitions are.
 
 use crate::accounts::Accounts;
+use bytes::Bytes;
 use std::time::Duration;
 use tim_catalogue::Report;
-use tim_core::id::{AccountId, ConversationId, RoomId, Seq};
+use tim_core::conversation::{Operation, Refusal, RoomOperation, Submission};
+use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass, RoomId, Seq};
 use tim_core::placement;
-use tim_node_runtime::Runtime;
+use tim_core::submit::Outcome;
+use tim_node_runtime::{Runtime, random};
 use tim_store::{DeletedId, Deletion, Detached, Listed, ListedConversation, Removal};
 
 /// Pause between two pieces of a conversation, so that whoever talks meanwhile hardly waits.
@@ -22,6 +25,9 @@ pub(super) enum Stopped {
     /// Who was to have a room has left it, again and again.
     #[error("room membership kept changing while it was being read")]
     Restless,
+    /// The room's home did not store the event.
+    #[error("a room's new founder could not be replicated")]
+    NotRestated,
     /// A database cannot do it now.
     #[error("{0}")]
     Database(Report),
@@ -50,30 +56,60 @@ fn done(removal: Removal) -> Result<(), Stopped> {
 /// Nobody can send to the account, or in its name, any more.
 pub(super) async fn detach(runtime: &Runtime, deletion: &Deletion) -> Result<(), Stopped> {
     for listed in runtime.databases.listed(&deletion.account).await? {
-        detach_one(runtime, &deletion.account, &listed).await?;
+        detach_one(runtime, deletion, &listed).await?;
     }
     Ok(())
 }
 
 async fn detach_one(
     runtime: &Runtime,
-    account: &AccountId,
+    deletion: &Deletion,
     listed: &ListedConversation,
 ) -> Result<(), Stopped> {
     match &listed.what {
         Listed::Direct(_) => runtime.databases.detach_from_chat(&listed.conversation).await?,
-        Listed::Room(room) => detach_from_room(runtime, room, account).await?,
+        Listed::Room(room) => detach_from_room(runtime, room, deletion).await?,
     }
     Ok(())
 }
 
-async fn detach_from_room(runtime: &Runtime, room: &RoomId, account: &AccountId) -> Result<(), Stopped> {
+async fn detach_from_room(runtime: &Runtime, room: &RoomId, deletion: &Deletion) -> Result<(), Stopped> {
+    let (account, announce) = (&deletion.account, !deletion.foreign);
     for _ in 0..SUCCESSOR_ATTEMPTS {
-        if runtime.databases.detach_from_room(room, account).await? == Detached::Done {
-            return Ok(());
+        match runtime
+            .databases
+            .detach_from_room(room, account, announce)
+            .await?
+        {
+            Detached::Done => return Ok(()),
+            Detached::Restate => return Box::pin(restate(runtime, room)).await,
+            Detached::Again => {}
         }
     }
     Err(Stopped::Restless)
+}
+
+/// Replicates this data centre's choice of a successor. The store reports the replacement until that has happened, and the
+/// room stays in the account's list until then, so a crash in between loses nothing.
+async fn restate(runtime: &Runtime, room: &RoomId) -> Result<(), Stopped> {
+    let submission = Submission {
+        key: random::message_key(),
+        conversation: placement::room_conversation(room),
+        sender: AccountId::system(),
+        peer: AccountId::system(),
+        sender_class: DeviceClass(0),
+        operation: Operation::Room(RoomOperation::Restate),
+        client_id: None,
+        content_hash: ContentHash::default(),
+        attempt: 1,
+        vouched: false,
+        body: Bytes::new(),
+        replicated: None,
+    };
+    match runtime.engine.tell(submission).await {
+        Some(Outcome::Stored { .. } | Outcome::Refused(Refusal::NoSuchRoom)) => Ok(()),
+        Some(Outcome::Refused(_) | Outcome::Busy) | None => Err(Stopped::NotRestated),
+    }
 }
 
 /// Takes the account out of everything, and the task with it. What is done is taken off its list, so that an attempt that
@@ -83,7 +119,7 @@ pub(super) async fn erase(accounts: &Accounts, deletion: &Deletion) -> Result<()
     let account = &deletion.account;
     for listed in accounts.runtime.databases.listed(account).await? {
         // Once more: something may have been under way when it was done first.
-        detach_one(&accounts.runtime, account, &listed).await?;
+        detach_one(&accounts.runtime, deletion, &listed).await?;
         erase_entries(&accounts.runtime, deletion, &listed.conversation).await?;
         done(
             accounts
@@ -108,7 +144,7 @@ pub(super) async fn erase(accounts: &Accounts, deletion: &Deletion) -> Result<()
             Removal::Some => tokio::time::sleep(PAUSE).await,
         }
     }
-    let id = if accounts.users.are_elsewhere() {
+    let id = if super::frees_ids(accounts) {
         DeletedId::Free
     } else {
         DeletedId::Taken

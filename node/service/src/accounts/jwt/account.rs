@@ -5,6 +5,7 @@ use crate::accounts::passwords::marks;
 use crate::accounts::{Accounts, online};
 use crate::error::Error;
 use sha2::{Digest as _, Sha256};
+use tim_core::border::account::CredentialChange;
 use tim_core::id::AccountId;
 use tim_node_runtime::clock;
 use tim_store::Account;
@@ -98,8 +99,10 @@ async fn update_lock(accounts: &Accounts, account: &AccountId, keep_passwords: b
         }
         true
     };
-    let changed = accounts.runtime.databases.change_account(account, &change).await;
-    changed?;
+    let databases = &accounts.runtime.databases;
+    databases
+        .change_account_as(account, CredentialChange::Lock, &change)
+        .await?;
     if !keep_passwords {
         let ended = online::log_out(accounts, account, None).await;
         tracing::info!(

@@ -182,6 +182,17 @@ impl Users {
     }
 }
 
+/// Returns a new account that no password matches.
+pub(super) fn without_password(id: &AccountId) -> Account {
+    Account {
+        id: id.clone(),
+        password_hash: String::new(),
+        created_ns: clock::wall_ns(),
+        profile: Vec::new(),
+        revoked_ms: 0,
+    }
+}
+
 /// Anybody may write to whoever exists and has not blocked them.
 async fn not_blocked(accounts: &Accounts, from: &AccountId, to: &AccountId) -> Result<(), Error> {
     accounts.require(to).await?;
@@ -246,16 +257,7 @@ impl Accounts {
         if self.there(account).await? {
             return Ok(true);
         }
-        let made = Account {
-            id: account.clone(),
-            // No password fits that.
-            password_hash: String::new(),
-            created_ns: clock::wall_ns(),
-            profile: Vec::new(),
-            revoked_ms: 0,
-        };
-        let created = self.runtime.databases.create_account(&made).await;
-        match created? {
+        match self.create_account(&without_password(account)).await? {
             Created::New => Ok(true),
             // Somebody else was first, or it has been deleted.
             Created::Exists => self.there(account).await,
