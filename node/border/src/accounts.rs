@@ -1,0 +1,96 @@
+//! Account replication: the service that merges and creates accounts, and the task that sends owed ones.
+
+mod duplicates;
+mod sender;
+
+use bytes::Bytes;
+use futures::StreamExt;
+use std::sync::Arc;
+use tim_core::id::{AccountId, DataCenterNumber};
+use tim_node_runtime::datacenters::MESSAGE_BYTES_MAX;
+use tim_node_service::Service;
+use tim_node_service::accounts::{Accounts, replication};
+use tim_proto::border::v1::accounts_server::{self, AccountsServer};
+use tim_proto::border::v1::{
+    CreateAccountRequest, CreateAccountResponse, FetchAccountRequest, FetchAccountResponse,
+    MergeAccountsRequest, MergeAccountsResponse,
+};
+use tonic::{Request, Response, Status};
+
+/// The most records in one request.
+const RECORDS_MAX: u32 = 256;
+/// Transactions that one request runs concurrently.
+const MERGES_AT_ONCE: usize = 8;
+
+#[derive(Debug)]
+pub(crate) struct Handler(Arc<Accounts>);
+
+pub(crate) fn service(service: &Service) -> AccountsServer<Handler> {
+    AccountsServer::new(Handler(Arc::clone(&service.accounts))).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+/// Sends owed accounts to every peer and counts duplicate names. Never returns.
+pub(crate) async fn run(service: Arc<Service>) {
+    let runtime = &service.runtime;
+    let Some(data_centers) = &runtime.data_centers else {
+        return std::future::pending().await;
+    };
+    let send = data_centers.for_each_peer(|peer| Box::pin(sender::run(runtime, data_centers, peer)));
+    tokio::join!(send, Box::pin(duplicates::run(runtime)));
+}
+
+/// Returns the error, or an empty string.
+async fn merge(accounts: Arc<Accounts>, record: Bytes, from: DataCenterNumber) -> String {
+    let merged = async { accounts.merge(&replication::decode(&record)?, from).await };
+    match Box::pin(merged).await {
+        Ok(()) => String::new(),
+        Err(report) => format!("{} {}", report.cause().code, report.observed()),
+    }
+}
+
+#[tonic::async_trait]
+impl accounts_server::Accounts for Handler {
+    async fn merge_accounts(
+        &self,
+        request: Request<MergeAccountsRequest>,
+    ) -> Result<Response<MergeAccountsResponse>, Status> {
+        let from = crate::caller(&request)?;
+        let records = request.into_inner().records;
+        if records.len() > RECORDS_MAX as usize {
+            return Err(Status::invalid_argument(format!(
+                "more than {RECORDS_MAX} records"
+            )));
+        }
+        let accounts = Arc::clone(&self.0);
+        let merges =
+            futures::stream::iter(records).map(move |record| merge(Arc::clone(&accounts), record, from));
+        // Spawned, so that a broken connection cannot come between a commit and the closing of sessions.
+        let errors = tokio::spawn(merges.buffered(MERGES_AT_ONCE).collect()).await;
+        let errors = errors.map_err(|error| Status::internal(error.to_string()))?;
+        Ok(Response::new(MergeAccountsResponse { errors }))
+    }
+
+    async fn create_account(
+        &self,
+        request: Request<CreateAccountRequest>,
+    ) -> Result<Response<CreateAccountResponse>, Status> {
+        let wanted =
+            replication::decode(&request.get_ref().record).map_err(|report| crate::status(&report))?;
+        let created = Box::pin(self.0.create_for_peer(&wanted)).await;
+        let (created, record) = created.map_err(|report| crate::status(&report))?;
+        let record = record.encode().into();
+        Ok(Response::new(CreateAccountResponse { created, record }))
+    }
+
+    async fn fetch_account(
+        &self,
+        request: Request<FetchAccountRequest>,
+    ) -> Result<Response<FetchAccountResponse>, Status> {
+        let id = AccountId::new(&request.get_ref().account);
+        let id = id.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let found = self.0.runtime.databases.account_record(&id).await;
+        let found = found.map_err(|report| crate::status(&report))?;
+        let record = found.map(|record| record.encode().into());
+        Ok(Response::new(FetchAccountResponse { record }))
+    }
+}
