@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use tim_catalogue::{Report, kubernetes};
 use tim_crds::TimCluster;
-use tim_plan::data_centers::{SharedKeys, check_secret};
+use tim_plan::data_centers::{SharedKeys, check_secret, is_first};
 
 /// Returns the stored Secret of `spec.dataCenter`.
 ///
@@ -67,6 +67,9 @@ pub(crate) fn check(
     Ok(check_secret(cluster, secret, own.as_deref()).map_err(|report| {
         if report.cause() != &kubernetes::STORAGE_KEY_DIFFERS {
             return report;
+        }
+        if is_first(cluster) {
+            return report.with_remedy("put that output in the manifests");
         }
         report.with_remedy(format!(
             "correct the Secret in the manifests, or delete the data of {name} with tim up --cluster {name} --fresh"

@@ -89,15 +89,22 @@ pub fn check_secret(
         return Ok(Some(keys));
     }
     let own = cluster.metadata.name.as_deref().unwrap_or_default();
-    let lowest_number = data_center.members.iter().map(|member| member.number).min();
     // Conditions and Events show only this text, so it includes the remedy.
-    let remedy = if data_center.own().map(|member| member.number) == lowest_number {
+    let remedy = if is_first(cluster) {
         format!("replace it with the output of tim secret datacenters --cluster {own}")
     } else {
         "only the first data centre can bring its own data and key".to_owned()
     };
     let observed = format!("Secret {name} has a different storage key than {own}; {remedy}");
     Err(Report::new(&kubernetes::STORAGE_KEY_DIFFERS, observed))
+}
+
+/// Returns whether the cluster is the member with the lowest number, the only one that may bring data.
+pub fn is_first(cluster: &TimCluster) -> bool {
+    cluster.spec.data_center.as_ref().is_some_and(|data_center| {
+        let first = data_center.members.iter().min_by_key(|member| member.number);
+        first.is_some_and(|member| member.name == data_center.name)
+    })
 }
 
 /// Where a TimCluster can be reached, as `HOST:PORT`.
