@@ -179,6 +179,7 @@ mod tests {
             let lines = blocks.flat_map(|block| block.split("```").next().unwrap_or_default().lines());
             for line in lines {
                 let command = line.split(" #").next().unwrap_or_default();
+                let command = command.split(" > ").next().unwrap_or_default();
                 let command = command
                     .trim_start_matches("cargo ")
                     .trim_start_matches("kubectl ");

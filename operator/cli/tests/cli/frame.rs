@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Every verb, and more ways to call it than one.
-const CALLS: [&[&str]; 41] = [
+const CALLS: [&[&str]; 44] = [
     &[],
     &["--help"],
     &["--version"],
@@ -84,6 +84,9 @@ const CALLS: [&[&str]; 41] = [
     &["url"],
     &["bench", "--duration", "1s"],
     &["logs"],
+    &["down", "--all"],
+    &["secret", "datacenters"],
+    &["secret", "datacenters", "--cluster", "chat"],
     &["accounts", "import", "nobody.ndjson", "--dry-run"],
 ];
 
