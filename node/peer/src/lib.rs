@@ -3,6 +3,7 @@
 //! A crate of its own, without the node behind it, so that what other nodes send can be fuzzed. Trace contexts pass
 //! through as they are: what they mean is known to telemetry alone.
 
+pub mod coordinates;
 pub mod deliveries;
 pub mod envelope;
 pub mod lanes;
@@ -33,6 +34,13 @@ fn conversation(bytes: &Bytes) -> Option<ConversationId> {
 
 fn class(number: i32) -> Option<DeviceClass> {
     i8::try_from(number).ok().map(DeviceClass)
+}
+
+/// Decodes the number of a data centre.
+#[must_use]
+pub fn data_center(number: u32) -> Option<tim_core::id::DataCenterNumber> {
+    let number = u8::try_from(number).ok().filter(|number| *number > 0);
+    number.map(tim_core::id::DataCenterNumber)
 }
 
 fn to_audience(audience: &[AccountId]) -> Vec<String> {

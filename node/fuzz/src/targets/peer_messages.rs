@@ -2,6 +2,7 @@
 //! byte chooses. What can be read must come back when it is sent on.
 
 use prost::Message;
+use tim_peer::coordinates;
 use tim_peer::deliveries::{deliver_request, pushes};
 use tim_peer::lanes::{append_reply, append_request, to_request};
 use tim_peer::online::{list_reply, part};
@@ -22,7 +23,7 @@ pub(super) fn check(input: &[u8]) {
     let Some((kind, bytes)) = input.split_first() else {
         return;
     };
-    match kind % 12 {
+    match kind % 13 {
         0 => lanes(read(bytes)),
         1 => drop(append_reply(read(bytes))),
         2 => {
@@ -69,6 +70,11 @@ pub(super) fn check(input: &[u8]) {
         11 => {
             if let Some(read) = part(read(bytes)) {
                 assert_eq!(part(list_reply(read.clone())), Some(read));
+            }
+        }
+        12 => {
+            if let Some(read) = coordinates::decode(read(bytes)) {
+                assert_eq!(coordinates::decode(coordinates::encode(read.clone())), Some(read));
             }
         }
         // An entry is named by its place in the conversation: one that stands twice with other content comes back once.
