@@ -50,6 +50,8 @@ pub enum Input {
     SessionOpened(Registration),
     /// A local session ended.
     SessionClosed(SessionId),
+    /// Sessions of other data centres opened and closed; see [`crate::presence::RegistrarEvent::Imported`].
+    Imported(Vec<Registration>, Vec<SessionId>),
     /// A message arrived from this peer.
     Received(NodeName, PeerMessage),
     /// An [`Effect::Send`] failed. Reporting this is optional: it only avoids waiting for a timeout.
@@ -80,7 +82,7 @@ impl Input {
             Self::Submit(_, submission) => placement::hash(&submission.conversation.0),
             Self::Received(_, message) | Self::SendFailed(_, message) => return Some(message.shard(count)),
             Self::Loaded(request, _) | Self::BatchDone(request, _) => request.0,
-            Self::SessionOpened(_) | Self::Owner(_) => 0,
+            Self::SessionOpened(_) | Self::Imported(..) | Self::Owner(_) => 0,
             Self::SessionClosed(_)
             | Self::StreamBroken(_)
             | Self::View(_)

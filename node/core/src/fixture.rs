@@ -6,7 +6,8 @@ use crate::conversation::{
     BatchResult, ConversationBatch, ConversationOutcome, ConversationState, Decision, Found, Relations,
     decide,
 };
-use crate::id::{AccountId, Generation, NodeName};
+use crate::id::{AccountId, DataCenterNumber, Generation, NodeName, SessionId};
+use crate::presence::ForeignSession;
 use crate::view::{NodeInfo, View};
 
 pub(crate) fn account(name: &str) -> AccountId {
@@ -15,6 +16,15 @@ pub(crate) fn account(name: &str) -> AccountId {
 
 pub(crate) fn node(name: &str) -> NodeName {
     NodeName::new(name).unwrap()
+}
+
+/// The location of a session in another data centre.
+pub(crate) fn foreign() -> Option<Box<ForeignSession>> {
+    Some(Box::new(ForeignSession {
+        data_center: DataCenterNumber(2),
+        node: node("far"),
+        session: SessionId(99),
+    }))
 }
 
 /// A view of nodes in no zone, each in its first life.

@@ -17,7 +17,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::id::{AccountId, DeviceClass, Generation, NodeName, SessionId, ShardId, ViewHash};
+use crate::id::{
+    AccountId, DataCenterNumber, DeviceClass, Generation, NodeName, SessionId, ShardId, ViewHash,
+};
 use crate::view::View;
 
 pub use devices::{DeviceLimit, DeviceLimits, TooManyDevices};
@@ -39,6 +41,35 @@ pub struct SessionEntry {
     pub generation: Generation,
     /// When it logged in: Unix milliseconds, always later than the account's sessions that its node knew of.
     pub logged_in_ms: u64,
+    /// Set for a session in another data centre. `node` is then the gateway that imported it, and `session` an alias.
+    pub foreign: Option<Box<ForeignSession>>,
+}
+
+impl SessionEntry {
+    /// Whether the session is in this data centre.
+    #[must_use]
+    pub fn is_local(&self) -> bool {
+        self.foreign.is_none()
+    }
+
+    /// The session's ID on the node that holds its connection.
+    #[must_use]
+    pub fn origin_id(&self) -> SessionId {
+        self.foreign
+            .as_ref()
+            .map_or(self.session, |foreign| foreign.session)
+    }
+}
+
+/// The location of a session in another data centre.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForeignSession {
+    /// The data centre.
+    pub data_center: DataCenterNumber,
+    /// The node that holds the connection.
+    pub node: NodeName,
+    /// The session's ID on that node.
+    pub session: SessionId,
 }
 
 /// A session to be registered.
@@ -238,6 +269,13 @@ pub enum RegistrarEvent {
     SessionOpened(Registration),
     /// A session ended.
     SessionClosed(SessionId),
+    /// Sessions of other data centres changed. They are registered and unregistered in batches.
+    Imported {
+        /// New sessions.
+        opened: Vec<Registration>,
+        /// Ended sessions, which are removed first.
+        closed: Vec<SessionId>,
+    },
     /// An owner took registrations, except the refused ones.
     Registered {
         /// Which question.

@@ -1,9 +1,11 @@
 //! Presence: registrations, look-ups, what owners tell each other.
 
-use crate::class;
+use crate::{class, data_center};
 use tim_core::id::{AccountId, Generation, NodeName, SessionId, ShardId, ViewHash};
 use tim_core::placement::SHARD_COUNT;
-use tim_core::presence::{Departure, Lookup, Registration, Replication, SessionEntry, Snapshot};
+use tim_core::presence::{
+    Departure, ForeignSession, Lookup, Registration, Replication, SessionEntry, Snapshot,
+};
 use tim_proto::peer::v1 as peer;
 use tim_proto::peer::v1::lookup_result::Kind;
 
@@ -15,6 +17,11 @@ fn to_entry(account: &str, entry: &SessionEntry) -> peer::SessionEntry {
         device_class: i32::from(entry.class.0),
         generation: entry.generation.0,
         logged_in_ms: entry.logged_in_ms,
+        foreign: entry.foreign.as_ref().map(|foreign| peer::ForeignSession {
+            data_center: foreign.data_center.0.into(),
+            node: foreign.node.as_str().to_owned(),
+            session: foreign.session.0,
+        }),
     }
 }
 
@@ -25,6 +32,14 @@ fn entry(entry: &peer::SessionEntry) -> Option<SessionEntry> {
         class: class(entry.device_class)?,
         generation: Generation(entry.generation),
         logged_in_ms: entry.logged_in_ms,
+        foreign: match &entry.foreign {
+            Some(foreign) => Some(Box::new(ForeignSession {
+                data_center: data_center(foreign.data_center)?,
+                node: NodeName::new(&foreign.node).ok()?,
+                session: SessionId(foreign.session),
+            })),
+            None => None,
+        },
     })
 }
 

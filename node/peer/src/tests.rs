@@ -12,8 +12,8 @@ use std::sync::Arc;
 use tim_core::conversation::{Entry, KnownEntry, Operation, RoomOperation, Submission};
 use tim_core::delivery::Push;
 use tim_core::engine::PeerMessage;
-use tim_core::id::{Mid, 
-    AccountId, ContentHash, Generation, MessageKey, NodeName, Seq, SessionId, ShardId, Tenure,
+use tim_core::id::{
+    AccountId, ContentHash, Generation, MessageKey, Mid, NodeName, Seq, SessionId, ShardId, Tenure,
 };
 use tim_core::presence::{Departure, Lookup, Registration, Replication, SessionEntry, Snapshot};
 use tim_core::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
@@ -263,6 +263,11 @@ fn presence() {
             class: DeviceClass(1),
             generation: Generation(8),
             logged_in_ms: 9,
+            foreign: Some(Box::new(tim_core::presence::ForeignSession {
+                data_center: tim_core::id::DataCenterNumber(2),
+                node: NodeName::new("west-1").unwrap(),
+                session: SessionId(10),
+            })),
         },
     };
     let one = vec![registration.clone()];

@@ -28,6 +28,9 @@ pub(super) struct Sessions {
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Session {
+    /// Data centre that holds the connection. Omitted if it is this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data_center: Option<String>,
     /// Node that holds the connection.
     node: String,
     /// Device class (`termtyp`).
@@ -91,11 +94,17 @@ pub(super) async fn of_account(
 ) -> Result<Json<Sessions>, Problem> {
     let account = operations::account("account", &account)?;
     let work = operations::sessions(&caller.service, &account);
-    let found = caller.read("look_up_account", work).await?;
+    let mut found = caller.read("look_up_account", work).await?;
+    // Two gateways may have registered the same session.
+    let mut seen = std::collections::HashSet::new();
+    found.retain(|entry| seen.insert(entry.origin_id()));
+    let data_centers = caller.service.runtime.data_centers.as_deref();
     let sessions: Vec<Session> = found
         .into_iter()
         .map(|entry| Session {
-            node: entry.node.as_str().to_owned(),
+            data_center: Option::zip(data_centers, entry.foreign.as_deref())
+                .map(|(data_centers, foreign)| data_centers.name_of(foreign.data_center)),
+            node: entry.foreign.map_or(entry.node, |foreign| foreign.node).into(),
             device_class: entry.class.0,
             logged_in_unix_millis: entry.logged_in_ms,
         })
@@ -108,6 +117,7 @@ pub(super) async fn of_account(
 
 /// Closes an account's sessions on all nodes.
 ///
+/// Other data centres close theirs when the logout reaches them; the response does not count those.
 /// Clients are instructed not to reconnect automatically (ack 20). The account can still log in.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/sessions", tag = "sessions", security(("token" = ["operate"])),
     operation_id = "endSessions", params(("account" = String, Path, description = "Account ID.")),

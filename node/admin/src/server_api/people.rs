@@ -312,7 +312,9 @@ async fn subscribe(caller: &Caller<Admin>, given: VirtualRoomSub, number: i32) -
     let (sessions, concerned) = match given.wsid.unwrap_or_default() {
         0 => {
             let account = account("fromnode", given.node)?;
-            let online = Box::pin(operations::sessions(&caller.service, &account)).await?;
+            let mut online = Box::pin(operations::sessions(&caller.service, &account)).await?;
+            // Virtual rooms belong to one data centre.
+            online.retain(|entry| entry.is_local());
             if online.is_empty() {
                 return Err(Problem::field("fromnode", "the account has no open connection"));
             }

@@ -283,7 +283,8 @@ impl Delivery {
         for entry in sessions {
             let own = |origin: &SessionId| *origin == entry.session;
             let only_own = committed.entries.iter().all(|(_, origin)| own(origin));
-            let is_there = self.view.may_have_sessions(&entry.node);
+            // Another data centre delivers to its own sessions, once it has stored the entries.
+            let is_there = entry.is_local() && self.view.may_have_sessions(&entry.node);
             // Entries of nodes outside the view count as absent; the session's own are told by their answer.
             if only_own || item.served.contains(&entry.session) || !is_there {
                 continue;

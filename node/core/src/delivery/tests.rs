@@ -43,6 +43,7 @@ fn session(number: u64, at: &str) -> SessionEntry {
         class: DeviceClass(1),
         generation: Generation(1),
         logged_in_ms: 1,
+        foreign: None,
     }
 }
 
@@ -102,6 +103,19 @@ fn sends_to_who_is_found_with_the_cursor() {
         (pushes[0].session, pushes[0].cursor),
         (SessionId(2), Some(Seq(2)))
     );
+    assert_eq!(rig.delivery.pending(), 0);
+}
+
+#[test]
+fn sessions_in_other_data_centers_get_nothing() {
+    let mut rig = Rig::new();
+    let request = rig.ask();
+    let foreign = SessionEntry {
+        foreign: crate::fixture::foreign(),
+        ..session(2, "n0")
+    };
+    let lookups = vec![Lookup::Found(vec![foreign])];
+    assert_eq!(rig.event(Event::Answered { request, lookups }), []);
     assert_eq!(rig.delivery.pending(), 0);
 }
 

@@ -119,6 +119,9 @@ impl Shard {
                 self.lane_event(now, submit::Event::SessionClosed(session), sink);
                 self.registrar_event(now, RegistrarEvent::SessionClosed(session), sink);
             }
+            Input::Imported(opened, closed) => {
+                self.registrar_event(now, RegistrarEvent::Imported { opened, closed }, sink);
+            }
             Input::Received(from, message) => self.loopback.push_back((from, message)),
             Input::SendFailed(node, Open(..) | Submit(..)) | Input::StreamBroken(node) => {
                 self.lane_event(now, submit::Event::StreamBroken { node }, sink)

@@ -84,6 +84,7 @@ impl Rig {
             class: DeviceClass(1),
             generation: Generation(1),
             logged_in_ms: session,
+            foreign: None,
         };
         let account = account(name);
         self.post(at, Input::SessionOpened(Registration { account, entry }));

@@ -93,9 +93,11 @@ impl DeviceLimits {
         logged_in_ms.abs_diff(now_ms) < self.login_interval_ms
     }
 
-    /// The sessions that yield: of each class and then of all the oldest, as many as there are too many.
+    /// The sessions that yield: of each class and then of all the oldest, as many as there are too many. Sessions in other
+    /// data centres do not count.
     #[must_use]
     pub fn excess(&self, mut sessions: Vec<SessionEntry>) -> Vec<SessionEntry> {
+        sessions.retain(SessionEntry::is_local);
         if sessions.len() <= self.per_account.min(self.per_class) {
             return Vec::new();
         }

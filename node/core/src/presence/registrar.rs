@@ -64,18 +64,12 @@ impl Registrar {
     /// Takes one event and appends what is to be done.
     pub fn handle(&mut self, now: Moment, event: RegistrarEvent, effects: &mut Vec<RegistrarEffect>) {
         match event {
-            RegistrarEvent::SessionOpened(registration) => {
-                let session = registration.entry.session;
-                self.sessions.insert(
-                    session,
-                    Held {
-                        registration,
-                        at: None,
-                    },
-                );
-                self.register(now, vec![session], effects);
+            RegistrarEvent::SessionOpened(registration) => self.opened(now, [registration], effects),
+            RegistrarEvent::SessionClosed(session) => self.closed(&[session], effects),
+            RegistrarEvent::Imported { opened, closed } => {
+                self.closed(&closed, effects);
+                self.opened(now, opened, effects);
             }
-            RegistrarEvent::SessionClosed(session) => self.closed(session, effects),
             RegistrarEvent::Registered { request, refused } => {
                 let Some(asked) = self.asked.remove(&request) else {
                     return;
@@ -136,15 +130,41 @@ impl Registrar {
                 .sum::<usize>()
     }
 
-    fn closed(&mut self, session: SessionId, effects: &mut Vec<RegistrarEffect>) {
-        let Some(held) = self.sessions.remove(&session) else {
-            return;
-        };
-        self.backlog.remove(&session);
-        let owners = placement::shard_owners_of(&held.registration.account, &self.view);
-        for to in [owners.primary, owners.follower].into_iter().flatten().cloned() {
-            let registrations = vec![held.registration.clone()];
-            effects.push(RegistrarEffect::Unregister { to, registrations });
+    fn opened(
+        &mut self,
+        now: Moment,
+        registrations: impl IntoIterator<Item = Registration>,
+        effects: &mut Vec<RegistrarEffect>,
+    ) {
+        let mut sessions = Vec::new();
+        for registration in registrations {
+            let (session, at) = (registration.entry.session, None);
+            self.sessions.insert(session, Held { registration, at });
+            sessions.push(session);
+        }
+        self.register(now, sessions, effects);
+    }
+
+    fn closed(&mut self, sessions: &[SessionId], effects: &mut Vec<RegistrarEffect>) {
+        let mut by_owner: Vec<(&NodeName, Vec<Registration>)> = Vec::new();
+        for session in sessions {
+            let Some(held) = self.sessions.remove(session) else {
+                continue;
+            };
+            self.backlog.remove(session);
+            let owners = placement::shard_owners_of(&held.registration.account, &self.view);
+            for to in [owners.primary, owners.follower].into_iter().flatten() {
+                match by_owner.iter_mut().find(|(owner, _)| *owner == to) {
+                    Some((_, registrations)) => registrations.push(held.registration.clone()),
+                    None => by_owner.push((to, vec![held.registration.clone()])),
+                }
+            }
+        }
+        for (to, registrations) in by_owner {
+            for part in registrations.chunks(self.config.max_batch) {
+                let (to, registrations) = (to.clone(), part.to_vec());
+                effects.push(RegistrarEffect::Unregister { to, registrations });
+            }
         }
     }
 

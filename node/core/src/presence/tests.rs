@@ -18,6 +18,7 @@ fn registration(account: &AccountId, session: u64, at: &str, generation: u64) ->
         class: DeviceClass(1),
         generation: Generation(generation),
         logged_in_ms: session,
+        foreign: None,
     };
     Registration {
         account: account.clone(),
@@ -369,6 +370,34 @@ fn a_new_view_registers_in_portions_and_then_says_everything() {
         (2, 0)
     );
     assert_eq!(count(&tell(&mut registrar, 110, RegistrarEvent::Timer)), (1, 2));
+}
+
+#[test]
+fn imported_sessions_are_registered_and_unregistered_in_batches() {
+    let config = Config {
+        max_batch: 3,
+        ..Config::default()
+    };
+    let view = view(&["n0"]);
+    let account = account_of("n0", &view);
+    let mut registrar = Registrar::new(config, node("n0"), view, Moment(0));
+    let mut import = |opened, closed| -> Vec<(bool, usize)> {
+        let effects = tell(&mut registrar, 0, RegistrarEvent::Imported { opened, closed });
+        let batches = effects.iter().map(|effect| match effect {
+            RegistrarEffect::Register { registrations, .. } => (true, registrations.len()),
+            RegistrarEffect::Unregister { registrations, .. } => (false, registrations.len()),
+            other => panic!("{other:?}"),
+        });
+        batches.collect()
+    };
+    let opened: Vec<_> = (1..=5).map(|id| registration(&account, id, "n0", 1)).collect();
+    assert_eq!(import(opened.clone(), Vec::new()), [(true, 3), (true, 2)]);
+    let all = (1..=5).map(SessionId).collect();
+    assert_eq!(
+        import(opened[..1].to_vec(), all),
+        [(false, 3), (false, 2), (true, 1)]
+    );
+    assert_eq!(registrar.len(), 1);
 }
 
 #[test]

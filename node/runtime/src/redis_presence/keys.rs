@@ -3,12 +3,15 @@
 use crate::random;
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::hmac;
-use tim_core::id::{AccountId, DeviceClass, Generation, NodeName, SessionId};
-use tim_core::presence::{Registration, SessionEntry};
+use tim_core::id::{AccountId, DataCenterNumber, DeviceClass, Generation, NodeName, SessionId};
+use tim_core::presence::{ForeignSession, Registration, SessionEntry};
 
 /// The plaintext of a record, in postcard: account, session, node, device class, generation and login time. Nodes of two
 /// releases share a server, so an incompatible change needs a new version in the prefix.
 type Record<'a> = (&'a str, u64, &'a str, i8, u64, u64);
+
+/// Follows the record of a session in another data centre: that data centre's number, and the node and session ID there.
+type Origin<'a> = (u8, &'a str, u64);
 
 /// Bytes of an account's keyed hash that appear in its key.
 const TAG_BYTES: usize = 16;
@@ -77,6 +80,10 @@ impl Keys {
             entry.logged_in_ms,
         );
         let (nonce, mut body) = (random::bytes::<NONCE_LEN>(), postcard::to_stdvec(&record).ok()?);
+        if let Some(foreign) = &entry.foreign {
+            let origin: Origin<'_> = (foreign.data_center.0, foreign.node.as_str(), foreign.session.0);
+            body.extend(postcard::to_stdvec(&origin).ok()?);
+        }
         self.records
             .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut body)
             .ok()?;
@@ -88,7 +95,17 @@ impl Keys {
         let (nonce, body) = value.split_first_chunk_mut::<NONCE_LEN>()?;
         let nonce = Nonce::assume_unique_for_key(*nonce);
         let plain = self.records.open_in_place(nonce, Aad::empty(), body).ok()?;
-        let record: Record<'_> = postcard::from_bytes(plain).ok()?;
+        let (record, rest): (Record<'_>, _) = postcard::take_from_bytes(plain).ok()?;
+        let foreign = if rest.is_empty() {
+            None
+        } else {
+            let (data_center, node, session): Origin<'_> = postcard::from_bytes(rest).ok()?;
+            Some(Box::new(ForeignSession {
+                data_center: DataCenterNumber(data_center),
+                node: NodeName::new(node).ok()?,
+                session: SessionId(session),
+            }))
+        };
         let (account, session, node, class, generation, logged_in_ms) = record;
         Some(Registration {
             account: AccountId::new(account).ok()?,
@@ -98,6 +115,7 @@ impl Keys {
                 class: DeviceClass(class),
                 generation: Generation(generation),
                 logged_in_ms,
+                foreign,
             },
         })
     }
@@ -120,6 +138,7 @@ mod tests {
                 class: DeviceClass(-2),
                 generation: Generation(9),
                 logged_in_ms: 1_000,
+                foreign: None,
             },
         }
     }
@@ -135,6 +154,22 @@ mod tests {
             keys(1).account(&alice().account),
             "tim:chat:v1:account:82e0f48ee662cc65c3eb4483d9d47508"
         );
+    }
+
+    #[test]
+    fn origin_in_another_data_center_follows_the_record() {
+        let mut imported = alice();
+        imported.entry.foreign = Some(Box::new(ForeignSession {
+            data_center: DataCenterNumber(2),
+            node: NodeName::new("w").unwrap(),
+            session: SessionId(5),
+        }));
+        let mut record = keys(1).encrypt(&imported).unwrap();
+        assert_eq!(keys(1).decrypt(record.clone()), Some(imported));
+        let (nonce, body) = record.split_first_chunk_mut::<NONCE_LEN>().unwrap();
+        let nonce = Nonce::assume_unique_for_key(*nonce);
+        let plain = keys(1).records.open_in_place(nonce, Aad::empty(), body).unwrap();
+        assert_eq!(plain, b"\x05alice\x07\x06chat-0\xfe\x09\xe8\x07\x02\x01w\x05");
     }
 
     #[test]

@@ -93,10 +93,14 @@ fn refusal(runtime: &Runtime, too_many: TooManyDevices) -> Error {
     }
 }
 
-/// What the registry says.
+/// The account's sessions in this data centre, according to the registry.
 async fn known(runtime: &Runtime, account: &AccountId) -> Vec<SessionEntry> {
     let found = tokio::time::timeout(peer_timeout(runtime), runtime.look_up(account)).await;
-    found.unwrap_or_default()
+    found
+        .into_iter()
+        .flatten()
+        .filter(SessionEntry::is_local)
+        .collect()
 }
 
 /// Those that their nodes do not know, or whose nodes do not answer. The registry is told: if one lives all the same, its

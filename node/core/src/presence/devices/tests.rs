@@ -11,6 +11,7 @@ fn session(number: u64, class: i8, logged_in_ms: u64) -> SessionEntry {
         class: DeviceClass(class),
         generation: Generation(1),
         logged_in_ms,
+        foreign: None,
     }
 }
 
@@ -37,6 +38,18 @@ fn the_oldest_yields_unless_the_login_before_was_a_moment_ago() {
     assert_eq!(limits(1, 1).admit(&one, DeviceClass(1), 60_000), Ok(60_000));
     let both = vec![session(2, 1, 60_000), session(1, 1, 50_000)];
     assert_eq!(numbers(&limits(1, 1).excess(both)), [1]);
+}
+
+#[test]
+fn sessions_in_other_data_centers_neither_evict_nor_are_evicted() {
+    let foreign = |number| SessionEntry {
+        foreign: crate::fixture::foreign(),
+        ..session(number, 1, number)
+    };
+    assert_eq!(
+        limits(1, 1).excess(vec![foreign(1), session(2, 1, 2), foreign(3)]),
+        []
+    );
 }
 
 #[test]
