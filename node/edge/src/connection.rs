@@ -509,7 +509,7 @@ impl Connection {
             tracing::debug!(tim.session.id = live.id.0, reason = ?self.out.closing(), "session closed");
             live.save(&self.edge, &self.mailbox);
             live.forget(&self.edge);
-            self.edge.runtime.engine.session_closed(live.id);
+            self.edge.runtime.session_closed(live.id);
             self.edge.runtime.streams.session_closed(live.id);
         }
         self.mailbox.close();

@@ -86,7 +86,9 @@ pub fn relay_request(relayed: Vec<(Vec<SessionId>, Arc<Relayed>)>) -> peer::Rela
     peer::RelayRequest { entries }
 }
 
-fn relay_entry(relayed: &Relayed) -> peer::RelayEntry {
+/// Encodes the content, without recipients.
+#[must_use]
+pub fn relay_entry(relayed: &Relayed) -> peer::RelayEntry {
     match relayed {
         Relayed::Message {
             wire_id,

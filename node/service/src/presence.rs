@@ -34,7 +34,7 @@ impl Service {
             ..presence
         };
         let Targets::Named(accounts) = targets else {
-            return self.send_to_friends(&from.account, &presence).await;
+            return self.send_to_friends(&from.account, &presence, |_| true).await;
         };
         let found = self.runtime.look_up_all(accounts).await;
         // An account that is online exists.
@@ -66,7 +66,8 @@ impl Service {
         .await
     }
 
-    /// Tells an account's friends that its last session has ended. Returns whether that succeeded.
+    /// Tells an account's friends that its last session has ended. Returns whether that succeeded. Each data centre detects this
+    /// itself and notifies its own sessions.
     pub(crate) async fn send_offline_notice(&self, account: &AccountId, class: Option<DeviceClass>) -> bool {
         let presence = TimPresence {
             id: Some(id()),
@@ -77,11 +78,21 @@ impl Service {
             }),
             ..TimPresence::default()
         };
-        self.send_to_friends(account, &presence).await.is_ok()
+        self.send_to_friends(account, &presence, SessionEntry::is_local)
+            .await
+            .is_ok()
     }
 
-    async fn send_to_friends(&self, account: &AccountId, presence: &TimPresence) -> Result<(), Error> {
-        let found = self.runtime.look_up_all(self.friends(account).await?).await;
+    async fn send_to_friends(
+        &self,
+        account: &AccountId,
+        presence: &TimPresence,
+        is_recipient: fn(&SessionEntry) -> bool,
+    ) -> Result<(), Error> {
+        let mut found = self.runtime.look_up_all(self.friends(account).await?).await;
+        for (_, sessions) in &mut found {
+            sessions.retain(is_recipient);
+        }
         // A block ends a friendship, but not one that an external user database defines.
         let may_be_blocked = self.accounts.users.refuse_friends().is_err();
         self.fan_out(found, may_be_blocked.then_some(account), presence)

@@ -51,7 +51,7 @@ impl Service {
                 let members = self.room_of_member(room, &from.account).await?.members;
                 let Audience { since, sessions } = self.audiences.of(runtime, room, members).await?;
                 let own = runtime.look_up(&from.account).await.into_iter();
-                (since, sessions, own.map(|own| own.session).collect())
+                (since, sessions, own.map(|own| own.origin_id()).collect())
             }
         };
         Ok(Route {

@@ -3,6 +3,7 @@
 //! On one node, a message passes from its lane through its home to the receiving session within one task. Transactions
 //! and peer calls run elsewhere and post their results back.
 
+mod merging;
 mod spans;
 mod worker;
 
@@ -51,6 +52,8 @@ pub trait Departures: std::fmt::Debug + Send + Sync {
     fn gone(&self, departures: Vec<Departure>);
     /// Accounts that were reported offline have sessions.
     fn back(&self, sessions: Vec<Registration>);
+    /// This node has imported sessions of other data centres.
+    fn imported(&self, sessions: &[Registration]);
 }
 
 /// Runs until the process ends or a shard panics.

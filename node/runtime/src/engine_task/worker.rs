@@ -1,6 +1,7 @@
 //! The task of one shard: feeds it commands and time, and carries out its effects.
 
 use super::Parts;
+use super::merging::Merging;
 use super::spans::Traced;
 use crate::clock;
 use crate::engine::{Command, Engine, Input, Reply};
@@ -40,6 +41,7 @@ struct Worker {
     told: HashMap<SessionId, oneshot::Sender<Outcome>>,
     /// Placeholder sessions whose lanes can be dropped.
     finished: Vec<SessionId>,
+    merging: Merging,
     /// This shard's current contribution to the node's gauges.
     published: [usize; 5],
 }
@@ -59,6 +61,7 @@ pub(super) async fn run(
         repairing: None,
         told: HashMap::new(),
         finished: Vec::new(),
+        merging: Merging::new(),
         published: [0; 5],
     };
     let mut commands = Vec::with_capacity(COMMANDS_AT_ONCE);
@@ -76,7 +79,7 @@ pub(super) async fn run(
         }
         let now = clock::now();
         shard.handle(now, Input::Timer, &mut worker);
-        while let Some(session) = worker.finished.pop() {
+        while let Some(session) = worker.finished.pop().or_else(|| worker.merging.next_finished()) {
             shard.handle(now, Input::SessionClosed(session), &mut worker);
         }
         worker.traced.forget_old(now);
@@ -98,6 +101,15 @@ impl Worker {
             Command::Tell(session, input, reply) => {
                 self.told.insert(session, reply);
                 shard.handle(clock::now(), input, self);
+            }
+            Command::Merge(submissions, reply) => {
+                let Some((first, _)) = submissions.first() else {
+                    return;
+                };
+                let session = self.merging.begin(&first.conversation, submissions.len(), reply);
+                for (submission, trace) in submissions {
+                    self.command(shard, Command::Input(Input::Submit(session, submission), trace));
+                }
             }
             Command::Call(from, message, reply) => match &self.parts.redis {
                 Some(redis) if message.is_registry_request() => drop(redis.send(from, message, Some(reply))),
@@ -139,6 +151,7 @@ impl Worker {
                     self.parts.metrics.lookup_duration.record(seconds, &[]);
                 }
             }
+            Input::Imported(opened, _) => self.parts.comings.imported(opened),
             Input::View(_) if shard.has_registrar() => self.repairing = Some(Instant::now()),
             _ => {}
         }
@@ -218,6 +231,8 @@ impl Sink for Worker {
                 if let Some(reply) = self.told.remove(&session) {
                     self.finished.push(session);
                     drop(reply.send(outcome));
+                } else if self.merging.has(session) {
+                    self.merging.outcome(session, outcome);
                 } else {
                     drop(sessions.post(
                         session,

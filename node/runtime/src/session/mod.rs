@@ -18,7 +18,7 @@ pub use stream_frame::StreamFrame;
 pub use table::SessionTable;
 pub use tim_peer::envelope::Envelope;
 pub use tim_peer::relays::Relayed;
-pub use whereabouts::Whereabouts;
+pub use whereabouts::{SessionsByNode, Whereabouts};
 
 use std::sync::Arc;
 use tim_core::conversation::Entry;

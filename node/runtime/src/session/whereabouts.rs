@@ -1,24 +1,40 @@
 //! Where sessions are, by node: eight bytes for each, since a room may have very many members.
 
-use std::collections::BTreeMap;
-use tim_core::id::{NodeName, SessionId};
+use std::collections::{BTreeMap, BTreeSet};
+use tim_core::id::{DataCenterNumber, NodeName, SessionId};
 use tim_core::presence::SessionEntry;
+
+/// The sessions in another data centre. They are sets because two gateways may have registered the same session.
+pub type SessionsByNode = BTreeMap<NodeName, BTreeSet<SessionId>>;
 
 /// Sessions of any number of accounts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Whereabouts(BTreeMap<NodeName, Vec<SessionId>>);
+pub struct Whereabouts {
+    local: BTreeMap<NodeName, Vec<SessionId>>,
+    foreign: BTreeMap<DataCenterNumber, SessionsByNode>,
+}
 
 impl Whereabouts {
-    /// The sessions of each node that has any.
+    /// The sessions of each node of this data centre that has any.
     pub fn by_node(&self) -> impl Iterator<Item = (&NodeName, &[SessionId])> {
-        self.0.iter().map(|(node, sessions)| (node, &sessions[..]))
+        self.local.iter().map(|(node, sessions)| (node, &sessions[..]))
+    }
+
+    /// The sessions of each other data centre that has any.
+    pub fn by_data_center(&self) -> impl Iterator<Item = (DataCenterNumber, &SessionsByNode)> {
+        self.foreign.iter().map(|(number, sessions)| (*number, sessions))
     }
 }
 
 impl Extend<SessionEntry> for Whereabouts {
     fn extend<T: IntoIterator<Item = SessionEntry>>(&mut self, sessions: T) {
         for entry in sessions {
-            self.0.entry(entry.node).or_default().push(entry.session);
+            if let Some(foreign) = entry.foreign {
+                let nodes = self.foreign.entry(foreign.data_center).or_default();
+                nodes.entry(foreign.node).or_default().insert(foreign.session);
+            } else {
+                self.local.entry(entry.node).or_default().push(entry.session);
+            }
         }
     }
 }

@@ -46,7 +46,8 @@ async fn report(comings: &Comings, unrecorded: &Unrecorded) {
         if comings.service.online_news.is_watched() {
             tell_watchers(comings, &batch).await;
         }
-        let mut accounts: Vec<AccountId> = batch.into_iter().map(|came| came.account).collect();
+        let local = batch.into_iter().filter(|came| came.is_local);
+        let mut accounts: Vec<AccountId> = local.map(|came| came.account).collect();
         accounts.sort_unstable();
         accounts.dedup();
         unrecorded.add(comings, Box::pin(record(comings, accounts, true)).await);

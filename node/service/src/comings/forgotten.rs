@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_cluster::membership::MemberState;
 use tim_core::id::{AccountId, DatabaseName};
+use tim_core::presence::SessionEntry;
 use tim_node_runtime::random::jittered_ms;
 use tim_store::{Event, Happened};
 
@@ -84,7 +85,7 @@ async fn tell(comings: &Comings, absent: Vec<AccountId>) {
         comings.service.online_news.tell(account, false);
     }
     let found = comings.runtime.look_up_all(absent).await.into_iter();
-    for (account, _) in found.filter(|(_, sessions)| !sessions.is_empty()) {
+    for (account, _) in found.filter(|(_, sessions)| sessions.iter().any(SessionEntry::is_local)) {
         // It came while this was written.
         comings.has_come(account);
     }

@@ -92,7 +92,8 @@ async fn tell_friends(comings: &Comings, gone: &[Departure]) -> Vec<AccountId> {
 /// is said yet.
 async fn who_has_gone(comings: &Comings, mut departures: Vec<Departure>) -> Vec<Departure> {
     let mut by_node: BTreeMap<&NodeName, Vec<SessionId>> = BTreeMap::new();
-    for entry in departures.iter().flat_map(|departure| &departure.sessions) {
+    let entries = departures.iter().flat_map(|departure| &departure.sessions);
+    for entry in entries.filter(|entry| entry.is_local()) {
         by_node.entry(&entry.node).or_default().push(entry.session);
     }
     let asked = by_node.into_iter().map(|(name, mut sessions)| async move {

@@ -3,6 +3,9 @@
 //! That an account comes is noticed by the node where it logs in. That it has gone is noticed by the owners of its
 //! presence shard, whichever node dies: they have everybody told until that is done. Where they die as well, whom the
 //! outboxes still hold for online is looked for ([`forgotten`]).
+//!
+//! Sessions in other data centres count as online, so every data centre detects the end of an account's last session and notifies
+//! only its own clients. Webhooks hear of local logins only, and an offline event follows only an online event.
 
 mod came;
 mod forgotten;
@@ -26,6 +29,8 @@ use tokio::sync::{Notify, mpsc};
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 /// Smallest limit of the login queue.
 const LOGINS_MIN: usize = 10_000;
+/// Watchers are not notified of older imported sessions: a new gateway imports all of them again.
+const IMPORTED_LOGIN_AGE_MAX_MS: u64 = 30_000;
 
 /// An account has a session.
 #[derive(Debug)]
@@ -34,6 +39,8 @@ struct Came {
     /// When the session logged in, and which it is: of several that came together the first is news. Nothing where it is news
     /// whoever else is there: the account was told to be gone.
     login: Option<(u64, SessionId)>,
+    /// False for a session in another data centre, which is reported to watchers only.
+    is_local: bool,
 }
 
 /// Takes what others notice.
@@ -93,21 +100,37 @@ impl Comings {
                 came.login
                     .is_none_or(|(_, session)| self.runtime.sessions.contains(session))
             };
-            self.enqueue(account.clone(), Some(login), is_open);
+            let came = Came {
+                account: account.clone(),
+                login: Some(login),
+                is_local: true,
+            };
+            self.enqueue(came, is_open);
         }
     }
 
     fn has_come(&self, account: AccountId) {
-        self.enqueue(account, None, |_| true);
+        let came = Came {
+            account,
+            login: None,
+            is_local: true,
+        };
+        self.enqueue(came, |_| true);
     }
 
-    fn enqueue(
-        &self,
-        account: AccountId,
-        login: Option<(u64, SessionId)>,
-        is_current: impl Fn(&Came) -> bool,
-    ) {
-        let dropped = self.logins.queue.lock().push(Came { account, login }, is_current);
+    fn has_come_elsewhere(&self, account: &AccountId, login: Option<(u64, SessionId)>) {
+        if self.service.online_news.is_watched() {
+            let came = Came {
+                account: account.clone(),
+                login,
+                is_local: false,
+            };
+            self.enqueue(came, |came| came.is_local);
+        }
+    }
+
+    fn enqueue(&self, came: Came, is_current: impl Fn(&Came) -> bool) {
+        let dropped = self.logins.queue.lock().push(came, is_current);
         self.logins.added.notify_one();
         if dropped > 0 {
             tracing::warn!(
@@ -127,7 +150,20 @@ impl Comings {
 impl Departures for Comings {
     fn back(&self, sessions: Vec<Registration>) {
         for session in sessions {
-            self.has_come(session.account);
+            if session.entry.is_local() {
+                self.has_come(session.account);
+            } else {
+                self.has_come_elsewhere(&session.account, None);
+            }
+        }
+    }
+
+    fn imported(&self, sessions: &[Registration]) {
+        let now_ms = u64::try_from(clock::wall_ms()).unwrap_or(0);
+        for Registration { account, entry } in sessions {
+            if now_ms.saturating_sub(entry.logged_in_ms) < IMPORTED_LOGIN_AGE_MAX_MS {
+                self.has_come_elsewhere(account, Some((entry.logged_in_ms, entry.session)));
+            }
         }
     }
 

@@ -107,6 +107,7 @@ fn accepted(
             class: live.class,
             generation: edge.runtime.engine.next_generation(),
             logged_in_ms: logged_in.logged_in_ms,
+            foreign: None,
         },
     };
     edge.runtime.sessions.insert(id, Arc::clone(&connection.mailbox));
@@ -140,7 +141,7 @@ fn accepted(
     let entry = &registration.entry;
     edge.comings
         .logged_in(&account, (entry.logged_in_ms, entry.session));
-    edge.runtime.engine.session_opened(registration);
+    edge.runtime.session_opened(registration);
     let outcome = if logged_in.is_resumed {
         "resumed"
     } else {
