@@ -1,11 +1,11 @@
-//! The routes of the client port: the WebSocket on `/tim` and `/`, register and token on `/tim2`, a page for
-//! people, and the chat page.
+//! The routes of the client port: the WebSocket on `/tim` and `/`, register and token on `/tim2`, the list of
+//! data centres on `/route`, a page for people, and the chat page.
 
 use crate::connection::{Connection, LOGIN_FRAME_BYTES_MAX};
 use crate::edge::Edge;
 use crate::refusal::Refusal;
 use crate::upgrade::Upgrade;
-use crate::{chat_page, pages, registration};
+use crate::{chat_page, pages, registration, route};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Method, StatusCode, Uri, header};
@@ -38,6 +38,10 @@ pub fn router(edge: Arc<Edge>) -> Router {
         .route("/tim", get(upgrade_only))
         .route("/", get(upgrade_or_page))
         .route("/tim2", any(request).layer(pages_of_others()))
+        .route(
+            "/route",
+            get(route::get).layer(CorsLayer::new().allow_origin(Any)),
+        )
         .fallback(not_found);
     let routes = if edge.runtime.config.listeners.chat_page {
         routes.merge(chat_page::router())

@@ -13,6 +13,7 @@ mod probe;
 mod receipt;
 mod refusal;
 mod registration;
+mod route;
 mod session;
 mod small_readers;
 mod throttle;
