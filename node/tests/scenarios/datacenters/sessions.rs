@@ -1,0 +1,278 @@
+//! Presence, transient messages and routing across data centres.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::support::administered::make_token;
+use crate::support::datacenters::{Deployment, EAST, NAMES, NORTH, WEST};
+use crate::support::raw::Raw;
+use crate::support::receiver::Receiver;
+use crate::support::{Cluster, PATIENCE, http};
+use serde_json::{Value, json};
+use std::time::Duration;
+use tim_wire::structs::operation;
+use tim_wire::{Command, TimMessage, TimPresence, WireStruct};
+
+const POLL: Duration = Duration::from_millis(20);
+/// Longer than an account may be absent before it is reported offline.
+const ABSENCE: Duration = Duration::from_secs(6);
+/// How long a duplicate is awaited.
+const DUPLICATE_WAIT: Duration = Duration::from_secs(1);
+
+/// A deployment with an admin token, and a webhook endpoint per data centre.
+struct Sites {
+    deployment: Deployment,
+    bearer: String,
+    webhooks: Vec<Receiver>,
+}
+
+struct User {
+    id: String,
+    client: Raw,
+}
+
+impl Sites {
+    async fn start(mut deployment: Deployment, count: usize) -> Self {
+        let (token, lines) = make_token("admin", "admin");
+        let mut webhooks = Vec::new();
+        for site in 0..count {
+            let (receiver, directory) = (Receiver::start().await, deployment[site].directory.path());
+            let [tokens, secret] = ["tokens.toml", "webhook.secret"].map(|name| directory.join(name));
+            std::fs::write(&tokens, &lines).unwrap();
+            std::fs::write(&secret, "only the two of us know").unwrap();
+            deployment[site].extra = format!(
+                "[admin]\ntokens_file = {tokens:?}\n\
+                 [webhooks]\nurl = \"http://127.0.0.1:{}/hook\"\nsecret_file = {secret:?}\n",
+                receiver.port
+            );
+            webhooks.push(receiver);
+        }
+        deployment.run_all().await;
+        Self {
+            deployment,
+            bearer: format!("Bearer {token}"),
+            webhooks,
+        }
+    }
+
+    async fn sessions(&self, (site, node): (usize, usize), method: &str, account: &str) -> Value {
+        let port = self.deployment[site].nodes[node].admin_port;
+        let path = format!("/api/v1/accounts/{account}/sessions");
+        let response =
+            http::request_with(port, (method, &path), &[("Authorization", &self.bearer)], b"").await;
+        serde_json::from_slice(&response.unwrap().1).unwrap()
+    }
+
+    /// Waits until a node lists sessions of the account in exactly these data centres.
+    async fn await_sessions(&self, at: (usize, usize), account: &str, sites: &[usize]) {
+        let mut wanted: Vec<&str> = sites.iter().map(|site| NAMES[*site]).collect();
+        wanted.sort_unstable();
+        let deadline = std::time::Instant::now() + PATIENCE;
+        loop {
+            let body = self.sessions(at, "GET", account).await;
+            let sessions = body["sessions"].as_array().into_iter().flatten();
+            let mut found: Vec<&str> = sessions
+                .map(|session| session["dataCenter"].as_str().unwrap_or(NAMES[at.0]))
+                .collect();
+            found.sort_unstable();
+            if found == wanted {
+                return;
+            }
+            assert!(
+                std::time::Instant::now() < deadline,
+                "{at:?}: {body}, not {wanted:?}"
+            );
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// Registers and logs in, and waits until every data centre knows the session.
+    async fn online(&self, (site, node): (usize, usize), name: &str) -> User {
+        let id = self.deployment[site].register(node, name).await;
+        let mut client = self.deployment[site].login(node, name).await;
+        client.offline().await;
+        for other in 0..self.webhooks.len() {
+            self.await_sessions((other, 0), &id, &[site]).await;
+        }
+        User { id, client }
+    }
+
+    fn presence_events(&self, site: usize, account: &str) -> Vec<Value> {
+        let mut events = self.webhooks[site].events();
+        events.retain(|event| event["account"] == account);
+        let types = events.into_iter().map(|mut event| event["type"].take());
+        types
+            .filter(|it| *it == "account.online" || *it == "account.offline")
+            .collect()
+    }
+
+    /// Waits until one node of a data centre reports one imported session, and returns it.
+    async fn gateway(&self, site: usize) -> usize {
+        let is_one = |line: &str| line.starts_with("tim_border_session_count{") && line.ends_with(" 1");
+        let found = async {
+            loop {
+                for (index, node) in self.deployment[site].nodes.iter().enumerate() {
+                    if http::get(node.admin_port, "/metrics")
+                        .await
+                        .unwrap()
+                        .1
+                        .lines()
+                        .any(is_one)
+                    {
+                        return index;
+                    }
+                }
+                tokio::time::sleep(POLL).await;
+            }
+        };
+        tokio::time::timeout(PATIENCE, found).await.unwrap()
+    }
+}
+
+async fn befriend(one: &mut User, other: &mut User) {
+    one.client.add_friend(&other.id).await;
+    other.client.notice(4).await;
+    other.client.add_friend(&one.id).await;
+    other.client.notice(5).await;
+    one.client.notice(5).await;
+}
+
+/// The sender and the offline flag of the next presence.
+async fn presence(client: &mut Raw) -> (String, bool) {
+    let frame = client.frame(Command::Presence).await;
+    let presence = TimPresence::decode_payload(&frame.payload, client.encoding).unwrap();
+    (presence.from_tid.unwrap().node, presence.offline == Some(true))
+}
+
+async fn exchange_transient_frames(from: &mut User, to: &mut User) {
+    let online = TimPresence::default();
+    from.client.send_struct(Command::BroadcastPresence, &online).await;
+    assert_eq!(presence(&mut to.client).await, (from.id.clone(), false));
+    for number in 0..20 {
+        let mut message = TimMessage::direct(to.id.as_str(), operation::STREAM);
+        message.data_string = Some(number.to_string());
+        from.client.send_struct(Command::Message, &message).await;
+    }
+    for number in 0..20 {
+        let (message, sync_id) = to.client.unconfirmed_message().await;
+        assert_eq!((message.data_string, sync_id), (Some(number.to_string()), None));
+    }
+    // Larger than gRPC's default message limit.
+    let data = vec![7; 5 << 20];
+    from.client.send_big(Command::BigBinary, &to.id, &data).await;
+    assert!(to.client.big(Command::BigBinary).await == (from.id.clone(), data));
+    // The frames share one queue, so a duplicate would have arrived by now.
+    for command in [Command::Presence, Command::Message] {
+        assert!(to.client.silent(command, POLL).await, "{command:?}");
+    }
+}
+
+async fn route(cluster: &Cluster, query: &str) -> Vec<Value> {
+    let (path, origin) = (format!("/route{query}"), [("Origin", "https://page.example")]);
+    let response = http::exchange(cluster.nodes[0].client_port, "GET", &path, &origin)
+        .await
+        .unwrap();
+    assert_eq!(response.code, 200);
+    assert_eq!(response.headers["access-control-allow-origin"], "*");
+    let body: Value = serde_json::from_slice(&response.body).unwrap();
+    body["dataCenters"].as_array().unwrap().clone()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn transient_frames_cross_and_an_account_is_offline_only_without_any_session() {
+    let mut deployment = Deployment::prepare(&[2]);
+    deployment.adopt(Cluster::prepare(2, &["d0"]).steady().on_redis());
+    let sites = Sites::start(deployment, 2).await;
+    let mut alice = sites.online((EAST, 0), "alice").await;
+    let mut bob = sites.online((WEST, 1), "bob").await;
+    befriend(&mut alice, &mut bob).await;
+    exchange_transient_frames(&mut alice, &mut bob).await;
+    exchange_transient_frames(&mut bob, &mut alice).await;
+
+    // The limit of one session applies in each data centre.
+    let mut second = sites.deployment[WEST].login(0, "alice").await;
+    for site in [EAST, WEST] {
+        sites.await_sessions((site, 1), &alice.id, &[EAST, WEST]).await;
+    }
+    bob.client
+        .send_struct(Command::BroadcastPresence, &TimPresence::default())
+        .await;
+    for device in [&mut alice.client, &mut second] {
+        assert_eq!(presence(device).await, (bob.id.clone(), false));
+    }
+    second.close().await;
+    assert!(
+        bob.client.silent(Command::Presence, ABSENCE).await,
+        "she is online in east"
+    );
+
+    sites.sessions((WEST, 0), "DELETE", &alice.id).await;
+    assert_eq!(alice.client.closed().await, Some(1008));
+    assert_eq!(presence(&mut bob.client).await, (alice.id.clone(), true));
+    assert!(bob.client.silent(Command::Presence, DUPLICATE_WAIT).await);
+    for site in [EAST, WEST] {
+        let is_reported = |_: &Receiver| sites.presence_events(site, &alice.id).len() >= 2;
+        sites.webhooks[site].until("the logout", is_reported).await;
+        assert_eq!(
+            sites.presence_events(site, &alice.id),
+            ["account.online", "account.offline"]
+        );
+    }
+    assert_eq!(sites.presence_events(WEST, &bob.id), ["account.online"]);
+    assert_eq!(sites.presence_events(EAST, &bob.id), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn killed_data_center_is_routed_last_and_its_users_go_offline_once() {
+    let mut sites = Sites::start(Deployment::prepare(&[1, 1, 1]), 3).await;
+    let mut alice = sites.online((EAST, 0), "alice").await;
+    let mut bob = sites.online((WEST, 0), "bob").await;
+    let mut carol = sites.online((NORTH, 0), "carol").await;
+    befriend(&mut alice, &mut bob).await;
+    befriend(&mut alice, &mut carol).await;
+    let query = format!("?account={}", alice.id);
+    let mut expected = route(&sites.deployment[EAST], &query).await;
+    assert_eq!(route(&sites.deployment[WEST], &query).await, expected);
+    for query in ["?account=unknown", ""] {
+        let listed = route(&sites.deployment[NORTH], query).await;
+        assert!(listed.len() == 3 && listed.iter().all(|entry| expected.contains(entry)));
+    }
+
+    sites.deployment.kill(EAST);
+    sites.deployment.until_peer(WEST, EAST, "Unreachable").await;
+    expected.retain(|entry| entry["name"] != "east");
+    expected.push(json!({"name": "east", "url": sites.deployment[EAST].client_url(0), "reachable": false}));
+    assert_eq!(route(&sites.deployment[WEST], &query).await, expected);
+    for friend in [&mut bob, &mut carol] {
+        assert_eq!(presence(&mut friend.client).await, (alice.id.clone(), true));
+    }
+    for (site, friend) in [(WEST, &mut bob), (NORTH, &mut carol)] {
+        assert!(friend.client.silent(Command::Presence, DUPLICATE_WAIT).await);
+        assert_eq!(sites.presence_events(site, &alice.id), [""; 0]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn foreign_sessions_stay_online_when_the_gateway_stops() {
+    let mut sites = Sites::start(Deployment::prepare(&[1, 2]), 2).await;
+    let mut alice = sites.online((EAST, 0), "alice").await;
+    let gateway = sites.gateway(WEST).await;
+    let survivor = (WEST, 1 - gateway);
+    let mut bob = sites.online(survivor, "bob").await;
+    befriend(&mut alice, &mut bob).await;
+    sites.deployment[WEST].terminate(gateway).await;
+    let (bob_heard_nothing, alice_heard_nothing) = tokio::join!(
+        bob.client.silent(Command::Presence, ABSENCE),
+        alice.client.silent(Command::Presence, ABSENCE),
+    );
+    assert!(bob_heard_nothing && alice_heard_nothing);
+    sites.await_sessions(survivor, &alice.id, &[EAST]).await;
+    sites.deployment.until_peer(EAST, WEST, "InSync").await;
+    exchange_transient_frames(&mut alice, &mut bob).await;
+    exchange_transient_frames(&mut bob, &mut alice).await;
+}
+
+#[tokio::test]
+async fn route_is_empty_without_data_centers() {
+    let cluster = Cluster::start(1, &["d0"]).await;
+    assert_eq!(route(&cluster, "?account=alice").await, [""; 0]);
+}
