@@ -1,0 +1,78 @@
+//! The initial copy and the sweep between data centres. Both address rows by slot.
+
+use super::Databases;
+use tim_catalogue::Report;
+use tim_core::border::sweep::{Digest, Kind, Range};
+use tim_core::id::Slot;
+use tim_store::Removal;
+use tim_store::replication::digest::DigestPage;
+use tim_store::replication::snapshot::{Checkpoint, CopyToken, Page, Position};
+
+impl Databases {
+    /// See [`tim_store::Database::read_snapshot`].
+    pub async fn read_snapshot(&self, position: &Position, until: Slot) -> Result<Option<Page>, Report> {
+        self.at_slot(position.slot, false, |database, epoch| async move {
+            database.read_snapshot(epoch, position, until).await
+        })
+        .await
+    }
+
+    /// Claims the copy in every database of the map, and returns the highest checkpoint.
+    pub async fn claim_copy(&self, token: CopyToken) -> Result<Checkpoint, Report> {
+        let mut highest = Checkpoint::START;
+        let map = self.map();
+        for name in map.databases() {
+            let result = self.database(name)?.claim_copy(token).await;
+            self.note(name, &result, true);
+            highest = highest.max(result.map_err(|error| error.report())?);
+        }
+        Ok(highest)
+    }
+
+    /// See [`tim_store::Database::discard_partial_copy`].
+    pub async fn discard_partial_copy(
+        &self,
+        token: CopyToken,
+        checkpoint: Checkpoint,
+    ) -> Result<Option<Removal>, Report> {
+        self.at_slot(checkpoint.position().slot, true, |database, epoch| async move {
+            database.discard_partial_copy(epoch, token, checkpoint).await
+        })
+        .await
+    }
+
+    /// Stores a page that begins at `slot`. See [`tim_store::Database::write_snapshot`].
+    pub async fn write_snapshot(&self, slot: Slot, token: CopyToken, page: &Page) -> Result<bool, Report> {
+        self.at_slot(slot, true, |database, epoch| async move {
+            database.write_snapshot(epoch, token, page).await
+        })
+        .await
+    }
+
+    /// Merges a page that begins at `slot`. See [`tim_store::Database::merge_lists`].
+    pub async fn merge_lists(&self, slot: Slot, page: &Page) -> Result<u64, Report> {
+        self.at_slot(slot, true, |database, epoch| async move {
+            database.merge_lists(epoch, page).await
+        })
+        .await
+    }
+
+    /// See [`tim_store::Database::digests`].
+    pub async fn digests(&self, range: Range, limit: usize) -> Result<DigestPage, Report> {
+        self.at_slot(range.from, false, |database, epoch| async move {
+            database
+                .digests(epoch, range.kind, (range.from, range.until), limit)
+                .await
+        })
+        .await
+    }
+
+    /// See [`tim_store::Database::count_arrived`].
+    pub async fn count_arrived(&self, kind: Kind, awaited: &[Digest]) -> Result<usize, Report> {
+        let slot = awaited.first().map_or(Slot(0), |first| first.slot);
+        self.at_slot(slot, false, |database, epoch| async move {
+            database.count_arrived(epoch, kind, awaited).await
+        })
+        .await
+    }
+}

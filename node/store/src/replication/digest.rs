@@ -1,0 +1,263 @@
+//! The digests that the sweep compares, one page of a slot range at a time.
+
+use std::collections::HashMap;
+
+use tim_core::border::sweep::{Digest, Kind};
+use tim_core::id::{Epoch, Mid, Slot};
+use tim_core::placement::SLOT_COUNT;
+
+use super::Subject;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::read;
+use crate::repartition::rows::SlotRange;
+use crate::roster;
+use crate::schema::{ACCOUNT, ACCOUNT_CONVERSATION, REPLICA, Table};
+use crate::statement::KeyRows;
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// The digests in a prefix of a slot range.
+#[derive(Debug, Clone)]
+pub struct DigestPage {
+    /// In slot order.
+    pub digests: Vec<Digest>,
+    /// The first slot after the prefix.
+    pub until: Slot,
+    subjects: HashMap<RowKey, Subject>,
+}
+
+impl DigestPage {
+    /// Shortens the prefix.
+    pub fn truncate(&mut self, until: Slot) {
+        self.until = self.until.min(until);
+        self.digests.retain(|digest| digest.slot < until);
+    }
+
+    /// Returns what to mark as owed so that a peer gets the items behind some of this page's digests.
+    #[must_use]
+    pub fn subjects(&self, digests: &[Digest]) -> Vec<Subject> {
+        let subject = |digest: &Digest| self.subjects.get(&digest.key).cloned();
+        digests.iter().filter_map(subject).collect()
+    }
+}
+
+impl Database {
+    /// Reads the digests of whole slots from `from` on: about `limit` at most, and none beyond `until` or the partition.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn digests(
+        &self,
+        epoch: Epoch,
+        kind: Kind,
+        (from, until): (Slot, Slot),
+        limit: usize,
+    ) -> Result<DigestPage, StoreError> {
+        let table = match kind {
+            Kind::Accounts => &ACCOUNT,
+            Kind::Lists => &ACCOUNT_CONVERSATION,
+            Kind::Conversations => &REPLICA,
+        };
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let range = transaction.admit_range(from, until, epoch).await?;
+                let range = transaction.first_slots(table, range, limit).await?;
+                let page = transaction.digests(kind, range).await?;
+                Ok((transaction, page))
+            })
+        })
+        .await
+    }
+
+    /// Returns how many of a peer's digests, from the first on, have arrived here. Stops at the end of the first's partition.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn count_arrived(
+        &self,
+        epoch: Epoch,
+        kind: Kind,
+        awaited: &[Digest],
+    ) -> Result<usize, StoreError> {
+        let Some(first) = awaited.first() else {
+            return Ok(0);
+        };
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let range = transaction
+                    .admit_range(first.slot, Slot(SLOT_COUNT), epoch)
+                    .await?;
+                let mut count = 0;
+                for digest in awaited.iter().take_while(|digest| digest.slot < range.until) {
+                    if !transaction.has_arrived(kind, digest).await? {
+                        break;
+                    }
+                    count += 1;
+                }
+                Ok((transaction, count))
+            })
+        })
+        .await
+    }
+}
+
+impl Transaction {
+    /// Takes the fences of slots. Any refusal is an error.
+    pub(super) async fn admit_all(
+        &mut self,
+        slots: &[Slot],
+        epoch: Epoch,
+        access: Access,
+    ) -> Result<(), StoreError> {
+        let uses: Vec<_> = slots.iter().map(|slot| (*slot, epoch)).collect();
+        let answers = self.admit(&uses, access).await?;
+        slots.iter().zip(answers).try_for_each(|(slot, answer)| {
+            answer.map_err(|refused| StoreError::FenceRefused {
+                database: self.database.name().clone(),
+                slot: *slot,
+                refused,
+            })
+        })
+    }
+
+    /// Prepares a scan in key order: takes the fence of `from` for reading, and returns the part of `[from, until)` that it covers.
+    pub(super) async fn admit_range(
+        &mut self,
+        from: Slot,
+        until: Slot,
+        epoch: Epoch,
+    ) -> Result<SlotRange, StoreError> {
+        self.admit_all(&[from], epoch, Access::Read).await?;
+        self.order_by_index().await?;
+        let fence = self.fences.iter().find(|fence| fence.covers(from));
+        let until = fence.map_or(until, |fence| fence.to.min(until));
+        Ok(SlotRange { from, until })
+    }
+
+    /// Shortens a range to the slots of its first `limit` rows, but not below one slot.
+    async fn first_slots(
+        &self,
+        table: &'static Table,
+        range: SlotRange,
+        limit: usize,
+    ) -> Result<SlotRange, StoreError> {
+        let text = format!(
+            "SELECT slot FROM {} WHERE slot >= ? AND slot < ? ORDER BY slot LIMIT 1 OFFSET {limit}",
+            table.name
+        );
+        let rows = self
+            .rows(summary("SELECT", table.name), &text, range.values())
+            .await?;
+        let until = rows.first().map(|row| self.slot_in(row)).transpose()?;
+        let until = until.map_or(range.until, |slot| slot.max(Slot(range.from.0 + 1)));
+        Ok(SlotRange { until, ..range })
+    }
+
+    fn slot_in(&self, row: &sea_orm::QueryResult) -> Result<Slot, StoreError> {
+        let slot = row.try_get_by_index::<i32>(0);
+        Ok(Slot(
+            slot.map_err(|error| self.database.error(error))?.cast_unsigned(),
+        ))
+    }
+
+    async fn digests(&self, kind: Kind, range: SlotRange) -> Result<DigestPage, StoreError> {
+        let mut page = DigestPage {
+            digests: Vec::new(),
+            until: range.until,
+            subjects: HashMap::new(),
+        };
+        match kind {
+            Kind::Accounts => self.add_accounts(&mut page, range).await?,
+            Kind::Lists => self.add_list_entries(&mut page, range).await?,
+            Kind::Conversations => self.add_conversations(&mut page, range).await?,
+        }
+        Ok(page)
+    }
+
+    async fn add_accounts(&self, page: &mut DigestPage, range: SlotRange) -> Result<(), StoreError> {
+        for account in self.account_digests(range.from, range.until).await? {
+            let (slot, key) = (account.slot, account.key);
+            // An account that was deleted before replication began cannot be sent, so no peer must wait for it.
+            let versions = account
+                .id
+                .as_ref()
+                .map_or_else(Vec::new, |_| account.stamps.to_vec());
+            page.subjects
+                .extend(account.id.map(|_| (key, Subject::Account { slot, key })));
+            page.digests.push(Digest {
+                slot,
+                key,
+                hash: account.hash,
+                versions,
+            });
+        }
+        Ok(())
+    }
+
+    async fn add_list_entries(&self, page: &mut DigestPage, range: SlotRange) -> Result<(), StoreError> {
+        let text = format!(
+            "SELECT slot, account, conversation FROM tim_account_conversation \
+             WHERE slot >= ? AND slot < ? AND listed = {} ORDER BY slot",
+            roster::CONVERSATION
+        );
+        let listed = summary("SELECT", ACCOUNT_CONVERSATION.name);
+        for row in self.rows(listed, &text, range.values()).await? {
+            let key = |column| read::key(&row, column).map_err(|error| self.database.error(error));
+            let digest = Digest::of_list_entry(self.slot_in(&row)?, key(1)?, &key(2)?);
+            page.digests.push(digest);
+        }
+        Ok(())
+    }
+
+    async fn add_conversations(&self, page: &mut DigestPage, range: SlotRange) -> Result<(), StoreError> {
+        let text = "SELECT slot, conversation, sealed, version FROM tim_replica \
+                    WHERE slot >= ? AND slot < ? ORDER BY slot";
+        for row in self
+            .rows(summary("SELECT", REPLICA.name), text, range.values())
+            .await?
+        {
+            let key = read::key(&row, 1).map_err(|error| self.database.error(error))?;
+            let stored = self.database.replica_at(&key, &row, 2)?;
+            let digest = Digest::of_conversation(self.slot_in(&row)?, key, &stored.replica.heads);
+            page.digests.push(digest);
+            page.subjects
+                .insert(key, Subject::Conversation(stored.conversation));
+        }
+        Ok(())
+    }
+
+    async fn has_arrived(&self, kind: Kind, digest: &Digest) -> Result<bool, StoreError> {
+        if digest.versions.is_empty() {
+            return Ok(true);
+        }
+        if kind != Kind::Conversations {
+            let (from, until) = (digest.slot, Slot(digest.slot.0 + 1));
+            let page = self.digests(kind, SlotRange { from, until }).await?;
+            return Ok(page.digests.iter().any(|own| own.has_reached(digest)));
+        }
+        let Some(stored) = self.replica_of(digest.slot, &digest.key).await? else {
+            return Ok(false);
+        };
+        for mid in digest
+            .versions
+            .iter()
+            .filter(|mid| !stored.replica.floor.covers(Mid(**mid)))
+        {
+            let mut keys = KeyRows::new();
+            keys.row()
+                .number(0)
+                .bytes(&digest.key)
+                .number(super::rows::signed(*mid));
+            if self
+                .rows_found(self.events_by_mid("e.seq", keys))
+                .await?
+                .is_empty()
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,285 @@
+//! The source's side of the copy.
+
+use sea_orm::Value;
+use tim_core::id::{Epoch, Slot};
+
+use super::{
+    CONVERSATION_TABLES, Page, Part, Position, Stage, Within, convert_sealed, key_of, slot_cell, slot_of,
+};
+use crate::connection::Isolation;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::repartition::rows::{Behind, Piece, SlotRange};
+use crate::schema::{CONVERSATION, EVENT, LANE, MEMBER, MESSAGE, REPLICA, ROOM, ROOM_MEMBER, TRIMMED, Table};
+use crate::statement::{Cell, Row};
+use crate::store::Database;
+use crate::transaction::Transaction;
+
+type Tables = Vec<(&'static Table, Vec<Row>)>;
+
+/// A conversation's slot and key.
+type Key = (Slot, RowKey);
+
+/// What follows one page of a large conversation.
+enum Then {
+    Part(Part),
+    Complete,
+    Restart,
+}
+
+impl Database {
+    /// Reads the page at `position`, without rows from slot `until` on.
+    ///
+    /// Returns `None` if the partly copied conversation has lost entries meanwhile. The copy then resumes from its checkpoint.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], [`StoreError::CorruptRow`], or any of the database.
+    pub async fn read_snapshot(
+        &self,
+        epoch: Epoch,
+        position: &Position,
+        until: Slot,
+    ) -> Result<Option<Page>, StoreError> {
+        let mut transaction = self.begin_isolated(Access::Read, Isolation::Snapshot).await?;
+        let range = transaction.admit_range(position.slot, until, epoch).await?;
+        let read = Box::pin(transaction.read_page(position, range)).await?;
+        transaction.rollback().await;
+        let Some((tables, next)) = read else {
+            return Ok(None);
+        };
+        let mut decrypted = Vec::with_capacity(tables.len());
+        for (table, mut rows) in tables.into_iter().filter(|(_, rows)| !rows.is_empty()) {
+            for row in &mut rows {
+                self.decrypt_row(table, row)?;
+            }
+            decrypted.push((table.code, rows));
+        }
+        Ok(Some(Page {
+            tables: decrypted,
+            next,
+        }))
+    }
+
+    fn decrypt_row(&self, table: &'static Table, row: &mut Row) -> Result<(), StoreError> {
+        let opened = convert_sealed(table, row, |place, cell| match cell {
+            Cell::Bytes(sealed) if !sealed.is_empty() => self.open_sealed(place, sealed).map(Cell::Bytes),
+            _ => Ok(Cell::Nothing),
+        });
+        opened.map_err(|error| match error {
+            StoreError::DamagedRow { reason, .. } => self.corrupt_row(table, row, reason),
+            other => other,
+        })
+    }
+}
+
+impl Transaction {
+    async fn read_page(
+        &self,
+        position: &Position,
+        range: SlotRange,
+    ) -> Result<Option<(Tables, Position)>, StoreError> {
+        let stage = position.stage;
+        let behind = match &position.within {
+            Within::Start => Behind(None),
+            Within::After(key) => Behind(Some(key.clone())),
+            Within::Conversation(key, part) => {
+                let (tables, then) = self.read_part((position.slot, *key), part).await?;
+                let next = match then {
+                    Then::Part(part) => inside((position.slot, *key), part),
+                    Then::Complete => after(stage, &[slot_cell(position.slot), Cell::bytes(key)]),
+                    Then::Restart => return Ok(None),
+                };
+                return Ok(Some((tables, next)));
+            }
+        };
+        let Some(table) = stage.table() else {
+            return self.read_conversations(range, &behind).await.map(Some);
+        };
+        let piece = self.read_piece(table, range, &behind).await?;
+        let next = match cut(&piece) {
+            Some(row) => after(stage, &row[..table.key_columns]),
+            None => Position::at(stage, range.until),
+        };
+        Ok(Some((vec![(table, piece.rows)], next)))
+    }
+
+    /// Reads the conversations whose rows fit in one piece of every table.
+    async fn read_conversations(
+        &self,
+        mut range: SlotRange,
+        behind: &Behind,
+    ) -> Result<(Tables, Position), StoreError> {
+        let conversation_of = |row: &Row| (slot_of(row), key_of(&row[1]));
+        let mut tables = Tables::new();
+        let mut incomplete: Option<Key> = None;
+        for table in CONVERSATION_TABLES {
+            let piece = self.read_piece(table, range, behind).await?;
+            if let Some(key) = cut(&piece).map(conversation_of) {
+                incomplete = Some(incomplete.map_or(key, |known| known.min(key)));
+                range.until = Slot(key.0.0 + 1);
+            }
+            tables.push((table, piece.rows));
+        }
+        let Some(incomplete) = incomplete else {
+            return Ok((tables, Position::at(Stage::Conversations, range.until)));
+        };
+        for (_, rows) in &mut tables {
+            rows.retain(|row| conversation_of(row) < incomplete);
+        }
+        let last = tables.iter().filter_map(|(_, rows)| rows.last());
+        let next = match last.map(|row| &row[..2]).max() {
+            Some(key) => after(Stage::Conversations, key),
+            None => inside(incomplete, Part::Cursors(RowKey::default())),
+        };
+        Ok((tables, next))
+    }
+
+    async fn read_part(&self, key: Key, part: &Part) -> Result<(Tables, Then), StoreError> {
+        match part {
+            Part::Cursors(from) => {
+                // The last account is read again, because its other device classes may follow.
+                let filter = ("AND account >= ?", vec![from.to_vec().into()]);
+                let piece = self.read_of(&MEMBER, key, filter, "account, class").await?;
+                let next = cut(&piece).map_or(Part::State(-1), |row| Part::Cursors(key_of(&row[2])));
+                Ok((vec![(&MEMBER, piece.rows)], Then::Part(next)))
+            }
+            Part::State(changed_after) => self.read_state(key, *changed_after).await,
+            &Part::Members {
+                changed_after,
+                began_at,
+                after,
+            } => {
+                let values = vec![after.to_vec().into(), changed_after.into()];
+                let filter = ("AND account > ? AND version > ?", values);
+                let piece = self.read_of(&ROOM_MEMBER, key, filter, "account").await?;
+                let next = cut(&piece).map_or(Part::State(began_at), |row| Part::Members {
+                    changed_after,
+                    began_at,
+                    after: key_of(&row[2]),
+                });
+                Ok((vec![(&ROOM_MEMBER, piece.rows)], Then::Part(next)))
+            }
+            Part::Log { row, trimmed, after } => self.read_log(key, row, *trimmed, *after).await,
+        }
+    }
+
+    async fn read_state(&self, key: Key, changed_after: i64) -> Result<(Tables, Then), StoreError> {
+        let Some(row) = self.only_row(&CONVERSATION, key).await? else {
+            return Ok((Tables::new(), Then::Complete));
+        };
+        let filter = ("AND version > ?", vec![changed_after.into()]);
+        let members = self.read_of(&ROOM_MEMBER, key, filter, "account").await?;
+        if let Some(last) = cut(&members) {
+            let next = Part::Members {
+                changed_after,
+                began_at: number(&CONVERSATION, &row, "version"),
+                after: key_of(&last[2]),
+            };
+            return Ok((vec![(&ROOM_MEMBER, members.rows)], Then::Part(next)));
+        }
+        let mut tables: Tables = vec![(&ROOM_MEMBER, members.rows)];
+        for table in [&REPLICA, &ROOM, &TRIMMED] {
+            tables.push((table, Vec::from_iter(self.only_row(table, key).await?)));
+        }
+        let trimmed = self.trimmed(key).await?;
+        Ok((
+            tables,
+            Then::Part(Part::Log {
+                row,
+                trimmed,
+                after: 0,
+            }),
+        ))
+    }
+
+    /// Reads the next entries and their events. An entry that was erased after the copied version stays erased.
+    async fn read_log(
+        &self,
+        key: Key,
+        row: &Row,
+        trimmed: i64,
+        after: i64,
+    ) -> Result<(Tables, Then), StoreError> {
+        let head = number(&CONVERSATION, row, "head");
+        let current = self.only_row(&CONVERSATION, key).await?;
+        let is_intact = current.is_some_and(|current| number(&CONVERSATION, &current, "head") >= head);
+        if !is_intact || self.trimmed(key).await? > trimmed.max(after) {
+            return Ok((Tables::new(), Then::Restart));
+        }
+        let mut tables = Tables::new();
+        let mut end = head;
+        for (table, lane) in [(&MESSAGE, format!("AND lane = {LANE} ")), (&EVENT, String::new())] {
+            let filter = format!("{lane}AND seq > ? AND seq <= ?");
+            let filter = (filter.as_str(), vec![after.into(), end.into()]);
+            let piece = self.read_of(table, key, filter, "seq").await?;
+            end = cut(&piece).map_or(end, |last| number(table, last, "seq"));
+            tables.push((table, piece.rows));
+        }
+        let row = row.clone();
+        if end < head {
+            return Ok((
+                tables,
+                Then::Part(Part::Log {
+                    row,
+                    trimmed,
+                    after: end,
+                }),
+            ));
+        }
+        tables.push((&CONVERSATION, vec![row]));
+        Ok((tables, Then::Complete))
+    }
+
+    async fn trimmed(&self, key: Key) -> Result<i64, StoreError> {
+        let row = self.only_row(&TRIMMED, key).await?;
+        Ok(row.map_or(0, |row| number(&TRIMMED, &row, "up_to")))
+    }
+
+    /// Reads a conversation's row from a table that has at most one.
+    pub(super) async fn only_row(&self, table: &'static Table, key: Key) -> Result<Option<Row>, StoreError> {
+        let key = vec![slot_cell(key.0), Cell::bytes(&key.1)];
+        Ok(self.rows_by_key(table, &[key]).await?.pop())
+    }
+
+    /// Reads one piece of a conversation's rows. `filter` is a list of `AND` clauses with its parameters.
+    pub(super) async fn read_of(
+        &self,
+        table: &'static Table,
+        (slot, conversation): Key,
+        (filter, parameters): (&str, Vec<Value>),
+        order: &str,
+    ) -> Result<Piece, StoreError> {
+        let mut values = vec![(slot.0 as i32).into(), conversation.to_vec().into()];
+        values.extend(parameters);
+        let condition = format!("slot = ? AND conversation = ? {filter}");
+        self.read_where(table, &condition, order, values).await
+    }
+}
+
+/// Returns the last row of a piece that other rows may follow.
+fn cut(piece: &Piece) -> Option<&Row> {
+    piece.rows.last().filter(|_| !piece.last)
+}
+
+fn number(table: &Table, row: &[Cell], column: &str) -> i64 {
+    let mut cells = table.columns.iter().zip(row);
+    let found = cells.find(|(candidate, _)| candidate.name == column);
+    found.map_or(0, |(_, cell)| cell.as_number())
+}
+
+fn after(stage: Stage, key: &[Cell]) -> Position {
+    Position {
+        stage,
+        slot: slot_of(key),
+        within: Within::After(key.to_vec()),
+    }
+}
+
+fn inside((slot, conversation): Key, part: Part) -> Position {
+    Position {
+        stage: Stage::Conversations,
+        slot,
+        within: Within::Conversation(conversation, part),
+    }
+}
