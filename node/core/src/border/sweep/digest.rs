@@ -1,0 +1,109 @@
+//! Digests of single items, and hashes of many. The hashes cross the link, so their functions must not change.
+
+use std::collections::BTreeSet;
+
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::conversation::EventRef;
+use crate::id::Slot;
+
+const BUCKET_COUNT: usize = u64::BITS as usize;
+
+/// The state of one account, list entry or conversation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Digest {
+    /// Its slot.
+    pub slot: Slot,
+    /// Its keyed ID, which is the same in every data centre.
+    pub key: [u8; 16],
+    /// Equal hashes mean equal state.
+    pub hash: u64,
+    /// An account's stamps, or the `mid`s of a conversation's heads.
+    pub versions: Vec<u64>,
+}
+
+impl Digest {
+    /// Returns the digest of a conversation with these heads, in ascending order.
+    #[must_use]
+    pub fn of_conversation(slot: Slot, key: [u8; 16], heads: &[EventRef]) -> Self {
+        let chain = |hash: u64, head: &EventRef| xxh3_64_with_seed(&head.id.0, hash ^ head.mid.0);
+        Self {
+            slot,
+            key,
+            hash: heads.iter().fold(0, chain),
+            versions: heads.iter().map(|head| head.mid.0).collect(),
+        }
+    }
+
+    /// Returns the digest of one entry in an account's list.
+    #[must_use]
+    pub fn of_list_entry(slot: Slot, account: [u8; 16], conversation: &[u8; 16]) -> Self {
+        Self {
+            slot,
+            key: account,
+            hash: xxh3_64_with_seed(conversation, 0),
+            versions: Vec::new(),
+        }
+    }
+
+    /// Returns whether this account's stamps have all reached those of `other`.
+    #[must_use]
+    pub fn has_reached(&self, other: &Self) -> bool {
+        let mut stamps = self.versions.iter().zip(&other.versions);
+        self.key == other.key && stamps.all(|(own, other)| own >= other)
+    }
+
+    fn bucket(&self) -> usize {
+        self.slot.0 as usize % BUCKET_COUNT
+    }
+}
+
+/// Returns the digests of `own` that `other` lacks or has with another hash.
+#[must_use]
+pub fn unmatched(own: &[Digest], other: &[Digest]) -> Vec<Digest> {
+    let known: BTreeSet<_> = other.iter().map(|digest| (digest.key, digest.hash)).collect();
+    let differs = |digest: &&Digest| !known.contains(&(digest.key, digest.hash));
+    own.iter().filter(differs).cloned().collect()
+}
+
+/// One hash per bucket. An item's bucket is its slot modulo 64.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BucketHashes(pub [u64; BUCKET_COUNT]);
+
+impl BucketHashes {
+    /// Hashes digests, in any order.
+    #[must_use]
+    pub fn of(digests: &[Digest]) -> Self {
+        let mut hashes = [0_u64; BUCKET_COUNT];
+        for digest in digests {
+            let hash = &mut hashes[digest.bucket()];
+            *hash = hash.wrapping_add(xxh3_64_with_seed(&digest.key, digest.hash));
+        }
+        Self(hashes)
+    }
+
+    /// Returns the buckets whose hashes differ.
+    #[must_use]
+    pub fn differing(&self, other: &Self) -> Buckets {
+        let differing = (0..BUCKET_COUNT).filter(|bucket| self.0[*bucket] != other.0[*bucket]);
+        Buckets(differing.fold(0, |bits, bucket| bits | 1 << bucket))
+    }
+}
+
+/// A set of buckets, one bit each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Buckets(pub u64);
+
+impl Buckets {
+    /// Returns whether the set is empty.
+    #[must_use]
+    pub fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    /// Returns whether the digest's bucket is in the set.
+    #[must_use]
+    pub fn contains(self, digest: &Digest) -> bool {
+        self.0 >> digest.bucket() & 1 == 1
+    }
+}
