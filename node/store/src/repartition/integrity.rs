@@ -67,7 +67,12 @@ impl Database {
         Ok(())
     }
 
-    fn corrupt_row(&self, table: &'static Table, row: &[Cell], reason: &'static str) -> StoreError {
+    pub(crate) fn corrupt_row(
+        &self,
+        table: &'static Table,
+        row: &[Cell],
+        reason: &'static str,
+    ) -> StoreError {
         let columns = table.key().iter().zip(row);
         let key: Vec<String> = columns
             .map(|(column, cell)| format!("{}={}", column.name, show(cell)))

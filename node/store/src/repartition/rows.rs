@@ -24,7 +24,7 @@ pub(crate) struct SlotRange {
 }
 
 impl SlotRange {
-    pub(super) fn values(self) -> Vec<Value> {
+    pub(crate) fn values(self) -> Vec<Value> {
         vec![(self.from.0 as i32).into(), (self.until.0 as i32).into()]
     }
 }
@@ -35,30 +35,34 @@ pub(crate) struct Behind(pub(crate) Option<Row>);
 
 /// Rows in key order.
 #[derive(Debug, Default)]
-pub(super) struct Piece {
-    pub(super) rows: Vec<Row>,
+pub(crate) struct Piece {
+    pub(crate) rows: Vec<Row>,
     /// Nothing came behind them when they were read.
-    pub(super) last: bool,
+    pub(crate) last: bool,
 }
 
 impl Transaction {
     /// Reads the next rows of a range behind a place.
-    pub(super) async fn read_piece(
+    pub(crate) async fn read_piece(
         &self,
         table: &'static Table,
         range: SlotRange,
         behind: &Behind,
     ) -> Result<Piece, StoreError> {
         let (condition, values) = condition(self.engine(), table, range, behind);
-        let order = table
-            .key()
-            .iter()
-            .map(|column| column.name)
-            .collect::<Vec<_>>()
-            .join(", ");
-        let limit = self
-            .piece_limit(table, &condition, &order, values.clone())
-            .await?;
+        self.read_where(table, &condition, &table.key_list(), values)
+            .await
+    }
+
+    /// Reads the first piece of the rows that satisfy an SQL condition, in the given order.
+    pub(crate) async fn read_where(
+        &self,
+        table: &'static Table,
+        condition: &str,
+        order: &str,
+        values: Vec<Value>,
+    ) -> Result<Piece, StoreError> {
+        let limit = self.piece_limit(table, condition, order, values.clone()).await?;
         let text = format!(
             "SELECT {} FROM {} WHERE {condition} ORDER BY {order} LIMIT {limit}",
             table.column_list(),
@@ -121,7 +125,7 @@ impl Transaction {
     }
 
     /// Reads the rows with the given primary keys, in any order.
-    pub(super) async fn rows_by_key(
+    pub(crate) async fn rows_by_key(
         &self,
         table: &'static Table,
         keys: &[Row],
@@ -153,7 +157,7 @@ impl Transaction {
     }
 
     /// Deletes those of `rows` that still have the same version.
-    pub(super) async fn delete_unchanged(
+    pub(crate) async fn delete_unchanged(
         &self,
         table: &'static Table,
         rows: &[Row],
@@ -185,6 +189,12 @@ impl Transaction {
 }
 
 impl Table {
+    /// Returns the columns of the primary key as a list in SQL.
+    pub(crate) fn key_list(&self) -> String {
+        let names: Vec<&str> = self.key().iter().map(|column| column.name).collect();
+        names.join(", ")
+    }
+
     /// Returns the primary key of a row.
     pub(super) fn key_of<'a>(&self, row: &'a [Cell]) -> &'a [Cell] {
         &row[..self.key_columns]
