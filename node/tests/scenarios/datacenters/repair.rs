@@ -1,0 +1,403 @@
+//! Joining a filled cluster, and refilling a restored one.
+
+use crate::support::database::Kind;
+use crate::support::datacenters::{Backup, Deployment, EAST, NORTH, WEST};
+use crate::support::load::Pair;
+use crate::support::raw::{Raw, auth};
+use crate::support::{CLUSTER, Cluster, PATIENCE, http};
+use std::path::Path;
+use std::process::Command as Process;
+use std::time::{Duration, Instant};
+use tim_core::placement::{self, SLOT_COUNT};
+use tim_wire::frame::empty_client_frame;
+use tim_wire::structs::business;
+use tim_wire::{Command, TimAuth, TimMessage, TimNodes, TimReq, WireStruct};
+
+/// Texts with their `mid`s.
+type Texts = Vec<(i64, String)>;
+
+const DIRECT: i32 = 1;
+const ROOM: i32 = 2;
+
+async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !holds().await {
+        assert!(Instant::now() < deadline, "waited in vain: {what}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+async fn try_login(cluster: &Cluster, auth: &TimAuth) -> Option<Raw> {
+    let mut session = Raw::connect(cluster.nodes[0].client_port).await;
+    session.send_struct(Command::Auth, auth).await;
+    session.login_answer().await.ok.then_some(session)
+}
+
+fn texts(messages: Vec<TimMessage>) -> Texts {
+    let chat = messages.into_iter().filter(|message| message.bn_type.is_none());
+    let mut texts: Texts = chat
+        .filter_map(|message| message.mid.zip(message.data_string))
+        .collect();
+    texts.sort();
+    texts
+}
+
+async fn history(session: &mut Raw, kind: i32, with: &str) -> Texts {
+    let mut all = Texts::new();
+    loop {
+        let request = TimReq {
+            rtype: Some(kind),
+            node: Some(with.to_owned()),
+            req_int: Some(all.first().map_or(0, |(mid, _)| *mid)),
+            req_int2: Some(200),
+            ..TimReq::default()
+        };
+        let known = all.len();
+        all.extend(texts(session.pull(&request).await));
+        all.sort();
+        all.dedup();
+        if all.len() == known {
+            return all;
+        }
+    }
+}
+
+/// Sends a text and returns it with the `mid` of its echo.
+async fn send(session: &mut Raw, to: &str, text: &str) -> (i64, String) {
+    session.say(to, text).await;
+    loop {
+        let echo = session.message().await;
+        if echo.data_string.as_deref() == Some(text) {
+            return (echo.mid.unwrap(), text.to_owned());
+        }
+    }
+}
+
+/// Makes two registered accounts friends. Each is given as its name and ID.
+async fn befriend(cluster: &Cluster, one: (&str, &str), other: (&str, &str)) {
+    let (mut first, mut second) = (cluster.login(0, one.0).await, cluster.login(0, other.0).await);
+    first.add_friend(other.1).await;
+    second.notice(4).await;
+    second.add_friend(one.1).await;
+    for mut session in [first, second] {
+        session.notice(5).await;
+        session.close().await;
+    }
+}
+
+async fn count_friends(session: &mut Raw) -> usize {
+    let request = TimReq {
+        rtype: Some(business::ROSTER),
+        ..TimReq::default()
+    };
+    session.send_struct(Command::Business, &request).await;
+    // An empty roster gets no response.
+    session
+        .send(empty_client_frame(Command::Ping, session.encoding))
+        .await;
+    let answers = [Some(Command::Nodes), Some(Command::Ping)];
+    let frame = session
+        .frame_where(|frame| answers.contains(&frame.command()))
+        .await;
+    if frame.command() == Some(Command::Ping) {
+        return 0;
+    }
+    session.frame(Command::Ping).await;
+    let nodes = TimNodes::decode_payload(&frame.payload, session.encoding).unwrap();
+    nodes.nodelist.unwrap_or_default().len()
+}
+
+/// The databases that the first release wrote; see `e2e/fixtures`.
+struct Released(tempfile::TempDir);
+
+impl Released {
+    fn unpack() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../e2e/fixtures/bf082fe/sqlite.tar.gz");
+        let tar = Process::new("tar")
+            .arg("xzf")
+            .arg(archive)
+            .current_dir(&directory)
+            .status();
+        assert!(tar.unwrap().success());
+        Self(directory)
+    }
+
+    fn fact(&self, name: &str) -> String {
+        let facts = std::fs::read_to_string(self.0.path().join("facts.txt")).unwrap();
+        let value = facts.lines().find_map(|line| line.strip_prefix(name));
+        value.unwrap().trim().to_owned()
+    }
+
+    /// Returns an empty cluster with the fixture's storage key.
+    fn cluster(&self, databases: &[&str]) -> Cluster {
+        let cluster = Cluster::prepare(1, databases).steady();
+        let key = self.0.path().join(".tim/chat/keys/storage.key");
+        std::fs::copy(key, cluster.directory.path().join("storage.key")).unwrap();
+        cluster
+    }
+
+    fn filled_cluster(&self) -> Cluster {
+        let cluster = self.cluster(&["d0", "d1"]);
+        // The harness has its own cluster ID and node volume.
+        let rebind = format!(
+            "import sqlite3, sys; c = sqlite3.connect(sys.argv[1]); \
+             c.execute(\"UPDATE tim_binding SET cluster = '{CLUSTER}'\"); \
+             c.execute(\"DELETE FROM tim_bootstrap\"); c.commit(); c.close()"
+        );
+        for file in ["data/d0.db", "data/d1.db"] {
+            let copy = cluster.directory.path().join(file);
+            std::fs::copy(self.0.path().join(".tim/chat").join(file), &copy).unwrap();
+            assert!(
+                Process::new("python3")
+                    .args(["-c", &rebind])
+                    .arg(copy)
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+        }
+        cluster
+    }
+
+    fn auth(name: &str) -> TimAuth {
+        TimAuth {
+            domain: Some("example.org".to_owned()),
+            ..auth(name, "fixture-password")
+        }
+    }
+
+    async fn histories(&self, cluster: &Cluster) -> Vec<Texts> {
+        let mut histories = Vec::new();
+        for (name, kind, with) in [
+            ("alice", DIRECT, "bob"),
+            ("alice", ROOM, "room"),
+            ("carol", DIRECT, "dave"),
+        ] {
+            let mut session = try_login(cluster, &Self::auth(name)).await.unwrap();
+            histories.push(history(&mut session, kind, &self.fact(with)).await);
+            session.close().await;
+        }
+        histories
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn released_cluster_gains_a_data_center_under_load() {
+    let released = Released::unpack();
+    let mut east = released.filled_cluster();
+    east.run_all().await;
+    let before = released.histories(&east).await;
+    assert!(before.iter().all(|history| !history.is_empty()), "{before:?}");
+    // More entries than fit in one page, from before and after replication begins.
+    let pair = Pair::begin(&east, 0, Duration::ZERO).await;
+    pair.more(1_100).await;
+    let old = (pair.accounts.1.clone(), pair.check().await);
+
+    let mut deployment = Deployment::default();
+    deployment.adopt(east);
+    deployment.adopt(released.cluster(&["d0", "d1", "d2"]));
+    deployment.restart(EAST).await;
+    let pair = Pair::begin(&deployment[EAST], 1, Duration::from_millis(5)).await;
+    deployment.delay(EAST, WEST, Duration::from_millis(30));
+    deployment.spawn(WEST);
+    let is_copying = async || {
+        deployment[WEST]
+            .log(0)
+            .contains("copying conversations from east")
+    };
+    eventually("the copy reaches the conversations", is_copying).await;
+    deployment.restart(WEST).await;
+    pair.more(20).await;
+    let new = (pair.accounts.1.clone(), pair.check().await);
+
+    let west = &deployment[WEST];
+    assert_eq!(released.histories(west).await, before);
+    for (sender, (receiver, count)) in [("sender0", old), ("sender1", new)] {
+        let sent = history(&mut deployment[EAST].login(0, sender).await, DIRECT, &receiver).await;
+        assert_eq!(sent.len(), count);
+        let mut session = west.login(0, sender).await;
+        eventually(sender, async || {
+            history(&mut session, DIRECT, &receiver).await == sent
+        })
+        .await;
+    }
+    let mut bob = try_login(west, &Released::auth("bob")).await.unwrap();
+    let missed = texts(bob.offline().await);
+    let missed_texts: Vec<&str> = missed.iter().map(|(_, text)| text.as_str()).collect();
+    assert_eq!(missed_texts, ["maintenance tonight", "undelivered"]);
+    assert_eq!(missed.last(), before[0].last());
+    assert!(
+        try_login(west, &Released::auth("mallory")).await.is_none(),
+        "blocked"
+    );
+    assert!(
+        try_login(west, &Released::auth("erin")).await.is_none(),
+        "deleted"
+    );
+
+    let reply = send(&mut bob, &released.fact("alice"), "from the west").await;
+    let arrived = async || released.histories(&deployment[EAST]).await[0].last() == Some(&reply);
+    eventually("an old conversation continues", arrived).await;
+}
+
+/// Whether a data centre has everything that [`backup_is_restored`] wrote after the backup.
+async fn is_refilled(cluster: &Cluster, chats: &[(String, Texts)]) -> bool {
+    let mut alice = cluster.login(0, "alice").await;
+    let mut holds = count_friends(&mut alice).await == chats.len();
+    for (with, sent) in chats {
+        holds = holds && history(&mut alice, DIRECT, with).await == *sent;
+    }
+    alice.close().await;
+    holds
+        && try_login(cluster, &auth("carol", "secret")).await.is_some()
+        && try_login(cluster, &auth("bob", "changed")).await.is_some()
+        && try_login(cluster, &auth("bob", "secret")).await.is_none()
+}
+
+async fn backup_is_restored(engine: Option<Kind>) {
+    let mut deployment = Deployment::prepare(&[1, 1, 1]);
+    if let Some(kind) = engine {
+        deployment.on_engine(WEST, kind);
+    }
+    deployment.run_all().await;
+    let (alice, bob) = deployment[EAST].friends("alice", "bob").await;
+    let mut with_bob = vec![send(&mut deployment[EAST].login(0, "alice").await, &bob, "before").await];
+    eventually("west has the chat", async || {
+        let Some(mut alice) = try_login(&deployment[WEST], &auth("alice", "secret")).await else {
+            return false;
+        };
+        history(&mut alice, DIRECT, &bob).await == with_bob
+            && try_login(&deployment[WEST], &auth("bob", "secret"))
+                .await
+                .is_some()
+    })
+    .await;
+    let backup = deployment.backup(WEST);
+
+    for (site, text) in [(EAST, "a foreign event"), (WEST, "an own event")] {
+        with_bob.push(send(&mut deployment[site].login(0, "alice").await, &bob, text).await);
+    }
+    let carol = deployment[WEST].register(0, "carol").await;
+    befriend(&deployment[WEST], ("alice", &alice), ("carol", &carol)).await;
+    let with_carol = vec![send(&mut deployment[WEST].login(0, "alice").await, &carol, "new").await];
+    let change = TimReq {
+        rtype: Some(business::MODIFY_AUTH),
+        req_str: Some("secret".to_owned()),
+        req_str2: Some("changed".to_owned()),
+        ..TimReq::default()
+    };
+    let mut session = deployment[WEST].login(0, "bob").await;
+    session.send_struct(Command::Business, &change).await;
+    assert!(session.ack(Command::Business).await.ok);
+    with_bob.sort();
+    let chats = [(bob, with_bob), (carol, with_carol)];
+    for site in [EAST, WEST] {
+        eventually("replicated", async || {
+            is_refilled(&deployment[site], &chats).await
+        })
+        .await;
+    }
+    deployment.in_sync().await;
+    deployment.kill(NORTH);
+
+    // Without `resync` it serves the old data at once, and is refilled in the background.
+    deployment.isolate(WEST);
+    deployment.restore(WEST, &backup);
+    deployment.run(WEST).await;
+    assert!(
+        try_login(&deployment[WEST], &auth("bob", "secret"))
+            .await
+            .is_some()
+    );
+    deployment.reconnect(WEST);
+    eventually("refilled", async || is_refilled(&deployment[WEST], &chats).await).await;
+    deployment.in_sync().await;
+
+    // With `resync` it waits for one peer, but not for the one that is down.
+    deployment.isolate(WEST);
+    deployment.restore(WEST, &backup);
+    deployment.raise_resync(WEST);
+    deployment.spawn(WEST);
+    let west = &deployment[WEST];
+    west.until(0, "/status", "syncing", |_, body| body.contains("Syncing"))
+        .await;
+    deployment.until_peer(WEST, EAST, "Unreachable").await;
+    assert_eq!(
+        http::get(west.nodes[0].admin_port, "/readyz").await.unwrap().0,
+        503
+    );
+    // The delay makes a data centre that is ready too early miss the changes.
+    deployment.delay(EAST, WEST, Duration::from_millis(100));
+    deployment.ready(WEST).await;
+    assert!(try_login(west, &auth("bob", "secret")).await.is_none());
+    assert!(is_refilled(west, &chats).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restored_sqlite_is_refilled() {
+    backup_is_restored(None).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_restored_postgres_is_refilled() {
+    backup_is_restored(Some(Kind::Postgres)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_restored_mariadb_is_refilled() {
+    backup_is_restored(Some(Kind::MariaDb)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn list_is_refilled_when_only_its_database_loses_commits() {
+    let mut deployment = Deployment::prepare(&[1]);
+    deployment.adopt(Cluster::prepare(1, &["d0", "d1"]).steady());
+    deployment.run_all().await;
+    let database_of = |id: &[u8]| {
+        if placement::slot(id).0 < SLOT_COUNT / 2 {
+            "d0"
+        } else {
+            "d1"
+        }
+    };
+    let account = |id: &str| tim_core::id::AccountId::new(id).unwrap();
+    let alice = account(&deployment[WEST].register(0, "alice").await);
+    let mut number = 0;
+    let (name, friend) = loop {
+        let name = format!("friend{number}");
+        let id = account(&deployment[WEST].register(0, &name).await);
+        if database_of(&placement::direct_conversation(&alice, &id).0) != database_of(alice.as_bytes()) {
+            break (name, id);
+        }
+        number += 1;
+    };
+    let old = deployment.backup(WEST);
+    befriend(
+        &deployment[WEST],
+        ("alice", alice.as_str()),
+        (&name, friend.as_str()),
+    )
+    .await;
+    let has_friend = async |cluster: &Cluster| match try_login(cluster, &auth("alice", "secret")).await {
+        Some(mut session) => count_friends(&mut session).await == 1,
+        None => false,
+    };
+    eventually("replicated", async || has_friend(&deployment[EAST]).await).await;
+    deployment.in_sync().await;
+
+    let mixed = deployment.backup(WEST);
+    let (Backup::Files(from), Backup::Files(to)) = (&old, &mixed) else {
+        unreachable!("SQLite");
+    };
+    for suffix in ["db", "db-wal"] {
+        let file = format!("{}.{suffix}", database_of(alice.as_bytes()));
+        std::fs::copy(from.path().join(&file), to.path().join(&file)).unwrap();
+    }
+    deployment.isolate(WEST);
+    deployment.restore(WEST, &mixed);
+    deployment.run(WEST).await;
+    assert!(!has_friend(&deployment[WEST]).await);
+    deployment.reconnect(WEST);
+    eventually("refilled", async || has_friend(&deployment[WEST]).await).await;
+}
