@@ -26,6 +26,7 @@
 pub mod authorisation;
 pub mod backlog;
 pub mod backoff;
+pub mod border;
 pub mod control;
 pub mod conversation;
 pub mod cursor_sets;

@@ -33,6 +33,9 @@ pub struct Mutations {
     /// Any frame of a client counts as the confirmation of what the account wrote on its other devices.
     #[cfg(debug_assertions)]
     pub believe_any_frame: bool,
+    /// A shipper counts foreign events as present at the peer without asking.
+    #[cfg(debug_assertions)]
+    pub no_relaying: bool,
 }
 
 // A switch that lacks its `cfg` fails every release build.
@@ -65,5 +68,6 @@ switches!(
     keep_to_relay,
     keep_members,
     forget_echoes,
+    no_relaying,
     believe_any_frame
 );

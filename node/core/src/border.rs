@@ -1,0 +1,6 @@
+//! The protocols between data centres. [`crate::conversation::replica`] has the events that they carry.
+
+pub mod account;
+pub mod coordinates;
+pub mod shipping;
+pub mod sweep;
