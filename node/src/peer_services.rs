@@ -291,6 +291,18 @@ impl Delivery for Services {
         Ok(Response::new(peer::EndAccountReply { sessions }))
     }
 
+    async fn keep_trace(
+        &self,
+        request: Request<peer::KeepTraceRequest>,
+    ) -> Result<Response<peer::KeepTraceReply>, Status> {
+        caller(&request)?;
+        let request = request.into_inner();
+        let key = request.message_key.as_ref().try_into().map_err(|_| malformed())?;
+        let context = tim_telemetry::TraceContext::parse(&request.traceparent).ok_or_else(malformed)?;
+        self.engine.sampled.insert(tim_core::id::MessageKey(key), context);
+        Ok(Response::new(peer::KeepTraceReply {}))
+    }
+
     async fn probe_accounts(
         &self,
         request: Request<peer::ProbeAccountsRequest>,

@@ -5,6 +5,7 @@
 
 pub use tim_core::engine::Input;
 
+use crate::sampled::Sampled;
 use crate::{clock, random};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,11 +24,16 @@ const QUIET_INTERVAL: Duration = Duration::from_millis(20);
 /// Receives the response to a presence request. With `None`, the response goes to this node's engine.
 pub(crate) type Reply = Option<oneshot::Sender<Option<PeerMessage>>>;
 
+/// A submission and the trace that it belongs to.
+pub type Traced = (Submission, Option<TraceContext>);
+
 /// An item in a shard's queue.
 #[derive(Debug)]
 pub(crate) enum Command {
     Input(Input, Option<TraceContext>),
     Tell(SessionId, Input, oneshot::Sender<Outcome>),
+    /// Foreign events of one conversation; at least one.
+    Merge(Vec<Traced>, oneshot::Sender<Vec<Outcome>>),
     Call(NodeName, PeerMessage, oneshot::Sender<Option<PeerMessage>>),
     Quiet(oneshot::Sender<bool>),
     /// An event of the external presence store. Only for shard 0.
@@ -55,6 +61,7 @@ pub struct Engine {
     pub(crate) shards: Arc<[mpsc::UnboundedSender<Command>]>,
     generations: Arc<AtomicU64>,
     pub figures: Arc<Figures>,
+    pub sampled: Arc<Sampled>,
 }
 
 /// The receiving ends, until the engine is started.
@@ -69,6 +76,7 @@ pub fn channel(shards: usize) -> (Engine, Inputs) {
         // Higher in every life of the process: a session that registers anew must not lose against its old entry.
         generations: Arc::new(AtomicU64::new(u64::try_from(clock::wall_ms()).unwrap_or(1) << 20)),
         figures: Arc::default(),
+        sampled: Arc::default(),
     };
     (engine, Inputs(receivers))
 }
@@ -93,7 +101,31 @@ impl Engine {
 
     /// A session submits a message.
     pub fn submit(&self, session: SessionId, submission: Submission, trace: Option<TraceContext>) {
+        self.announce(&submission, trace);
         self.post_traced(Input::Submit(session, submission), trace);
+    }
+
+    /// Queues replicated submissions of one conversation behind those of earlier calls, and returns their outcomes in order.
+    /// The caller bounds how many are in flight.
+    pub fn merge(&self, submissions: Vec<Traced>) -> oneshot::Receiver<Vec<Outcome>> {
+        let (reply, outcomes) = oneshot::channel();
+        for (submission, trace) in &submissions {
+            self.announce(submission, *trace);
+        }
+        let first = submissions.first();
+        let first = first.map(|(submission, _)| Input::Submit(SessionId(0), submission.clone()));
+        match first.and_then(|input| input.shard(self.shards.len())) {
+            Some(index) => drop(self.shards[index].send(Command::Merge(submissions, reply))),
+            None => drop(reply.send(Vec::new())),
+        }
+        outcomes
+    }
+
+    fn announce(&self, submission: &Submission, trace: Option<TraceContext>) {
+        if let Some(trace) = trace {
+            self.sampled
+                .announce((submission.conversation, submission.key, trace));
+        }
     }
 
     /// Submits what no session sends, and waits for its outcome. It goes on when nobody waits any more.

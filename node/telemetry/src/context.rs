@@ -65,16 +65,20 @@ impl TraceContext {
 
     /// Writes the context into the metadata of a gRPC call.
     pub fn inject(&self, metadata: &mut MetadataMap) {
+        if let Ok(value) = self.traceparent().parse() {
+            metadata.insert(TRACEPARENT, value);
+        }
+    }
+
+    /// Returns the value of a `traceparent` header.
+    pub fn traceparent(&self) -> String {
         let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-        let value = format!(
+        format!(
             "00-{}-{}-{:02x}",
             hex(&self.trace_id),
             hex(&self.span_id),
             self.flags
-        );
-        if let Ok(value) = value.parse() {
-            metadata.insert(TRACEPARENT, value);
-        }
+        )
     }
 
     /// Reads the context from the metadata of a gRPC call; `None` when there is none or it is not sampled.

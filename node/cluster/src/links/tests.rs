@@ -61,6 +61,13 @@ impl Delivery for Sessions {
         Ok(Response::new(peer::ListOnlineReply::default()))
     }
 
+    async fn keep_trace(
+        &self,
+        _: Request<peer::KeepTraceRequest>,
+    ) -> Result<Response<peer::KeepTraceReply>, Status> {
+        Ok(Response::new(peer::KeepTraceReply {}))
+    }
+
     async fn probe_accounts(
         &self,
         _: Request<peer::ProbeAccountsRequest>,

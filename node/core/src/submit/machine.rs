@@ -122,7 +122,8 @@ impl Submitter {
     ) {
         let (key, conversation) = (submission.key, submission.conversation);
         let pending = self.pending.entry(session).or_default();
-        if *pending >= self.config.max_pending_per_session {
+        // The border gateway has its own limit, and needs its outcomes in order.
+        if *pending >= self.config.max_pending_per_session && submission.replicated.is_none() {
             effects.push(Effect::Outcome {
                 session,
                 conversation,
