@@ -20,8 +20,8 @@ mod many;
 mod map;
 mod newcomers;
 mod reads;
-mod replication;
 mod repair;
+mod replication;
 mod rooms;
 mod roster;
 mod shown;
@@ -155,7 +155,10 @@ impl Databases {
 
     /// Returns whether the database that holds `id` is known to be down.
     pub fn is_down(&self, id: &[u8]) -> bool {
-        !self.troubles.is_quiet() && self.troubles.refuses_reads(&self.place(id).0, crate::clock::now())
+        !self.troubles.is_quiet()
+            && self
+                .troubles
+                .refuses_reads(&self.place(id).0, crate::clock::now())
     }
 
     /// Whether a database answers, and what is wrong with it.

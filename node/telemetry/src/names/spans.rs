@@ -145,6 +145,24 @@ pub static ADMIN_CALL: SpanName = SpanName {
     stability: Stability::Development,
 };
 
+/// `tim.border ship`
+pub static BORDER_SHIP: SpanName = SpanName {
+    name: "tim.border ship",
+    kind: "CLIENT",
+    description: "a message on its way to another data centre, until that answers; child of the frame span, or of the receive span if it is relayed",
+    attributes: &[&BORDER_PEER],
+    stability: Stability::Development,
+};
+
+/// `tim.border receive`
+pub static BORDER_RECEIVE: SpanName = SpanName {
+    name: "tim.border receive",
+    kind: "SERVER",
+    description: "storing a message from another data centre; child of the ship span and parent of an append span",
+    attributes: &[&BORDER_PEER],
+    stability: Stability::Development,
+};
+
 /// All spans.
 pub static SPANS: &[&SpanName] = &[
     &FRAME_MESSAGE,
@@ -159,4 +177,6 @@ pub static SPANS: &[&SpanName] = &[
     &PASSWORD_LOOKUP,
     &ROOM_ALIGN,
     &ADMIN_CALL,
+    &BORDER_SHIP,
+    &BORDER_RECEIVE,
 ];

@@ -1,0 +1,154 @@
+//! Adds conversations to their accounts' lists before foreign events are stored, as the local use cases do.
+
+use super::arrival::Arrival;
+use crate::Border;
+use moka::sync::Cache;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_core::border::shipping::Answer;
+use tim_core::conversation::{Operation, Part, RoomOperation, SentMessages, Submission, Write};
+use tim_core::id::{AccountId, ConversationId, RoomId};
+use tim_store::{Listed, ListedConversation, Listing};
+
+const CACHED_MAX: u64 = 100_000;
+const CACHED_FOR: Duration = Duration::from_mins(10);
+
+type Entries = BTreeSet<(AccountId, ListedConversation)>;
+
+#[derive(Debug)]
+pub(super) struct Lists {
+    /// Direct conversations that are in both lists. An event does not tell whether its accounts are friends, who have the
+    /// conversation listed already, so the first message of each conversation writes the lists.
+    listed: Cache<ConversationId, ()>,
+    /// Only the event that creates a room names it, and that event may not be committed yet.
+    rooms: Cache<ConversationId, RoomId>,
+}
+
+impl Default for Lists {
+    fn default() -> Self {
+        Self {
+            listed: Cache::builder()
+                .max_capacity(CACHED_MAX)
+                .time_to_live(CACHED_FOR)
+                .build(),
+            rooms: Cache::builder()
+                .max_capacity(CACHED_MAX)
+                .time_to_live(CACHED_FOR)
+                .build(),
+        }
+    }
+}
+
+impl Lists {
+    /// Writes the list entries that the events need. A shipment that must wait loses its events.
+    pub(super) async fn write(
+        &self,
+        border: &Border,
+        arrivals: &mut [Arrival],
+        deleted: &[(AccountId, SentMessages)],
+    ) -> Result<(), Report> {
+        // A message that outlives its sender still names the account.
+        let is_gone =
+            |account: &AccountId| account.is_reserved() || deleted.iter().any(|(one, _)| one == account);
+        let mut entries = Entries::new();
+        for arrival in &mut *arrivals {
+            let mut members = Vec::new();
+            for (submission, _) in &arrival.events {
+                match submission.operation {
+                    Operation::Room(operation) => self.in_room(submission, operation, &mut members),
+                    Operation::System | Operation::RemoveFriend => {}
+                    _ if is_gone(&submission.sender) || is_gone(&submission.peer) => {}
+                    _ => self.direct(submission, &mut entries),
+                }
+            }
+            members.retain(|account| !is_gone(account));
+            if members.is_empty() {
+                continue;
+            }
+            let conversation = arrival.conversation;
+            match self.room(border, conversation).await? {
+                Some(room) => entries.extend(members.into_iter().map(|account| {
+                    let what = Listed::Room(room.clone());
+                    (account, ListedConversation { conversation, what })
+                })),
+                None => arrival.fail(Answer::Missing),
+            }
+        }
+        self.insert(border, entries.into_iter().collect(), arrivals).await
+    }
+
+    async fn insert(
+        &self,
+        border: &Border,
+        entries: Vec<(AccountId, ListedConversation)>,
+        arrivals: &mut [Arrival],
+    ) -> Result<(), Report> {
+        let listings = border.runtime.databases.list_all(&entries).await?;
+        let mut refused = BTreeSet::new();
+        for ((account, listed), listing) in entries.iter().zip(listings) {
+            if listing == Listing::Deleted {
+                // The next attempt sees the deletion.
+                border.service.accounts.forget(account);
+                refused.insert(listed.conversation);
+            }
+        }
+        for (_, listed) in &entries {
+            if matches!(listed.what, Listed::Direct(_)) && !refused.contains(&listed.conversation) {
+                self.listed.insert(listed.conversation, ());
+            }
+        }
+        for arrival in arrivals
+            .iter_mut()
+            .filter(|arrival| refused.contains(&arrival.conversation))
+        {
+            arrival.fail(Answer::Unavailable);
+        }
+        Ok(())
+    }
+
+    fn direct(&self, submission: &Submission, entries: &mut Entries) {
+        let (conversation, sender, peer) = (submission.conversation, &submission.sender, &submission.peer);
+        // These ignore the cache, so that a resend refills a database that has lost commits.
+        let changes_relation = matches!(
+            submission.operation,
+            Operation::AddFriend | Operation::BlockAccount
+        );
+        if changes_relation || !self.listed.contains_key(&conversation) {
+            for (owner, other) in [(sender, peer), (peer, sender)] {
+                let what = Listed::Direct(other.clone());
+                entries.insert((owner.clone(), ListedConversation { conversation, what }));
+            }
+        }
+    }
+
+    /// Collects the accounts that join, apply to or block the room.
+    fn in_room(&self, submission: &Submission, operation: RoomOperation, accounts: &mut Vec<AccountId>) {
+        use RoomOperation::{Block, Create, Join, Pull};
+        if matches!(operation, Create | Join | Block | Pull) {
+            accounts.push(submission.peer.clone());
+        }
+        for write in submission
+            .replicated
+            .iter()
+            .flat_map(|replicated| replicated.writes())
+        {
+            match write {
+                Write::Creation(room) => self.rooms.insert(submission.conversation, room.id.clone()),
+                Write::Part(account, Part::Applied | Part::Member) | Write::BlocksRoom(account, true) => {
+                    accounts.push(account.clone());
+                }
+                _ => {}
+            }
+        }
+    }
+
+    async fn room(&self, border: &Border, conversation: ConversationId) -> Result<Option<RoomId>, Report> {
+        if let Some(room) = self.rooms.get(&conversation) {
+            return Ok(Some(room));
+        }
+        let state = border.runtime.databases.conversation_state(&conversation).await?;
+        let room = state.room.map(|room| room.id.clone());
+        Ok(room.inspect(|room| self.rooms.insert(conversation, room.clone())))
+    }
+}

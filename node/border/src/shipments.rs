@@ -1,0 +1,76 @@
+//! Converts shipments and their answers to and from their form on the link.
+
+use bytes::Bytes;
+use tim_core::border::shipping::{Answer, Shipment};
+use tim_core::conversation::{EventRef, Submission};
+use tim_core::id::{ConversationId, MessageKey, Mid};
+use tim_proto::border::v1 as proto;
+use tim_proto::border::v1::shipment_result::Status;
+use tim_telemetry::TraceContext;
+
+/// Longest reason from a peer that is shown.
+const REASON_CHARACTERS_MAX: usize = 200;
+
+pub(crate) fn encode_shipment(
+    shipment: &Shipment,
+    mut trace_of: impl FnMut(&Submission) -> Option<TraceContext>,
+) -> proto::Shipment {
+    let event = |submission: &Submission| proto::ShippedEvent {
+        submission: submission.encode_replicated().unwrap_or_default(),
+        traceparent: trace_of(submission)
+            .map(|trace| trace.traceparent())
+            .unwrap_or_default(),
+    };
+    proto::Shipment {
+        conversation: encode_conversation(&shipment.conversation),
+        events: shipment.events.iter().map(event).collect(),
+        heads: encode_heads(&shipment.heads),
+    }
+}
+
+pub(crate) fn encode_conversation(conversation: &ConversationId) -> Bytes {
+    Bytes::copy_from_slice(&conversation.0)
+}
+
+pub(crate) fn decode_conversation(bytes: &[u8]) -> Option<ConversationId> {
+    bytes.try_into().ok().map(ConversationId)
+}
+
+pub(crate) fn encode_heads(heads: &[EventRef]) -> Vec<proto::EventId> {
+    let encode = |head: &EventRef| proto::EventId {
+        mid: head.mid.0,
+        id: Bytes::copy_from_slice(&head.id.0),
+    };
+    heads.iter().map(encode).collect()
+}
+
+pub(crate) fn decode_heads(heads: &[proto::EventId]) -> Option<Vec<EventRef>> {
+    let decode = |head: &proto::EventId| {
+        let id = MessageKey(head.id.as_ref().try_into().ok()?);
+        let mid = Mid(head.mid);
+        (Mid::FIRST_EVENT..=Mid::MAX)
+            .contains(&mid)
+            .then_some(EventRef { mid, id })
+    };
+    heads.iter().map(decode).collect()
+}
+
+pub(crate) fn encode_answer(answer: Answer) -> proto::ShipmentResult {
+    let (status, reason) = match answer {
+        Answer::Present => (Status::Present, String::new()),
+        Answer::Missing => (Status::Missing, String::new()),
+        Answer::Refused(reason) => (Status::Refused, reason),
+        Answer::Unavailable => (Status::Unavailable, String::new()),
+    };
+    let status = status.into();
+    proto::ShipmentResult { status, reason }
+}
+
+pub(crate) fn decode_answer(result: &proto::ShipmentResult) -> Answer {
+    match result.status() {
+        Status::Present => Answer::Present,
+        Status::Missing => Answer::Missing,
+        Status::Refused => Answer::Refused(result.reason.chars().take(REASON_CHARACTERS_MAX).collect()),
+        Status::Unavailable => Answer::Unavailable,
+    }
+}

@@ -1,0 +1,187 @@
+//! The border gateway: for each database and peer, one node ships the owed events and cursors.
+
+mod driver;
+mod outbound;
+mod traces;
+
+use crate::{Border, cursors};
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tim_catalogue::{Report, node as causes};
+use tim_core::border::shipping::Blockage;
+use tim_core::id::{ConversationId, DataCenterNumber, DatabaseName};
+use tim_node_runtime::clock;
+use tim_node_runtime::datacenters::{Backlog, Member, PeerState, PeerStatus};
+use tim_telemetry::{Counter, attribute, counter, names, observe_f64};
+use tokio::task::{AbortHandle, JoinSet};
+
+/// How often a node checks for which databases it is the gateway.
+const OWNERSHIP_INTERVAL: Duration = Duration::from_millis(200);
+const BACKLOG_INTERVAL: Duration = Duration::from_millis(500);
+/// Counting a large backlog takes at most this fraction of the time.
+const COUNTING_SHARE: u32 = 50;
+const PURGE_INTERVAL: Duration = Duration::from_mins(1);
+/// A blocked conversation is reported for this long after its last attempt, which is repeated sooner.
+const BLOCKED_FOR: Duration = Duration::from_secs(30);
+
+/// Runs until the process ends.
+pub(crate) async fn run(border: Border) {
+    observe_backlog(&border);
+    let peers = border.data_centers.for_each_peer(|peer| serve(&border, peer));
+    tokio::join!(Box::pin(traces::forward(&border, gateway_key)), Box::pin(peers));
+}
+
+/// The key by which rendezvous hashing chooses the gateway.
+fn gateway_key(database: &DatabaseName, peer: DataCenterNumber) -> Vec<u8> {
+    [b"border\0", &[peer.0][..], database.as_bytes()].concat()
+}
+
+fn observe_backlog(border: &Border) {
+    type Reading = fn(&Backlog) -> f64;
+    let gauges: [(_, Reading); 2] = [
+        (&names::BORDER_BACKLOG, |backlog| backlog.owed as f64),
+        (&names::BORDER_BACKLOG_AGE, |backlog| backlog.oldest.as_secs_f64()),
+    ];
+    for (metric, value) in gauges {
+        let data_centers = Arc::clone(&border.data_centers);
+        observe_f64(metric, move || {
+            let peers = data_centers.status().into_iter();
+            let point = |peer: PeerStatus| {
+                (
+                    value(&peer.backlog),
+                    vec![attribute(&names::BORDER_PEER, peer.name)],
+                )
+            };
+            peers
+                .filter(|peer| peer.state != PeerState::Retired)
+                .map(point)
+                .collect()
+        });
+    }
+}
+
+/// Starts and stops this node's gateways to one peer.
+async fn serve(border: &Border, peer: Member) {
+    let (runtime, mut tasks) = (&border.runtime, JoinSet::new());
+    let mut running: HashMap<DatabaseName, (Arc<Gateway>, AbortHandle)> = HashMap::new();
+    loop {
+        let mut owned = runtime.databases.migrated();
+        owned.retain(|database| runtime.owns(&gateway_key(database, peer.number)));
+        for (_, (_, task)) in running.extract_if(|database, _| !owned.contains(database)) {
+            task.abort();
+        }
+        for database in owned {
+            running.entry(database).or_insert_with_key(|database| {
+                let gateway = Arc::new(Gateway::new(border, &peer, database));
+                (Arc::clone(&gateway), tasks.spawn(gateway.run()))
+            });
+        }
+        let blocked = running.values().find_map(|(gateway, _)| gateway.blocked());
+        border.data_centers.report_error(peer.number, "shipping", blocked);
+        tokio::time::sleep(OWNERSHIP_INTERVAL).await;
+        while let Some(result) = tasks.try_join_next() {
+            resume_panic(result);
+        }
+    }
+}
+
+/// Returns the result of a task that was not aborted, and passes a panic on to the supervisor.
+fn resume_panic<T>(result: Result<T, tokio::task::JoinError>) -> Option<T> {
+    match result.map_err(tokio::task::JoinError::try_into_panic) {
+        Ok(value) => Some(value),
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        Err(Err(_)) => None,
+    }
+}
+
+/// The gateway from one database to one peer.
+#[derive(Debug)]
+struct Gateway {
+    border: Border,
+    peer: Member,
+    database: DatabaseName,
+    /// The last conversation that was blocked, and when.
+    blocked: Mutex<Option<(Instant, Report)>>,
+    blockages: Counter,
+}
+
+impl Gateway {
+    fn new(border: &Border, peer: &Member, database: &DatabaseName) -> Self {
+        Self {
+            border: border.clone(),
+            peer: peer.clone(),
+            database: database.clone(),
+            blocked: Mutex::default(),
+            blockages: counter(&names::BORDER_BLOCKED),
+        }
+    }
+
+    async fn run(self: Arc<Self>) {
+        tokio::join!(
+            Box::pin(driver::run(&self)),
+            Box::pin(cursors::ship(&self.border, &self.peer, &self.database)),
+            Box::pin(self.report_backlog()),
+            Box::pin(self.purge()),
+        );
+    }
+
+    async fn report_backlog(&self) {
+        let (peer, databases) = (self.peer.number, &self.border.runtime.databases);
+        loop {
+            let begun = Instant::now();
+            // `Databases` reports a database that fails.
+            if let Ok(owed) = databases.backlog(&self.database, peer).await {
+                let backlog = Backlog {
+                    owed: owed.rows,
+                    oldest: owed.oldest_ns.map(age).unwrap_or_default(),
+                };
+                self.border
+                    .data_centers
+                    .report_backlog(peer, &self.database, Some(backlog));
+                self.blocked.lock().take_if(|_| owed.rows == 0);
+            }
+            let pause = begun.elapsed() * COUNTING_SHARE;
+            tokio::time::sleep(pause.clamp(BACKLOG_INTERVAL, BACKLOG_INTERVAL * 10)).await;
+        }
+    }
+
+    /// Deletes the rows that were only marked as cleared during a repartition.
+    async fn purge(&self) {
+        loop {
+            tokio::time::sleep(PURGE_INTERVAL).await;
+            let databases = &self.border.runtime.databases;
+            drop(databases.purge_owed(&self.database, self.peer.number).await);
+        }
+    }
+
+    fn block(&self, conversation: ConversationId, blockage: &Blockage) {
+        let name = &self.peer.name;
+        let observed = format!("conversation {conversation} cannot be replicated to {name}: {blockage}");
+        let report = Report::new(&causes::CONVERSATION_NOT_REPLICATED, observed);
+        tracing::debug!(code = report.cause().code, "{report}");
+        self.blockages
+            .add(1, &[attribute(&names::BORDER_PEER, name.clone())]);
+        *self.blocked.lock() = Some((Instant::now(), report));
+    }
+
+    fn blocked(&self) -> Option<Report> {
+        let blocked = self.blocked.lock();
+        let (since, report) = blocked.as_ref()?;
+        (since.elapsed() < BLOCKED_FOR).then(|| report.clone())
+    }
+}
+
+impl Drop for Gateway {
+    fn drop(&mut self) {
+        self.border
+            .data_centers
+            .report_backlog(self.peer.number, &self.database, None);
+    }
+}
+
+/// Returns the time since a moment in Unix nanoseconds.
+fn age(since_ns: i64) -> Duration {
+    Duration::from_nanos(u64::try_from(clock::wall_ns().saturating_sub(since_ns)).unwrap_or(0))
+}

@@ -1,0 +1,158 @@
+//! The two streams from a gateway to its peer.
+
+use crate::shipments::{decode_answer, encode_shipment};
+use crate::{Border, MESSAGE_BYTES_MAX};
+use futures::{Stream as FuturesStream, StreamExt as _};
+use std::collections::HashMap;
+use std::time::Duration;
+use tim_core::border::shipping::{Answer, Event, RequestId, Shipment, Stream};
+use tim_core::conversation::Submission;
+use tim_node_runtime::datacenters::Member;
+use tim_proto::border::v1::replication_client::ReplicationClient;
+use tim_proto::border::v1::{ShipRequest, ShipResponse};
+use tim_telemetry::{Counter, Kind, Span, attribute, counter, names};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use tokio_util::task::AbortOnDropHandle;
+use tonic::transport::Channel;
+use tonic::{Status, Streaming};
+
+/// The timeout of [`send_one`].
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// An open stream.
+struct Connection {
+    requests: mpsc::UnboundedSender<ShipRequest>,
+    /// The spans of sampled events, which end with the answer.
+    spans: HashMap<RequestId, Vec<Span>>,
+    _reader: AbortOnDropHandle<()>,
+}
+
+/// The shipper's windows bound the queues in here.
+pub(super) struct Outbound {
+    border: Border,
+    peer: Member,
+    connections: [Option<Connection>; 2],
+    events: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
+    sent: Counter,
+}
+
+impl Outbound {
+    pub(super) fn new(border: &Border, peer: &Member) -> Self {
+        Self {
+            border: border.clone(),
+            peer: peer.clone(),
+            connections: [None, None],
+            events: mpsc::unbounded_channel(),
+            sent: counter(&names::BORDER_EVENTS_SENT),
+        }
+    }
+
+    /// Waits for an answer or for a stream to break.
+    pub(super) async fn next(&mut self) -> Event {
+        // `self` holds a sender, so the queue never closes.
+        let event = self.events.1.recv().await.unwrap_or(Event::Timer);
+        match &event {
+            Event::Disconnected(stream) => self.disconnect(*stream),
+            Event::Answered(id, _) => {
+                for connection in self.connections.iter_mut().flatten() {
+                    connection.spans.remove(id);
+                }
+            }
+            _ => {}
+        }
+        event
+    }
+
+    pub(super) fn disconnect(&mut self, stream: Stream) {
+        self.connections[stream as usize] = None;
+    }
+
+    pub(super) fn send(&mut self, id: RequestId, stream: Stream, shipments: &[Shipment]) {
+        let peer = attribute(&names::BORDER_PEER, self.peer.name.clone());
+        let mut spans = Vec::new();
+        let mut trace_of = |submission: &Submission| {
+            let parent = self.border.runtime.engine.sampled.get(&submission.key)?;
+            let mut span = Span::child(&names::BORDER_SHIP, Kind::Client, Some(parent));
+            span.set(peer.clone());
+            let context = span.context();
+            spans.push(span);
+            context
+        };
+        let encoded = shipments
+            .iter()
+            .map(|shipment| encode_shipment(shipment, &mut trace_of));
+        let request = ShipRequest {
+            id: id.0,
+            backlog: stream == Stream::Backlog,
+            shipments: encoded.collect(),
+        };
+        if self.connections[stream as usize].is_none() {
+            self.connections[stream as usize] = self.connect(stream);
+        }
+        let Some(connection) = &mut self.connections[stream as usize] else {
+            return drop(self.events.0.send(Event::Failed(id)));
+        };
+        if !spans.is_empty() {
+            connection.spans.insert(id, spans);
+        }
+        // If the stream has broken, its reader reports that.
+        drop(connection.requests.send(request));
+        let events: usize = shipments.iter().map(|shipment| shipment.events.len()).sum();
+        self.sent.add(events as u64, &[peer]);
+    }
+
+    fn connect(&self, stream: Stream) -> Option<Connection> {
+        let channel = self.border.data_centers.channel(self.peer.number)?;
+        let (requests, queue) = mpsc::unbounded_channel();
+        let (events, data_center) = (self.events.0.clone(), self.peer.name.clone());
+        let reader = tokio::spawn(async move {
+            if let Err(status) = Box::pin(read(channel, queue, &events)).await {
+                tracing::debug!(data_center, %status, "the replication stream broke");
+            }
+            drop(events.send(Event::Disconnected(stream)));
+        });
+        Some(Connection {
+            requests,
+            spans: HashMap::new(),
+            _reader: AbortOnDropHandle::new(reader),
+        })
+    }
+}
+
+async fn open(
+    channel: Channel,
+    requests: impl FuturesStream<Item = ShipRequest> + Send + 'static,
+) -> Result<Streaming<ShipResponse>, Status> {
+    let mut client = ReplicationClient::new(channel).max_encoding_message_size(MESSAGE_BYTES_MAX);
+    Ok(client.ship(requests).await?.into_inner())
+}
+
+async fn read(
+    channel: Channel,
+    requests: mpsc::UnboundedReceiver<ShipRequest>,
+    events: &mpsc::UnboundedSender<Event>,
+) -> Result<(), Status> {
+    let mut responses = open(channel, UnboundedReceiverStream::new(requests)).await?;
+    while let Some(response) = responses.message().await? {
+        let answers = response.results.iter().map(decode_answer).collect();
+        drop(events.send(Event::Answered(RequestId(response.id), answers)));
+    }
+    Ok(())
+}
+
+/// Sends one shipment on a stream of its own, as backlog.
+pub(super) async fn send_one(border: &Border, peer: &Member, shipment: &Shipment) -> Answer {
+    let request = ShipRequest {
+        id: 0,
+        backlog: true,
+        shipments: vec![encode_shipment(shipment, |_| None)],
+    };
+    let call = Box::pin(async {
+        let channel = border.data_centers.channel(peer.number)?;
+        let mut responses = open(channel, tokio_stream::once(request)).await.ok()?;
+        responses.next().await?.ok()?.results.first().map(decode_answer)
+    });
+    let answer = tokio::time::timeout(ANSWER_TIMEOUT, call).await;
+    answer.ok().flatten().unwrap_or(Answer::Unavailable)
+}
