@@ -14,6 +14,7 @@ mod login_token;
 mod message_body;
 mod peer_messages;
 mod relayed;
+mod replicated_event;
 mod room_bodies;
 mod server_api;
 mod server_frame;
@@ -40,6 +41,7 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("message_body", message_body::check),
     ("peer_messages", peer_messages::check),
     ("relayed", relayed::check),
+    ("replicated_event", replicated_event::check),
     ("room_bodies", room_bodies::check),
     ("server_api", server_api::check),
     ("server_frame", server_frame::check),
