@@ -3,6 +3,7 @@
 use super::{CLUSTER, Cluster};
 use tim_core::id::{DatabaseName, Epoch};
 use tim_core::placement;
+use tim_store::replication::Topology;
 use tim_store::{Database, Fence, FenceState, StorageKeys, Store, StoreConfig};
 
 /// All of them, with their ranges.
@@ -10,12 +11,20 @@ pub struct Databases(Vec<(Database, Fence)>);
 
 impl Databases {
     pub async fn of(cluster: &Cluster) -> Self {
+        Self::with_topology(cluster, None).await
+    }
+
+    /// With a topology, appended entries become events and are owed to its peers.
+    pub async fn with_topology(cluster: &Cluster, topology: Option<Topology>) -> Self {
         let keys = StorageKeys::single([7; 32].into()).unwrap();
         let cluster_id = CLUSTER.to_owned();
         let store = Store::new(StoreConfig {
             cluster: cluster_id,
             keys,
         });
+        if let Some(topology) = topology {
+            store.set_topology(topology);
+        }
         let dsn =
             |name: &String| std::fs::read_to_string(cluster.directory.path().join("dsn").join(name)).unwrap();
         let named = cluster

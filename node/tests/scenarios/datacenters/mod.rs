@@ -1,8 +1,8 @@
 //! Several clusters that serve one set of users.
 
 mod accounts;
+mod failover;
 mod link;
 mod repair;
-mod sessions;
-mod failover;
 mod replication;
+mod sessions;

@@ -1,0 +1,610 @@
+//! Conversations and cursors across data centres, with links that work and links that are cut.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
+
+use crate::support::collector::{Collector, Span};
+use crate::support::database::Kind;
+use crate::support::databases::Databases;
+use crate::support::datacenters::{Deployment, EAST, NORTH, WEST};
+use crate::support::load::{self, Pair};
+use crate::support::people::{OPEN, to_room};
+use crate::support::raw::Raw;
+use crate::support::repartition::{self, await_control_group};
+use crate::support::{Cluster, PATIENCE, http, operator};
+use std::sync::Arc;
+use std::time::{Duration, Instant, UNIX_EPOCH};
+use tim_core::conversation::{ConversationBatch, ConversationOutcome, Operation, Submission};
+use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, MessageKey, Version};
+use tim_core::placement;
+use tim_peer::envelope::Envelope;
+use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+use tim_store::replication::Topology;
+use tim_wire::structs::{business, operation};
+use tim_wire::{Command, Tid, TimMessage, TimNodes, TimReq, WireStruct};
+
+/// `rtype` of a history request.
+const DIRECT: i32 = 1;
+const ROOM: i32 = 2;
+
+/// A logged-in client.
+struct User {
+    id: String,
+    raw: Raw,
+}
+
+impl User {
+    async fn new(deployment: &Deployment, site: usize, name: &str) -> Self {
+        // The registrar, east, and the data centre that asks both store the account before the answer.
+        let id = deployment[site.max(WEST)].register(0, name).await;
+        let raw = deployment[site].login(0, name).await;
+        Self { id, raw }
+    }
+
+    async fn at(cluster: &Cluster, name: &str, id: &str) -> Self {
+        let (id, raw) = (id.to_owned(), cluster.login(0, name).await);
+        Self { id, raw }
+    }
+
+    async fn befriend(&mut self, other: &mut Self) {
+        self.raw.add_friend(&other.id).await;
+        other.raw.notice(business::ADD_ROSTER).await;
+        other.raw.add_friend(&self.id).await;
+        self.raw.notice(business::FRIEND).await;
+        other.raw.notice(business::FRIEND).await;
+    }
+
+    /// Skips messages up to the one with this text.
+    async fn receives(&mut self, text: &str) -> TimMessage {
+        loop {
+            let message = self.raw.message().await;
+            if message.data_string.as_deref() == Some(text) {
+                return message;
+            }
+        }
+    }
+
+    /// Returns the echo.
+    async fn send(&mut self, to: &str, text: &str) -> TimMessage {
+        self.raw.say(to, text).await;
+        self.receives(text).await
+    }
+
+    async fn send_to_room(&mut self, room: &str, text: &str) {
+        let message = to_room(room, operation::NORMAL, text);
+        self.raw.send_struct(Command::Message, &message).await;
+        self.receives(text).await;
+    }
+
+    /// Revokes or burns a message.
+    async fn erase(&mut self, to: &str, kind: i8, mid: Option<i64>) {
+        let mut message = TimMessage::direct(to, kind);
+        message.mid = mid;
+        self.raw.send_struct(Command::Message, &message).await;
+        let command = if kind == operation::BURN {
+            Command::BurnMessage
+        } else {
+            Command::RevokeMessage
+        };
+        let ack = self.raw.ack(command).await;
+        assert!(ack.ok, "{ack:?}");
+    }
+
+    /// Skips messages up to a revoke or burn, and returns the `mid` that it erases.
+    async fn receives_erasure(&mut self, kind: i8) -> Option<i64> {
+        loop {
+            let message = self.raw.message().await;
+            if message.od_type == kind {
+                return message.mid;
+            }
+        }
+    }
+
+    async fn request(&mut self, rtype: i32, node: &str, node2: Option<&str>) {
+        let request = TimReq {
+            rtype: Some(rtype),
+            node: Some(node.to_owned()),
+            node2: node2.map(str::to_owned),
+            req_int: Some(OPEN),
+            ..TimReq::default()
+        };
+        self.raw.send_struct(Command::Business, &request).await;
+    }
+
+    /// Runs an operation that is acknowledged, and returns the room or account in the acknowledgement.
+    async fn perform(&mut self, rtype: i32, node: &str, node2: Option<&str>) -> String {
+        self.request(rtype, node, node2).await;
+        loop {
+            let ack = self.raw.ack(Command::Business).await;
+            assert!(ack.ok, "{ack:?}");
+            if ack.t == Some(rtype.into()) {
+                return ack.n.unwrap();
+            }
+        }
+    }
+
+    /// Creates a room with `other` in it.
+    async fn room_with(&mut self, other: &mut Self) -> String {
+        let room = self.perform(business::NEW_ROOM, "topic", None).await;
+        self.request(business::PULL_ROOM, &room, Some(&other.id)).await;
+        other.raw.notice(business::PULL_ROOM).await;
+        room
+    }
+
+    /// Returns a list that is not empty.
+    async fn list(&mut self, rtype: i32, node: &str) -> Vec<String> {
+        self.request(rtype, node, None).await;
+        let frame = self.raw.frame(Command::Nodes).await;
+        let nodes = TimNodes::decode_payload(&frame.payload, self.raw.encoding).unwrap();
+        nodes.nodelist.unwrap()
+    }
+
+    /// Returns the newest messages, oldest first.
+    async fn history(&mut self, rtype: i32, node: &str) -> Vec<TimMessage> {
+        let request = TimReq {
+            rtype: Some(rtype),
+            node: Some(node.to_owned()),
+            req_int: Some(0),
+            req_int2: Some(50),
+            ..TimReq::default()
+        };
+        self.raw.pull(&request).await.into_iter().rev().collect()
+    }
+
+    /// Returns the code with which a message is refused.
+    async fn refused(&mut self, message: &TimMessage) -> i32 {
+        self.raw.send_struct(Command::Message, message).await;
+        self.raw.ack(Command::Message).await.error.unwrap().code.unwrap()
+    }
+}
+
+fn texts(messages: &[TimMessage]) -> Vec<&str> {
+    messages
+        .iter()
+        .filter_map(|message| message.data_string.as_deref())
+        .collect()
+}
+
+/// Returns what must be equal in all data centres.
+fn identities(messages: &[TimMessage]) -> Vec<[Option<i64>; 3]> {
+    messages
+        .iter()
+        .map(|message| [message.mid, message.id, message.timestamp])
+        .collect()
+}
+
+async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !holds().await {
+        assert!(Instant::now() < deadline, "timed out: {what}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Returns the sum of a metric's series on the first node.
+async fn metric(cluster: &Cluster, name: &str) -> f64 {
+    let (_, metrics) = http::get(cluster.nodes[0].admin_port, "/metrics").await.unwrap();
+    let series = metrics
+        .lines()
+        .filter(|line| line.split(['{', ' ']).next() == Some(name));
+    series
+        .map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap())
+        .sum()
+}
+
+async fn start_on(engine: Option<Kind>, mut deployment: Deployment) -> Deployment {
+    if let Some(kind) = engine {
+        deployment.on_engine(EAST, kind);
+        deployment.on_engine(WEST, kind);
+    }
+    deployment.run_all().await;
+    deployment
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_in_different_data_centres_chat_and_move() {
+    let deployment = Deployment::start(&[1, 1]).await;
+    let mut alice = User::new(&deployment, EAST, "alice").await;
+    let mut bob = User::new(&deployment, WEST, "bob").await;
+    let (alice_id, bob_id) = (alice.id.clone(), bob.id.clone());
+    alice.befriend(&mut bob).await;
+    assert_eq!(bob.list(business::ROSTER, "").await, [alice_id.as_str()]);
+    let echo = alice.send(&bob_id, "revoked").await;
+    assert_eq!(
+        identities(&[bob.receives("revoked").await]),
+        identities(std::slice::from_ref(&echo))
+    );
+    alice.erase(&bob_id, operation::REVOKE, echo.mid).await;
+    assert_eq!(bob.receives_erasure(operation::REVOKE).await, echo.mid);
+    alice.send(&bob_id, "burnt").await;
+    let burnt = bob.receives("burnt").await.mid;
+    bob.erase(&alice_id, operation::BURN, burnt).await;
+    assert_eq!(alice.receives_erasure(operation::BURN).await, burnt);
+    assert_eq!(alice.history(DIRECT, &bob_id).await, []);
+    assert_eq!(bob.history(DIRECT, &alice_id).await, []);
+
+    let room = alice.room_with(&mut bob).await;
+    assert_eq!(bob.list(business::USER_ROOMS, "").await, [room.as_str()]);
+    bob.send_to_room(&room, "in the room").await;
+    alice.receives("in the room").await;
+    bob.raw.offline().await;
+    bob.raw.close().await;
+
+    // Bob confirms only in the west.
+    alice.send(&bob_id, "offline").await;
+    let mut bob = User::at(&deployment[WEST], "bob", &bob_id).await;
+    eventually("the message arrives", async || {
+        texts(&bob.history(DIRECT, &alice_id).await) == ["offline"]
+    })
+    .await;
+    bob.raw.close().await;
+    let mut bob = User::at(&deployment[WEST], "bob", &bob_id).await;
+    assert!(texts(&bob.raw.offline().await).contains(&"offline"));
+    bob.raw.close().await;
+    eventually("the cursors arrive", async || {
+        let mut bob = deployment[EAST].login(0, "bob").await;
+        let has_missed = bob.has_missed_something().await;
+        bob.close().await;
+        !has_missed
+    })
+    .await;
+    alice.send(&bob_id, "after the move").await;
+    let mut bob = User::at(&deployment[EAST], "bob", &bob_id).await;
+    assert_eq!(texts(&bob.raw.offline().await), ["after the move"]);
+    bob.raw.close().await;
+
+    // The message is still on its way when Bob logs in and asks for what he has missed.
+    deployment.delay(EAST, WEST, Duration::from_millis(200));
+    alice.send(&bob_id, "in transit").await;
+    let mut bob = User::at(&deployment[WEST], "bob", &bob_id).await;
+    if !texts(&bob.raw.offline().await).contains(&"in transit") {
+        bob.receives("in transit").await;
+    }
+    assert!(metric(&deployment[EAST], "tim_border_events_sent_total").await >= 9.0);
+    assert!(metric(&deployment[WEST], "tim_border_event_delay_seconds_count").await >= 8.0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_trace_follows_a_message_across_data_centres() {
+    const STAGES: [&str; 5] = [
+        "tim.home commit",
+        "tim.home append",
+        "tim.border receive",
+        "tim.border ship",
+        "tim.frame message",
+    ];
+    let (collector, endpoint) = Collector::start().await;
+    let mut deployment = Deployment::prepare(&[2, 1]);
+    for site in [EAST, WEST] {
+        deployment[site].telemetry = format!("otlp_endpoint = \"{endpoint}\"\ntrace_ratio = 1.0\n");
+    }
+    deployment.run_all().await;
+    let mut alice = User::new(&deployment, EAST, "alice").await;
+    let mut bob = User::new(&deployment, WEST, "bob").await;
+    alice.befriend(&mut bob).await;
+    // Only one of the two nodes is the gateway.
+    for node in [0, 1] {
+        alice.raw.close().await;
+        alice.raw = deployment[EAST].login(node, "alice").await;
+        let is_complete = |spans: &[Span], commit: &Span| {
+            let parent = |span: &&Span| spans.iter().find(|parent| parent.id == span.parent);
+            let path: Vec<&Span> = std::iter::successors(Some(commit), parent).collect();
+            let is_delivery = |span: &Span| span.name == "tim.deliver" && span.parent == commit.parent;
+            path.iter().map(|span| span.name.as_str()).eq(STAGES)
+                && path[4].node.contains(&deployment[EAST].nodes[node].name)
+                && path[3].attributes["tim.border.peer"] == "west"
+                && spans.iter().any(is_delivery)
+        };
+        eventually("a complete trace", async || {
+            alice.send(&bob.id, "traced").await;
+            bob.receives("traced").await;
+            let spans = collector.spans();
+            spans.iter().any(|span| is_complete(&spans, span))
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn question_is_relayed_before_its_answer_around_a_cut_link() {
+    let deployment = Deployment::start(&[1, 1, 1]).await;
+    let mut alice = User::new(&deployment, EAST, "alice").await;
+    let mut bob = User::new(&deployment, WEST, "bob").await;
+    let mut carol = User::new(&deployment, NORTH, "carol").await;
+    let room = alice.room_with(&mut bob).await;
+    alice.request(business::PULL_ROOM, &room, Some(&carol.id)).await;
+    carol.raw.notice(business::PULL_ROOM).await;
+    deployment.cut(EAST, NORTH);
+    alice.send_to_room(&room, "question").await;
+    bob.receives("question").await;
+    bob.send_to_room(&room, "answer").await;
+    let shown = [carol.raw.message().await, carol.raw.message().await];
+    assert_eq!(texts(&shown), ["question", "answer"]);
+    // Nothing from the west depends on this one.
+    carol.send_to_room(&room, "thanks").await;
+    alice.receives("thanks").await;
+}
+
+async fn both_sides_of_a_cut_merge(engine: Option<Kind>) {
+    let deployment = start_on(engine, Deployment::prepare(&[1, 1])).await;
+    let mut alice = User::new(&deployment, EAST, "alice").await;
+    let mut bob = User::new(&deployment, WEST, "bob").await;
+    let mut carol = User::new(&deployment, WEST, "carol").await;
+    let mut dave = User::new(&deployment, WEST, "dave").await;
+    let (alice_id, bob_id) = (alice.id.clone(), bob.id.clone());
+    alice.befriend(&mut bob).await;
+    alice.befriend(&mut dave).await;
+    let room = alice.room_with(&mut dave).await;
+
+    deployment.cut(EAST, WEST);
+    let from_east = alice.send(&bob_id, "east").await.mid;
+    bob.send(&alice_id, "west").await;
+    let secret = alice.send(&bob_id, "secret").await.mid;
+    alice.erase(&bob_id, operation::REVOKE, secret).await;
+    // Alice misses an echo and sends the message again in the west.
+    let mut moved = User::at(&deployment[WEST], "alice", &alice_id).await;
+    let mut twins = Vec::new();
+    for client in [&mut alice, &mut moved] {
+        client.raw.say_with_id(&bob_id, "twice", Some(7)).await;
+        twins.push(client.receives("twice").await.mid);
+    }
+    moved.raw.close().await;
+    alice.raw.add_friend(&carol.id).await;
+    carol.raw.add_friend(&alice_id).await;
+    alice.perform(business::BLOCK_ROSTER, &dave.id, None).await;
+    alice.perform(business::KICK_ROOM, &room, Some(&dave.id)).await;
+    dave.send(&alice_id, "before the block").await;
+    dave.send_to_room(&room, "before the kick").await;
+    alice.send(&bob_id, "last").await;
+    let is_owed = |shown: &serde_json::Value| shown["owed"].as_u64() >= Some(4);
+    deployment.until_peer_where(EAST, WEST, "owed", is_owed).await;
+    assert!(metric(&deployment[EAST], "tim_border_backlog").await >= 4.0);
+    assert!(metric(&deployment[EAST], "tim_border_backlog_age_seconds").await > 0.0);
+
+    deployment.heal(EAST, WEST);
+    let mut delivered = Vec::new();
+    while texts(&delivered).last() != Some(&"last") {
+        delivered.push(bob.raw.message().await);
+    }
+    assert_eq!(texts(&delivered), ["twice", "east", "last"]);
+    carol.raw.notice(business::FRIEND).await;
+    dave.raw.notice(business::KICK_ROOM).await;
+    let mut awaited = vec!["west", "before the block", "before the kick"];
+    while !awaited.is_empty() {
+        let text = alice.raw.message().await.data_string;
+        awaited.retain(|awaited| text.as_deref() != Some(*awaited));
+    }
+    deployment.in_sync().await;
+    let history = alice.history(DIRECT, &bob_id).await;
+    assert_eq!(texts(&history), ["east", "west", "twice", "last"]);
+    assert_eq!(history[2].mid, twins[0].min(twins[1]));
+    assert_eq!(
+        identities(&bob.history(DIRECT, &alice_id).await),
+        identities(&history)
+    );
+    alice.send(&carol.id, "friends").await;
+    carol.receives("friends").await;
+    assert_eq!(
+        dave.refused(&TimMessage::direct(&alice_id, operation::NORMAL))
+            .await,
+        4105
+    );
+    assert_eq!(
+        dave.refused(&to_room(&room, operation::NORMAL, "out")).await,
+        4105
+    );
+
+    // Each side revokes by a mid that the other has assigned.
+    alice.erase(&bob_id, operation::REVOKE, twins[1]).await;
+    let mut moved = User::at(&deployment[WEST], "alice", &alice_id).await;
+    moved.erase(&bob_id, operation::REVOKE, from_east).await;
+    for client in [&mut alice, &mut moved] {
+        eventually("both revokes", async || {
+            texts(&client.history(DIRECT, &bob_id).await) == ["west", "last"]
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn both_sides_of_a_cut_merge_on_sqlite() {
+    Box::pin(both_sides_of_a_cut_merge(None)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_both_sides_of_a_cut_merge_on_postgresql_and_mariadb() {
+    for kind in [Kind::Postgres, Kind::MariaDb] {
+        Box::pin(both_sides_of_a_cut_merge(Some(kind))).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retention_keeps_owed_entries_and_a_baseline_replaces_deleted_ones() {
+    let mut deployment = Deployment::prepare(&[1, 1]);
+    deployment[EAST].extra =
+        "[storage.retention]\nentries_per_conversation_max = 2\ninterval_seconds = 1\n".to_owned();
+    deployment.run_all().await;
+    let mut alice = User::new(&deployment, EAST, "alice").await;
+    let mut bob = User::new(&deployment, WEST, "bob").await;
+    let (alice_id, bob_id) = (alice.id.clone(), bob.id.clone());
+    let backup = deployment.backup(WEST);
+    alice.befriend(&mut bob).await;
+    let room = alice.room_with(&mut bob).await;
+    deployment.cut(EAST, WEST);
+    let all = ["1", "2", "3", "4", "5"];
+    for text in all {
+        alice.send(&bob_id, text).await;
+        alice.send_to_room(&room, text).await;
+    }
+    for _ in 0..2 {
+        let ended = async || metric(&deployment[EAST], "tim_retention_ended_seconds").await;
+        let before = ended().await;
+        eventually("a retention pass", async || ended().await > before).await;
+    }
+    deployment.heal(EAST, WEST);
+    for (rtype, at_east, at_west) in [(DIRECT, &bob_id, &alice_id), (ROOM, &room, &room)] {
+        eventually("all arrive", async || {
+            texts(&bob.history(rtype, at_west).await) == all
+        })
+        .await;
+        eventually("retention", async || {
+            texts(&alice.history(rtype, at_east).await) == ["4", "5"]
+        })
+        .await;
+    }
+
+    // The events that made the friendship and the room no longer exist anywhere.
+    deployment.restore(WEST, &backup);
+    deployment.run(WEST).await;
+    let mut bob = User::at(&deployment[WEST], "bob", &bob_id).await;
+    alice.send(&bob_id, "direct").await;
+    bob.receives("direct").await;
+    alice.send_to_room(&room, "room").await;
+    bob.receives("room").await;
+    assert_eq!(bob.list(business::ROSTER, "").await, [alice_id.as_str()]);
+    assert_eq!(bob.list(business::USER_ROOMS, "").await, [room.as_str()]);
+    bob.send(&alice_id, "reply").await;
+    alice.receives("reply").await;
+}
+
+/// Stores `count` messages in each new conversation of the east, bypassing its nodes.
+async fn store(deployment: &Deployment, conversations: &[(ConversationId, [AccountId; 2])], count: u128) {
+    let topology = Topology {
+        own: DataCenterNumber(1),
+        peers: vec![DataCenterNumber(2)],
+        is_active: true,
+    };
+    let databases = Databases::with_topology(&deployment[EAST], Some(topology)).await;
+    for (conversation, [from, to]) in conversations {
+        let (database, epoch) = databases.at(&conversation.0);
+        let mut message = TimMessage::direct(to.as_str(), operation::NORMAL);
+        message.data_string = Some("stored".to_owned());
+        let (body, content_hash) = Envelope::seal(message, &Tid::of(from.as_str()), None, None);
+        let submission = |number: u128| Submission {
+            key: MessageKey(number.to_be_bytes()),
+            conversation: *conversation,
+            sender: from.clone(),
+            peer: to.clone(),
+            sender_class: DeviceClass(1),
+            operation: Operation::Message,
+            client_id: None,
+            content_hash,
+            attempt: 1,
+            vouched: true,
+            body: body.clone(),
+            replicated: None,
+        };
+        let batch = ConversationBatch {
+            conversation: *conversation,
+            expected_version: Version(0),
+            epoch,
+            room_members_max: 1,
+            submissions: (1..=count).map(submission).map(Arc::new).collect(),
+        };
+        let now_ns = i64::try_from(UNIX_EPOCH.elapsed().unwrap().as_nanos()).unwrap();
+        let outcome = database.append(&[batch], now_ns).await.unwrap().remove(0);
+        assert!(matches!(outcome, ConversationOutcome::Done { .. }), "{outcome:?}");
+    }
+}
+
+fn accounts(number: usize) -> [AccountId; 2] {
+    ["from", "to"].map(|name| AccountId::new(format!("{name}{number}")).unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn malformed_event_blocks_only_its_conversation() {
+    let deployment = Deployment::start(&[1, 1]).await;
+    let conversation = ConversationId([7; 16]);
+    store(&deployment, &[(conversation, accounts(0))], 1).await;
+    let is_reported = |shown: &serde_json::Value| {
+        let text = shown.to_string();
+        let names_cause = text.contains("TIM-N160") && text.contains("belongs to another conversation");
+        names_cause && text.contains(&conversation.to_string()) && shown["owed"] == 1
+    };
+    deployment
+        .until_peer_where(EAST, WEST, "blocked", is_reported)
+        .await;
+    let mut alice = User::new(&deployment, EAST, "alice").await;
+    let mut bob = User::new(&deployment, WEST, "bob").await;
+    alice.befriend(&mut bob).await;
+    alice.send(&bob.id, "unaffected").await;
+    bob.receives("unaffected").await;
+    deployment
+        .until_peer_where(EAST, WEST, "still blocked", is_reported)
+        .await;
+    assert!(metric(&deployment[EAST], "tim_border_blocked_total").await >= 1.0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_backlog_of_many_conversations_is_shipped_over_a_slow_link() {
+    const CONVERSATIONS: usize = 5_000;
+    const MESSAGES: u128 = 20;
+    let deployment = Deployment::start(&[1, 1]).await;
+    deployment.cut(EAST, WEST);
+    let with_id = |pair: [AccountId; 2]| (placement::direct_conversation(&pair[0], &pair[1]), pair);
+    let conversations: Vec<_> = (0..CONVERSATIONS).map(accounts).map(with_id).collect();
+    store(&deployment, &conversations, MESSAGES).await;
+    let is_owed = |shown: &serde_json::Value| shown["owed"] == CONVERSATIONS;
+    deployment.until_peer_where(EAST, WEST, "owed", is_owed).await;
+    deployment.delay(EAST, WEST, Duration::from_millis(200));
+    // Each step has its own timeout.
+    for left in (0..CONVERSATIONS as u64 / 500).rev().map(|step| step * 500) {
+        let has_shrunk = |shown: &serde_json::Value| shown["owed"].as_u64().unwrap() <= left;
+        deployment
+            .until_peer_where(EAST, WEST, "catching up", has_shrunk)
+            .await;
+    }
+    let databases = Databases::of(&deployment[WEST]).await;
+    for (conversation, _) in conversations {
+        let (database, epoch) = databases.at(&conversation.0);
+        let states = database.open_conversations(&[(conversation, epoch)]).await;
+        assert_eq!(u128::from(states.unwrap().remove(0).unwrap().head.0), MESSAGES);
+    }
+}
+
+/// Moves every slot but the first to `d1`.
+async fn split(cluster: &Cluster) {
+    await_control_group(cluster).await;
+    let mut control = operator::connect(cluster, 0).await;
+    let request = StartRepartitionRequest {
+        operation_id: "split".to_owned(),
+        operation: RepartitionOperation::Split.into(),
+        at: 1,
+        target_database: "d1".to_owned(),
+        write_pause_max_ms: 60_000,
+        ..Default::default()
+    };
+    assert_eq!(repartition::start(&mut control, request).await, None);
+    repartition::until(&mut control, "split", |found| {
+        found.phase() == RepartitionPhase::Succeeded
+    })
+    .await;
+}
+
+async fn split_while_replicating(engine: Option<Kind>) {
+    let mut deployment = Deployment::default();
+    for _ in [EAST, WEST] {
+        let mut cluster = Cluster::prepare(1, &["d0", "d1"]).steady();
+        cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
+        deployment.adopt(cluster);
+    }
+    let deployment = start_on(engine, deployment).await;
+    let servers = [EAST, WEST].map(|site| load::at(&deployment[site], [0]));
+    let pair = Pair::between(&deployment[WEST], servers, 0, Duration::from_millis(20)).await;
+    pair.more(10).await;
+    tokio::join!(split(&deployment[EAST]), split(&deployment[WEST]));
+    pair.more(10).await;
+    pair.check_stored(&deployment[WEST], 0).await;
+    deployment.in_sync().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn split_while_replicating_on_sqlite() {
+    Box::pin(split_while_replicating(None)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_split_while_replicating_on_postgresql_and_mariadb() {
+    for kind in [Kind::Postgres, Kind::MariaDb] {
+        Box::pin(split_while_replicating(Some(kind))).await;
+    }
+}
