@@ -113,6 +113,7 @@ tests_tier() {
     step "unit, simulation, process and browser tests" nextest --run-ignored all --filterset "$filter"
     step "store on SQLite, PostgreSQL and MariaDB" shared_servers node/store suite --test-threads=4
     step "protocol conformance" shared_servers node conformance
+    step "TypeScript SDK" npm test --silent --prefix node/sdk
 }
 
 kubernetes_tier() {
@@ -126,6 +127,7 @@ style_tier() {
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
     step "TypeScript types" e2e/browser/node_modules/.bin/tsc --project e2e/browser
     step "console types" e2e/browser/node_modules/.bin/tsc --project node/admin/console
+    step "SDK types" e2e/browser/node_modules/.bin/tsc --project node/sdk --noEmit
     step "ruff" ruff check --no-cache --target-version py310 e2e/benchmark.py e2e/benchmarks e2e/fixtures
     step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/benchmark.py
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources

@@ -1,0 +1,209 @@
+// The operations of the protocol, one method each.
+
+import {
+  type Content,
+  type Conversation,
+  type Message,
+  OdType,
+  type Presence,
+  type Profile,
+  type Room,
+  toMessage,
+  toWire,
+} from "./model.ts";
+import type { JobKind } from "./outbox.ts";
+import { Session } from "./session.ts";
+import { Command, type Payload } from "./wire.ts";
+
+export type { ClientOptions } from "./session.ts";
+
+/** `rtype` of command 41. */
+const Business = {
+  Friends: 1,
+  Rooms: 2,
+  Members: 3,
+  AddFriend: 4,
+  RemoveFriend: 6,
+  Block: 7,
+  CreateRoom: 8,
+  Join: 9,
+  RejectJoin: 11,
+  AddMember: 12,
+  RemoveMember: 13,
+  BlockRoom: 14,
+  Ban: 15,
+  Leave: 16,
+  Dissolve: 17,
+  Blocked: 18,
+  BlockedRooms: 19,
+  Banned: 20,
+} as const;
+
+/** `ntype` of command 42. */
+const Nodes = { Profiles: 4, Rooms: 5, UpdateProfile: 6, UpdateRoom: 7 } as const;
+
+/** A session of one account. Add handlers with `on`, then call `connect`. Calls fail with a `TimError`. */
+export class Client extends Session {
+  /** Resolves once the message is stored. It is resent after reconnects and temporary errors, and stored only once. */
+  async send(to: Conversation, content: string | Content): Promise<Message> {
+    // The ID has to be unique, not secret. It stays below 2^53.
+    const payload = { ...toWire(to, OdType.Message, asContent(content)), id: 1 + Math.floor(Math.random() * 2 ** 52) };
+    const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
+    return toMessage(echo, this.account);
+  }
+
+  /** Sends a message to online devices only, without storing it. Returns false if this client is offline. */
+  sendTransient(to: Conversation, content: string | Content): boolean {
+    return this.post(Command.Message, toWire(to, OdType.Transient, asContent(content)));
+  }
+
+  /** Erases a message that this account sent. */
+  async revoke(conversation: Conversation, mid: number): Promise<void> {
+    await this.call({
+      kind: "write",
+      command: Command.Revoke,
+      payload: { ...toWire(conversation, OdType.Revoke), mid },
+    });
+  }
+
+  /** Erases a direct message that this account received. */
+  async burn(conversation: Conversation, mid: number): Promise<void> {
+    await this.call({ kind: "write", command: Command.Burn, payload: { ...toWire(conversation, OdType.Burn), mid } });
+  }
+
+  /** Yields messages, newest first, and fetches pages as needed. `before` is an exclusive `mid`. */
+  async *history({ account, room }: Conversation, { before = Infinity, pageSize = 50 } = {}): AsyncGenerator<Message> {
+    const of = account === undefined ? { rtype: 2, node: room } : { rtype: 1, node: account };
+    for (;;) {
+      // A page starts with the message at `reqInt`, which is dropped here.
+      const payload = {
+        ...of,
+        reqInt: before === Infinity ? 0 : before,
+        reqInt2: Math.min(Math.max(pageSize, 1) + 1, 100),
+      };
+      const frames = await this.call({ kind: "query", command: Command.History, payload });
+      const page = frames.flatMap((frame) => frame.messageList ?? []).map((wire) => toMessage(wire, this.account));
+      const older = page.filter(({ mid }) => mid < before);
+      if (older.length === 0) return;
+      before = Math.min(...older.map(({ mid }) => mid));
+      yield* older;
+    }
+  }
+
+  /** Sends presence to the given accounts, or else to all friends. Returns false if this client is offline. */
+  sendPresence(presence: Presence, to?: string[]): boolean {
+    return this.post(to ? Command.Presence : Command.Broadcast, { ...presence, toList: to });
+  }
+
+  friends(): Promise<string[]> {
+    return this.#list(Business.Friends);
+  }
+
+  /** Sends a friend request, or accepts one. */
+  async addFriend(account: string, greeting = ""): Promise<void> {
+    await this.#business("silentWrite", Business.AddFriend, { node: account, reqStr: greeting });
+  }
+
+  /** Ends a friendship, declines a request or lifts a block. */
+  removeFriend(account: string): Promise<void> {
+    return this.#change(Business.RemoveFriend, account);
+  }
+
+  block(account: string): Promise<void> {
+    return this.#change(Business.Block, account);
+  }
+
+  blocked(): Promise<string[]> {
+    return this.#list(Business.Blocked);
+  }
+
+  /** Unknown accounts are omitted. */
+  profiles(accounts: string[]): Promise<Map<string, Profile>> {
+    return this.#details(Nodes.Profiles, accounts);
+  }
+
+  /** Omitted fields keep their values. */
+  async updateProfile(profile: Profile): Promise<void> {
+    const payload = { ntype: Nodes.UpdateProfile, usermap: { [this.account]: profile } };
+    await this.call({ kind: "write", command: Command.Nodes, payload });
+  }
+
+  /** Returns the new room's ID. Rooms are private unless `open` is set. */
+  async createRoom(topic: string, { open = false } = {}): Promise<string> {
+    const [ack] = await this.#business("write", Business.CreateRoom, { node: topic, reqInt: open ? 2 : 1 });
+    return ack?.n ?? "";
+  }
+
+  /** Joins an open room, or requests to join a private one. The notice `joined` reports the membership. */
+  async joinRoom(room: string, text = ""): Promise<void> {
+    await this.#business("silentWrite", Business.Join, { node: room, reqStr: text });
+  }
+
+  leaveRoom(room: string, { block = false } = {}): Promise<void> {
+    return this.#change(block ? Business.BlockRoom : Business.Leave, room);
+  }
+
+  dissolveRoom(room: string): Promise<void> {
+    return this.#change(Business.Dissolve, room);
+  }
+
+  /** Adds an account, or accepts its join request. */
+  addMember(room: string, account: string): Promise<void> {
+    return this.#change(Business.AddMember, room, account);
+  }
+
+  rejectJoin(room: string, account: string): Promise<void> {
+    return this.#change(Business.RejectJoin, room, account);
+  }
+
+  removeMember(room: string, account: string, { ban = false } = {}): Promise<void> {
+    return this.#change(ban ? Business.Ban : Business.RemoveMember, room, account);
+  }
+
+  rooms(): Promise<string[]> {
+    return this.#list(Business.Rooms);
+  }
+
+  blockedRooms(): Promise<string[]> {
+    return this.#list(Business.BlockedRooms);
+  }
+
+  members(room: string): Promise<string[]> {
+    return this.#list(Business.Members, room);
+  }
+
+  /** Empty unless this account leads the room. */
+  banned(room: string): Promise<string[]> {
+    return this.#list(Business.Banned, room);
+  }
+
+  /** Unknown and dissolved rooms are omitted. */
+  roomDetails(rooms: string[]): Promise<Map<string, Room>> {
+    return this.#details(Nodes.Rooms, rooms);
+  }
+
+  async updateRoom(room: string, details: Room): Promise<void> {
+    const payload = { ntype: Nodes.UpdateRoom, roommap: { [room]: details } };
+    await this.call({ kind: "write", command: Command.Nodes, payload });
+  }
+
+  #business(kind: JobKind, rtype: number, fields: object): Promise<Payload[]> {
+    return this.call({ kind, command: Command.Business, payload: { rtype, ...fields } });
+  }
+
+  async #change(rtype: number, node: string, node2?: string): Promise<void> {
+    await this.#business("write", rtype, { node, node2 });
+  }
+
+  async #list(rtype: number, node?: string): Promise<string[]> {
+    return (await this.#business("query", rtype, { node })).flatMap((frame) => frame.nodelist ?? []);
+  }
+
+  async #details(ntype: number, nodelist: string[]): Promise<Map<string, object>> {
+    if (nodelist.length === 0) return new Map();
+    const frames = await this.call({ kind: "query", command: Command.Nodes, payload: { ntype, nodelist } });
+    return new Map(frames.flatMap((frame) => Object.entries(frame.usermap ?? frame.roommap ?? {})));
+  }
+}
+
+const asContent = (content: string | Content): Content => (typeof content === "string" ? { text: content } : content);

@@ -1,0 +1,220 @@
+// Keeps one login alive across WebSocket connections.
+
+import { Code, rejection, TimError } from "./errors.ts";
+import { Failover } from "./failover.ts";
+import { type Account, route } from "./http.ts";
+import type { Events } from "./model.ts";
+import { type Bytes, Command, decode, encode, type Frame, type Payload } from "./wire.ts";
+
+const LOGIN_TIMEOUT_MS = 15_000;
+const PING_INTERVAL_MS = 15_000;
+const UNANSWERED_PINGS_MAX = 2;
+const CLOSE_TOO_BIG = 1009;
+const CLOSE_DRAINING = 1012;
+
+/** `token` is a login token or a JWT. A function is called for the first login, and when its last token is rejected. */
+export type Credentials = Account | { token: string | (() => string | Promise<string>) };
+
+export type State = Events["state"]["state"];
+
+/** The part of the standard WebSocket that the client uses. */
+export interface Socket {
+  binaryType: string;
+  addEventListener(type: "open" | "error", listener: () => void): void;
+  addEventListener(type: "message", listener: (event: { data: unknown }) => void): void;
+  addEventListener(type: "close", listener: (event: { code: number; reason: string }) => void): void;
+  send(data: Bytes): void;
+  close(): void;
+  /** Closes without a close frame, which would end a token's session. The `ws` package has it. */
+  terminate?(): void;
+}
+
+export interface ConnectionOptions {
+  /** One or more WebSocket URLs, such as `ws://127.0.0.1:5080/tim`. */
+  url: string | string[];
+  credentials: Credentials;
+  /** A description of the device, and its class for session limits. */
+  device?: { resource?: string; termtyp?: number };
+  /** Default: the global `WebSocket`. Before Node.js 22, pass the `ws` package. */
+  WebSocket?: new (
+    url: string,
+  ) => Socket;
+}
+
+interface Listener {
+  state(change: Events["state"]): void;
+  frame(frame: Frame): void;
+  /** The server does not accept frames of this size. */
+  oversized(size: number, error: TimError): void;
+}
+
+export class Connection {
+  state?: State;
+  account = "";
+  /** Changes whenever a socket is abandoned. */
+  generation = 0;
+  #options: ConnectionOptions;
+  #listener: Listener;
+  #failover: Failover;
+  #WebSocket: new (
+    url: string,
+  ) => Socket;
+  #socket?: Socket;
+  #timer?: ReturnType<typeof setTimeout>;
+  #token?: string;
+  #tokenIsNew = false;
+  #unansweredPings = 0;
+  #largestFrame = 0;
+
+  constructor(options: ConnectionOptions, listener: Listener) {
+    this.#options = options;
+    this.#listener = listener;
+    this.#failover = new Failover([options.url].flat());
+    this.#WebSocket = options.WebSocket ?? globalThis.WebSocket;
+    if (!this.#WebSocket)
+      throw new TypeError('this runtime has no WebSocket; pass the "ws" package as options.WebSocket');
+  }
+
+  start(): void {
+    void this.#open();
+    this.#enter("connecting");
+  }
+
+  send(frame: Bytes): void {
+    this.#largestFrame = Math.max(this.#largestFrame, frame.length);
+    this.#socket?.send(frame);
+  }
+
+  reconnect(error: TimError, draining = false): void {
+    if (this.state === "closed") return;
+    this.#abandon(false);
+    this.#after(this.#failover.failed(draining, Math.random()), () => this.#open());
+    this.#enter("reconnecting", error);
+  }
+
+  close(error?: TimError): void {
+    if (this.state === "closed") return;
+    this.#abandon(true);
+    this.#enter("closed", error);
+  }
+
+  async #open(): Promise<void> {
+    const [generation, { url }] = [this.generation, this.#failover];
+    const isCurrent = () => generation === this.generation;
+    this.#after(LOGIN_TIMEOUT_MS, () => this.reconnect(new TimError("timeout", `login at ${url} timed out`)));
+    try {
+      const login = encode(Command.Login, { ...this.#options.device, ...(await this.#credentials()) });
+      if (!isCurrent()) return;
+      const socket = new this.#WebSocket(url);
+      this.#socket = socket;
+      socket.binaryType = "arraybuffer";
+      socket.addEventListener("open", () => isCurrent() && this.send(login));
+      socket.addEventListener("message", ({ data }) => isCurrent() && this.#receive(data as ArrayBuffer));
+      socket.addEventListener("close", ({ code, reason }) => isCurrent() && this.#closed(code, reason));
+      // Some implementations report a failed connection attempt without a close event.
+      socket.addEventListener("error", () => setTimeout(() => isCurrent() && this.#closed(1006, "")));
+    } catch (cause) {
+      if (isCurrent()) this.reconnect(new TimError("disconnected", `cannot log in at ${url}: ${cause}`, { cause }));
+    }
+  }
+
+  async #credentials(): Promise<object> {
+    const { credentials } = this.#options;
+    if (!("token" in credentials))
+      return { name: credentials.name, pwd: credentials.password, domain: credentials.domain };
+    if (typeof credentials.token === "string") return { token: credentials.token };
+    this.#tokenIsNew = this.#token === undefined;
+    this.#token ??= await credentials.token();
+    return { token: this.#token };
+  }
+
+  #receive(data: ArrayBuffer): void {
+    this.#unansweredPings = 0;
+    let frame: Frame;
+    try {
+      frame = decode(new Uint8Array(data));
+    } catch (cause) {
+      this.reconnect(new TimError("disconnected", "the server sent a malformed frame", { cause }));
+      return;
+    }
+    const { payload } = frame;
+    const acked = frame.command === Command.Ack ? payload.timType : undefined;
+    if (acked === Command.Logout) {
+      this.close(new TimError("loggedOut", "another login, a password change or an administrator ended the session"));
+    } else if (this.state !== "online") {
+      if (acked !== undefined) this.#loginResult(payload);
+    } else if (acked === 0 && !payload.ok) {
+      this.#listener.oversized(this.#largestFrame, rejection(payload));
+    } else {
+      this.#listener.frame(frame);
+    }
+  }
+
+  #loginResult(ack: Payload): void {
+    if (ack.ok) {
+      this.account = ack.n ?? "";
+      this.#keepAlive();
+      this.#findDataCenters();
+      this.#enter("online");
+      return;
+    }
+    const error = rejection(ack);
+    const canRenew = error.code === Code.Token && this.#token !== undefined && !this.#tokenIsNew;
+    if (canRenew) this.#token = undefined;
+    if (canRenew || error.temporary || (error.code === Code.Limit && this.account)) this.reconnect(error);
+    else this.close(error);
+  }
+
+  #findDataCenters(): void {
+    const { credentials } = this.#options;
+    // A login token, unlike a JWT, is valid in one data centre only.
+    if ("token" in credentials && typeof credentials.token === "string" && !credentials.token.includes(".")) return;
+    // Older servers lack the route. The known URLs then remain.
+    route(this.#failover.url, this.account).then(
+      (urls) => this.#failover.learn(urls),
+      () => {},
+    );
+  }
+
+  #keepAlive(): void {
+    this.#after(PING_INTERVAL_MS, () => {
+      if (this.#unansweredPings++ >= UNANSWERED_PINGS_MAX) {
+        this.reconnect(new TimError("timeout", "the server stopped responding to pings"));
+        return;
+      }
+      this.#failover.reset();
+      this.send(encode(Command.Ping));
+      this.#keepAlive();
+    });
+  }
+
+  #closed(closeCode: number, reason: string): void {
+    const [, code, info] = /^(\d{4}) (.*)/s.exec(reason) ?? [];
+    const text = info ?? `the connection to ${this.#failover.url} closed with code ${closeCode} ${reason}`.trim();
+    if (closeCode === CLOSE_TOO_BIG) {
+      this.#listener.oversized(this.#largestFrame, new TimError("rejected", text, { code: Code.Invalid }));
+    }
+    const error = new TimError("disconnected", text, { code: code ? Number(code) : undefined });
+    this.reconnect(error, closeCode === CLOSE_DRAINING);
+  }
+
+  #abandon(logOut: boolean): void {
+    const socket = this.#socket;
+    this.generation++;
+    this.#socket = undefined;
+    this.#largestFrame = 0;
+    clearTimeout(this.#timer);
+    if (socket?.terminate && !logOut) socket.terminate();
+    else socket?.close();
+  }
+
+  #after(milliseconds: number, action: () => void): void {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(action, milliseconds);
+  }
+
+  #enter(state: State, error?: TimError): void {
+    this.state = state;
+    this.#listener.state({ state, error });
+  }
+}

@@ -1,0 +1,46 @@
+import type { Payload } from "./wire.ts";
+
+/** Common values of `TimError.code`. docs/reference/errors.md lists all of them. */
+export const Code = {
+  Exists: 4101,
+  WrongPassword: 4102,
+  Invalid: 4104,
+  Forbidden: 4105,
+  UnknownAccount: 4106,
+  Disabled: 4107,
+  Dissolved: 4108,
+  NotFound: 4109,
+  Blocked: 4110,
+  Limit: 4111,
+  Token: 4115,
+  Repeated: 4117,
+  Database: 5103,
+  Overloaded: 5104,
+} as const;
+
+/** After `timeout`, `disconnected` and `closed`, a request that was already sent may still take effect. */
+export type ErrorKind = "rejected" | "timeout" | "disconnected" | "closed" | "loggedOut" | "queueFull" | "handler";
+
+export class TimError extends Error {
+  override readonly name = "TimError";
+  readonly kind: ErrorKind;
+  /** The server's four-digit code. */
+  readonly code?: number;
+  /** The server's catalogue code, which `tim explain` describes. */
+  readonly timCode?: string;
+
+  constructor(kind: ErrorKind, message: string, options: { code?: number; cause?: unknown } = {}) {
+    super(message, options);
+    this.kind = kind;
+    this.code = options.code;
+    this.timCode = /^TIM-[A-Z]\d{3}/.exec(message)?.[0];
+  }
+
+  /** Whether the server may accept the same request later. */
+  get temporary(): boolean {
+    return this.code !== undefined && this.code >= 5102 && this.code <= 5105;
+  }
+}
+
+export const rejection = ({ error }: Payload) =>
+  new TimError("rejected", error?.info ?? "the server rejected the request", { code: error?.code });

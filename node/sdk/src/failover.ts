@@ -1,0 +1,58 @@
+// Chooses where and when to reconnect. No I/O.
+
+const ROUTED_MAX = 8;
+
+export class Failover {
+  #given: string[];
+  /** The URL in use comes first. */
+  #urls: string[];
+  #failures = 0;
+
+  constructor(urls: string[]) {
+    if (urls.length === 0 || !urls.every(isWebSocketUrl)) {
+      throw new TypeError(
+        `url must be one or more ws:// or wss:// URLs, such as ws://127.0.0.1:5080/tim; got "${urls}"`,
+      );
+    }
+    this.#given = urls.map(normalize);
+    this.#urls = [...this.#given];
+  }
+
+  get url(): string {
+    return this.#urls[0] as string;
+  }
+
+  /** Takes the URLs from `GET /route`. A client that uses TLS gains no plaintext URL, which would expose its password. */
+  learn(routed: unknown[]): void {
+    const needsTls = [this.url, ...this.#given].some(isTls);
+    const usable = routed
+      .filter(isWebSocketUrl)
+      .map(normalize)
+      .filter((url) => isTls(url) || !needsTls);
+    this.#urls = [...new Set([this.url, ...this.#given, ...usable.slice(0, ROUTED_MAX)])];
+  }
+
+  /** Selects the next URL and returns the delay in milliseconds. `random` is between 0 and 1. */
+  failed(draining: boolean, random: number): number {
+    const failures = this.#failures++;
+    // The first retry stays in the data centre, because usually only one node has failed.
+    if (failures > 0 || this.#given.includes(this.#urls[1] ?? "")) this.#urls.push(this.#urls.shift() as string);
+    return draining && failures === 0 ? 0 : Math.min(5000, 100 * 2 ** failures) * (1 - random / 2);
+  }
+
+  /** The connection has proved stable. */
+  reset(): void {
+    this.#failures = 0;
+  }
+}
+
+const normalize = (url: string) => new URL(url).href;
+const isTls = (url: string) => url.startsWith("wss:");
+
+function isWebSocketUrl(url: unknown): url is string {
+  try {
+    return typeof url === "string" && /^wss?:[^#]*$/.test(normalize(url));
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,169 @@
+// Queues messages and requests, and matches the server's responses to them. No I/O: the caller supplies the time.
+//
+// Each lane has one job in flight. For messages, the lane is the conversation, so a retry cannot reorder them.
+// All requests share one lane, because responses carry no request ID.
+
+import { rejection, TimError } from "./errors.ts";
+import { type Bytes, Command, encode, type Frame, type Payload } from "./wire.ts";
+
+const RETRY_MS = 500;
+
+/**
+ * The server acknowledges a repeated login after it has processed the earlier frames. This marks the end of a
+ * response that has any number of frames, including none.
+ */
+const BARRIER = encode(Command.Login, {});
+/** A query waits for earlier writes, which the barrier does not. */
+const FLUSH = encode(Command.Nodes, { ntype: 5, nodelist: [""] });
+
+/**
+ * - `message` ends with its echo, and is resent until then.
+ * - `query` ends with the barrier, and is resent after a reconnect.
+ * - `write` ends with an ack, and `silentWrite`, which has no ack on success, with the barrier. Neither is resent.
+ */
+export type JobKind = "message" | "query" | "write" | "silentWrite";
+
+export interface Request {
+  kind: JobKind;
+  command: number;
+  payload: Payload & { rtype?: number; [field: string]: unknown };
+}
+
+interface Job extends Omit<Request, "payload"> {
+  id?: Payload["id"];
+  rtype?: number;
+  lane: string;
+  bytes: Bytes;
+  deadline: number;
+  notBefore: number;
+  sent: boolean;
+  responses: Payload[];
+  error?: TimError;
+  settle: (result: Payload[] | TimError) => void;
+}
+
+export class Outbox {
+  #jobs: Job[] = [];
+  #lastRejection?: Payload;
+  #capacity: number;
+  #timeoutMs: number;
+
+  constructor(capacity: number, timeoutMs: number) {
+    this.#capacity = capacity;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  add({ kind, command, payload }: Request, now: number, settle: Job["settle"]): void {
+    if (this.#jobs.length >= this.#capacity) {
+      settle(new TimError("queueFull", `${this.#capacity} calls are pending; await some, or raise outboxSize`));
+      return;
+    }
+    const lane = kind === "message" ? `to ${payload.toTid?.node ?? payload.roomTid?.node}` : "requests";
+    const [{ id, rtype }, bytes, deadline] = [payload, encode(command, payload), now + this.#timeoutMs];
+    this.#jobs.push({
+      kind,
+      command,
+      id,
+      rtype,
+      lane,
+      bytes,
+      deadline,
+      notBefore: 0,
+      sent: false,
+      responses: [],
+      settle,
+    });
+  }
+
+  /** Returns the frames to send now. Call it only while logged in. */
+  flush(now: number): Bytes[] {
+    const lanes = new Set<string>();
+    return this.#jobs.flatMap((job) => {
+      const isFirst = !lanes.has(job.lane);
+      lanes.add(job.lane);
+      if (!isFirst || job.sent || job.notBefore > now) return [];
+      Object.assign(job, { sent: true, responses: [], error: undefined });
+      if (job.kind === "silentWrite") return [job.bytes, FLUSH, BARRIER];
+      return job.kind === "query" ? [job.bytes, BARRIER] : [job.bytes];
+    });
+  }
+
+  /** The next time at which `expire` or `flush` has work, or infinity. */
+  wakeAt(now: number): number {
+    return this.#jobs.reduce(
+      (at, job) => Math.min(at, job.deadline, job.notBefore > now ? job.notBefore : at),
+      Infinity,
+    );
+  }
+
+  /** Fails overdue jobs. Returns true if the connection must be replaced, since a late response would be mismatched. */
+  expire(now: number): boolean {
+    const overdue = this.#jobs.filter((job) => job.deadline <= now);
+    for (const job of overdue) {
+      const text = `no result within ${this.#timeoutMs} ms; ${job.error?.message ?? "check the connection"}`;
+      this.#finish(job, new TimError("timeout", text, { code: job.error?.code, cause: job.error }));
+    }
+    return overdue.some((job) => job.sent && job.kind !== "message");
+  }
+
+  /** Takes a message that this account sent. Returns whether it is the echo of a pending one. */
+  echo(message: Payload): boolean {
+    const job = this.#jobs.find((job) => job.kind === "message" && job.id === message.id);
+    if (job) this.#finish(job, [message]);
+    return job !== undefined;
+  }
+
+  /** Takes an ack or a query result. Returns the error if it is a rejection that matches no job. */
+  respond({ command, payload }: Frame, now: number): TimError | undefined {
+    const request = this.#jobs.find((job) => job.sent && job.kind !== "message");
+    if (command !== Command.Ack) {
+      request?.responses.push(payload);
+    } else if (payload.timType === Command.Login) {
+      if (request) this.#finish(request, request.error ?? request.responses);
+    } else if (!this.#isRepeatedRejection(payload)) {
+      const error = payload.ok ? undefined : rejection(payload);
+      const job = this.#jobs.find((job) => job.sent && answers(payload, job));
+      if (!job) return error;
+      job.error = error;
+      if (job.kind === "message" && error?.temporary) Object.assign(job, { sent: false, notBefore: now + RETRY_MS });
+      else if (job.kind === "write") this.#finish(job, error ?? [payload]);
+      else if (job.kind === "message" && error) this.#finish(job, error);
+    }
+    return undefined;
+  }
+
+  /** Fails the jobs whose frame has this size, which the server does not accept. */
+  rejectOversized(size: number, error: TimError): void {
+    for (const job of this.#jobs.filter((job) => job.sent && job.bytes.length === size)) this.#finish(job, error);
+  }
+
+  disconnected(): void {
+    for (const job of this.#jobs.filter((job) => job.sent)) {
+      if (job.kind === "message" || job.kind === "query") job.sent = false;
+      else
+        this.#finish(job, new TimError("disconnected", "the connection was lost; the request may have taken effect"));
+    }
+  }
+
+  close(error: TimError): void {
+    for (const job of this.#jobs) this.#finish(job, error);
+  }
+
+  /** Room operations are rejected twice, the second time without `t`. */
+  #isRepeatedRejection(ack: Payload): boolean {
+    const last = this.#lastRejection;
+    this.#lastRejection = ack.error && ack.timType === Command.Business && ack.t !== undefined ? ack : undefined;
+    return last !== undefined && ack.t === undefined && ack.error?.info === last.error?.info;
+  }
+
+  #finish(job: Job, result: Payload[] | TimError): void {
+    this.#jobs = this.#jobs.filter((other) => other !== job);
+    job.settle(result);
+  }
+}
+
+function answers(ack: Payload, job: Job): boolean {
+  if (ack.timType !== job.command) return false;
+  if (job.kind === "message") return ack.t2 === job.id;
+  return job.command !== Command.Business || ack.t === undefined || ack.t === job.rtype;
+}

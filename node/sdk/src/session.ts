@@ -1,0 +1,169 @@
+// Joins the connection, the outbox and the inbox, and dispatches events.
+
+import { Connection, type ConnectionOptions, type State } from "./connection.ts";
+import { rejection, TimError } from "./errors.ts";
+import { Inbox, identity } from "./inbox.ts";
+import { type Event, type Events, toEvent, toPresence } from "./model.ts";
+import { Outbox, type Request } from "./outbox.ts";
+import { Command, confirmation, encode, type Frame, type Payload } from "./wire.ts";
+
+const SYNC_RETRY_MS = 2000;
+
+export interface ClientOptions extends ConnectionOptions {
+  /** The time limit of `connect` and of each call, including reconnects. Default: 60,000. */
+  timeoutMs?: number;
+  /** The maximum number of pending calls. Default: 1,000. */
+  outboxSize?: number;
+}
+
+type Handler<Name extends keyof Events> = (event: Events[Name]) => unknown;
+
+export class Session {
+  #handlers = new Map<keyof Events, Set<Handler<never>>>();
+  #connection: Connection;
+  #outbox: Outbox;
+  #inbox = new Inbox(
+    (event) => this.#dispatch(event),
+    (error) => this.#notify(["error", error]),
+  );
+  #timeoutMs: number;
+  #timer?: ReturnType<typeof setTimeout>;
+  #syncTimer?: ReturnType<typeof setTimeout>;
+  #connected?: Promise<void>;
+
+  constructor(options: ClientOptions) {
+    const { timeoutMs = 60_000, outboxSize = 1000 } = options;
+    if (!(timeoutMs > 0 && timeoutMs < 2 ** 31 && outboxSize >= 1)) {
+      throw new RangeError("timeoutMs must be positive and below 2^31, and outboxSize at least 1");
+    }
+    this.#timeoutMs = timeoutMs;
+    this.#outbox = new Outbox(outboxSize, timeoutMs);
+    this.#connection = new Connection(options, {
+      state: (change) => this.#stateChanged(change),
+      frame: (frame) => this.#receive(frame),
+      oversized: (size, error) => this.#outbox.rejectOversized(size, error),
+    });
+  }
+
+  /** This account's ID. Empty until the first login. */
+  get account(): string {
+    return this.#connection.account;
+  }
+
+  /** Undefined until `connect` is called. */
+  get state(): State | undefined {
+    return this.#connection.state;
+  }
+
+  /** Adds a handler and returns a function that removes it. A delivery is confirmed once its handlers have succeeded. */
+  on<Name extends keyof Events>(name: Name, handler: Handler<Name>): () => void {
+    const handlers = this.#handlers.get(name) ?? new Set();
+    this.#handlers.set(name, handlers.add(handler));
+    return () => void handlers.delete(handler);
+  }
+
+  /** Logs in, and reconnects from then on until the client is closed. A failure closes the client. */
+  connect(): Promise<void> {
+    if (this.state === "closed") return Promise.reject(closed());
+    this.#connected ??= new Promise((resolve, reject) => {
+      let cause: TimError | undefined;
+      const timer = setTimeout(() => {
+        const text = `no login within ${this.#timeoutMs} ms; ${cause?.message ?? "check the URL"}`;
+        this.#connection.close(new TimError("timeout", text, { code: cause?.code, cause }));
+      }, this.#timeoutMs);
+      const off = this.on("state", ({ state, error }) => {
+        cause = error;
+        if (state !== "online" && state !== "closed") return;
+        off();
+        clearTimeout(timer);
+        if (state === "online") resolve();
+        else reject(error ?? closed());
+      });
+      this.#connection.start();
+    });
+    return this.#connected;
+  }
+
+  /** Logs out and fails pending calls. The client cannot be reused. */
+  close(): void {
+    this.#connection.close();
+  }
+
+  protected call(request: Request): Promise<Payload[]> {
+    if (this.state === "closed") return Promise.reject(closed());
+    return new Promise((resolve, reject) => {
+      this.#outbox.add(request, performance.now(), (result) =>
+        result instanceof TimError ? reject(result) : resolve(result),
+      );
+      this.#pump();
+    });
+  }
+
+  /** Sends a frame that has no response. Returns false, and drops it, unless online. */
+  protected post(command: number, payload?: object): boolean {
+    if (this.state === "online") this.#connection.send(encode(command, payload));
+    return this.state === "online";
+  }
+
+  #pump(): void {
+    const now = performance.now();
+    if (this.#outbox.expire(now)) this.#connection.reconnect(new TimError("timeout", "a request timed out"));
+    if (this.state === "online") for (const frame of this.#outbox.flush(now)) this.#connection.send(frame);
+    clearTimeout(this.#timer);
+    const wakeAt = this.#outbox.wakeAt(now);
+    if (wakeAt < Infinity) this.#timer = setTimeout(() => this.#pump(), wakeAt - now);
+  }
+
+  #stateChanged(change: Events["state"]): void {
+    clearTimeout(this.#syncTimer);
+    if (change.state === "online") this.post(Command.Offline);
+    if (change.state === "reconnecting") this.#outbox.disconnected();
+    if (change.state === "closed") {
+      this.#outbox.close(change.error ?? closed());
+      this.#inbox.close();
+    }
+    this.#pump();
+    this.#notify(["state", change]);
+  }
+
+  #receive(frame: Frame): void {
+    const { command, payload, syncId } = frame;
+    const { generation } = this.#connection;
+    // A sync id is valid only on the connection that delivered it.
+    const confirm = () =>
+      syncId && generation === this.#connection.generation && this.#connection.send(confirmation(syncId));
+    if (command === Command.Message || command === Command.Offline) {
+      const messages = command === Command.Message ? [payload] : (payload.messageList ?? []);
+      const deliveries = messages.map((message) => {
+        const key = identity(message);
+        if (message.fromTid?.node === this.account && this.#outbox.echo(message)) this.#inbox.markSeen(key);
+        return { key, event: toEvent(message, this.account) };
+      });
+      this.#inbox.push(deliveries, confirm);
+    } else if (command === Command.Presence || command === Command.OfflineEnd) {
+      this.#inbox.push(
+        [{ event: command === Command.Presence ? toPresence(payload) : ["synced", undefined] }],
+        confirm,
+      );
+    } else if (command === Command.Ack && payload.timType === Command.Offline && rejection(payload).temporary) {
+      this.#syncTimer = setTimeout(() => this.post(Command.Offline), SYNC_RETRY_MS);
+    } else if (command === Command.Ack || command === Command.History || command === Command.Nodes) {
+      const error = this.#outbox.respond(frame, performance.now());
+      if (error) this.#notify(["error", error]);
+    }
+    this.#pump();
+  }
+
+  async #dispatch([name, value]: Event): Promise<void> {
+    for (const handler of [...(this.#handlers.get(name) ?? [])]) await handler(value as never);
+  }
+
+  /** Calls handlers at once, without waiting for the inbox. Their failures, and errors without a handler, are logged. */
+  #notify([name, value]: Event): void {
+    const handlers = [...(this.#handlers.get(name) ?? [])];
+    if (name === "error" && handlers.length === 0) console.error(value);
+    for (const handler of handlers) (async () => handler(value as never))().catch(console.error);
+  }
+}
+
+const closed = () => new TimError("closed", "the client is closed; create a new one");
