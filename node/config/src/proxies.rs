@@ -82,7 +82,10 @@ mod tests {
         let file = folder.path().join("node.toml");
         std::fs::write(&file, format!("[listeners]\n{lines}")).unwrap();
         let config = merge(&[file], &BTreeMap::new()).map_err(|error| error.to_string())?;
-        config.listeners.validate(false).map_err(|error| error.to_string())?;
+        config
+            .listeners
+            .validate(false)
+            .map_err(|error| error.to_string())?;
         Ok(config.listeners)
     }
 
