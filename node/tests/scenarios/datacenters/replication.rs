@@ -393,15 +393,18 @@ async fn both_sides_of_a_cut_merge(engine: Option<Kind>) {
         4105
     );
 
-    // Each side revokes by a mid that the other has assigned.
-    alice.erase(&bob_id, operation::REVOKE, twins[1]).await;
     let mut moved = User::at(&deployment[WEST], "alice", &alice_id).await;
-    moved.erase(&bob_id, operation::REVOKE, from_east).await;
-    for client in [&mut alice, &mut moved] {
-        eventually("both revokes", async || {
-            texts(&client.history(DIRECT, &bob_id).await) == ["west", "last"]
-        })
-        .await;
+    revoke_across([(&mut alice, twins[1]), (&mut moved, from_east)], &bob_id).await;
+}
+
+/// Each client revokes a message by the `mid` that the other data centre has assigned.
+async fn revoke_across(mut clients: [(&mut User, Option<i64>); 2], peer: &str) {
+    for (client, mid) in &mut clients {
+        client.erase(peer, operation::REVOKE, *mid).await;
+    }
+    for (client, _) in clients {
+        let is_revoked = async || texts(&client.history(DIRECT, peer).await) == ["west", "last"];
+        eventually("both revokes", is_revoked).await;
     }
 }
 
