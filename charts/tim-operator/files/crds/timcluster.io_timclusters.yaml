@@ -94,6 +94,103 @@ spec:
                     - key
                     x-kubernetes-list-type: map
                 type: object
+              dataCenter:
+                description: Replication with the clusters of other data centres.
+                properties:
+                  members:
+                    description: |-
+                      All data centres, including this one and retired ones. At most 8 may be in service. A change triggers a
+                      rolling restart.
+                    items:
+                      description: One data centre.
+                      properties:
+                        address:
+                          description: |-
+                            HOST:PORT of its border listener. Defaults to the TimCluster of that name in the same namespace or `.tim`
+                            directory. On Kubernetes, the default assumes that its listeners use the same ports as this cluster's.
+                          maxLength: 261
+                          pattern: ^([-A-Za-z0-9._]+|\[[0-9A-Fa-f:.]+\]):[1-9][0-9]{0,4}$
+                          type: string
+                        clientUrl:
+                          description: The `ws://` or `wss://` URL that clients fail over to. Defaults like `address`, unless that names another host.
+                          maxLength: 512
+                          pattern: ^wss?://[^ ]+$
+                          type: string
+                        name:
+                          description: Name of the data centre.
+                          maxLength: 40
+                          minLength: 1
+                          pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        number:
+                          description: |-
+                            Permanent number. The lowest number in service registers all accounts, so give 1 to a cluster that already
+                            has data.
+                          maximum: 255.0
+                          minimum: 1.0
+                          type: integer
+                        retired:
+                          default: false
+                          description: Drops the backlog for this data centre and refuses its connections. Cannot be undone.
+                          type: boolean
+                      required:
+                      - name
+                      - number
+                      type: object
+                    maxItems: 64
+                    minItems: 2
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                    x-kubernetes-validations:
+                    - message: 'TIM-C102 dataCenter.members: at most 8 may be in service. try: retire one first'
+                      rule: size(self.filter(m, !m.retired)) <= 8
+                    - message: 'TIM-C102 dataCenter.members: two members cannot share a number'
+                      rule: self.all(m, self.exists_one(other, other.number == m.number))
+                    - message: 'TIM-C104 dataCenter.members: a member cannot be removed, renamed or renumbered. try: retired: true'
+                      rule: oldSelf.all(old, self.exists(m, m.name == old.name && m.number == old.number))
+                    - message: 'TIM-C104 dataCenter.members: retirement cannot be undone. try: add a member with a new name and number'
+                      rule: oldSelf.all(old, !old.retired || self.all(m, m.name != old.name || m.retired))
+                    - message: 'TIM-C104 dataCenter.members: a new member needs a higher number than all existing ones'
+                      rule: self.all(m, oldSelf.exists(old, old.name == m.name || old.number == m.number) || oldSelf.all(old, old.number < m.number))
+                  name:
+                    description: The member that this cluster is. Immutable.
+                    maxLength: 40
+                    minLength: 1
+                    pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                    type: string
+                  resync:
+                    default: 0
+                    description: Raise this after restoring a backup. The nodes then stay unready until they have caught up with the peers.
+                    maximum: 1000000.0
+                    minimum: 0.0
+                    type: integer
+                  secretRef:
+                    description: |-
+                      Secret with `storage.key` and `link.key`, equal in all data centres. `tim secret datacenters` prints one. If
+                      the manifests do not define it, `tim up` generates it.
+                    properties:
+                      name:
+                        description: Name of the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                required:
+                - members
+                - name
+                - secretRef
+                type: object
+                x-kubernetes-validations:
+                - message: 'TIM-C104 dataCenter.name cannot be changed: stored messages carry the member''s number. try: a new TimCluster'
+                  rule: self.name == oldSelf.name
+                - message: TIM-C104 dataCenter.resync cannot be lowered
+                  rule: self.resync >= oldSelf.resync
+                - message: 'TIM-C102 dataCenter.name must be a member that is not retired. try: list it in members, or delete the TimCluster of a retired data centre'
+                  rule: self.members.exists(m, m.name == self.name && !m.retired)
               databases:
                 description: |-
                   Databases that store the partitions. If empty, the cluster is limited to one node, with a SQLite file on its
@@ -206,7 +303,7 @@ spec:
                   service:
                     type: ClusterIP
                   tls: false
-                description: Client and admin listeners.
+                description: Client, admin and border listeners. One that is left out has its default port.
                 items:
                   description: A listener on every node.
                   properties:
@@ -228,6 +325,7 @@ spec:
                       enum:
                       - client
                       - admin
+                      - border
                       type: string
                     port:
                       description: TCP port.
@@ -264,7 +362,7 @@ spec:
                   - name
                   - port
                   type: object
-                maxItems: 2
+                maxItems: 3
                 type: array
                 x-kubernetes-list-map-keys:
                 - name
@@ -273,7 +371,9 @@ spec:
                 - message: 'TIM-C102 listeners: port 5083 is reserved for peer traffic; choose another port'
                   rule: self.all(l, l.port != 5083)
                 - message: 'TIM-C102 listeners: two listeners cannot share a port'
-                  rule: size(self) < 2 || self[0].port != self[1].port
+                  rule: self.all(l, self.exists_one(other, other.port == l.port))
+                - message: 'TIM-C102 listeners: border always uses mutual TLS derived from link.key; remove tls and certificateSecretRef'
+                  rule: self.all(l, l.name != 'border' || !l.tls)
                 - message: 'TIM-C102 listeners: certificateSecretRef requires tls: true'
                   rule: self.all(l, !has(l.certificateSecretRef) || l.tls)
               networkPolicy:
@@ -562,6 +662,8 @@ spec:
               rule: has(self.clusterId) == has(oldSelf.clusterId) && (!has(self.clusterId) || self.clusterId == oldSelf.clusterId)
             - message: 'TIM-C108 partitioning.layout: every range must name one of spec.databases'
               rule: '!has(self.partitioning) || !has(self.partitioning.layout) || self.partitioning.layout.all(r, has(self.databases) && self.databases.exists(d, d.name == r.database))'
+            - message: 'TIM-C102 listeners: border has no effect without dataCenter'
+              rule: has(self.dataCenter) || self.listeners.all(l, l.name != 'border')
             - messageExpression: '''TIM-C109 drain.timeoutSeconds + 30 must be at most pod.terminationGracePeriodSeconds (%d + 30 > %d), or Kubernetes may kill a draining node''.format([self.drain.timeoutSeconds, self.pod.terminationGracePeriodSeconds])'
               rule: self.drain.timeoutSeconds + 30 <= self.pod.terminationGracePeriodSeconds
           status:
@@ -628,6 +730,38 @@ spec:
                 description: Last revision that was rolled out to all nodes.
                 maxLength: 64
                 type: string
+              dataCenters:
+                description: Replication to each other data centre, as the nodes last reported it.
+                items:
+                  description: Replication to one other data centre.
+                  properties:
+                    name:
+                      description: Name of the member.
+                      maxLength: 40
+                      type: string
+                    since:
+                      description: Time at which the operator first observed this state.
+                      format: date-time
+                      type: string
+                    state:
+                      description: Replication state.
+                      enum:
+                      - InSync
+                      - Behind
+                      - Joining
+                      - Unreachable
+                      - Retired
+                      type: string
+                  required:
+                  - name
+                  - since
+                  - state
+                  type: object
+                maxItems: 64
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               defaultImage:
                 description: 'Image used while `spec.image` is unset: the operator''s default when the cluster was created.'
                 maxLength: 512
@@ -846,6 +980,9 @@ spec:
         - fieldPath: .spec.storage.size
           messageExpression: '''TIM-C104 storage.size cannot shrink (from '' + oldSelf.spec.storage.size + '' to '' + self.spec.storage.size + ''): volumes only grow. try: size: '' + (has(oldSelf.status) && has(oldSelf.status.storageSize) ? oldSelf.status.storageSize : oldSelf.spec.storage.size)'
           rule: quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || has(oldSelf.status) && has(oldSelf.status.storageSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storageSize)) >= 0
+        - fieldPath: .spec.dataCenter
+          message: 'TIM-C104 dataCenter cannot be removed once nodes have run with it. try: retire the other members'
+          rule: has(self.spec.dataCenter) || !has(oldSelf.spec.dataCenter) || !has(oldSelf.status) || !has(oldSelf.status.dataCenters)
     served: true
     storage: true
     subresources:
