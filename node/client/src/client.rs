@@ -73,13 +73,21 @@ impl Client {
         let listed = Box::pin(route(&options.server, &name)).await;
         let data_centers = route::extend(&mut options.server, listed.unwrap_or_default()).into();
         let (client, events) = Self::connect(options).await?;
-        Ok((Self { data_centers, ..client }, events))
+        Ok((
+            Self {
+                data_centers,
+                ..client
+            },
+            events,
+        ))
     }
 
     /// The data centre of the current connection, if [`Self::connect_with_failover`] has found its address in the route.
     #[must_use]
     pub fn data_center(&self) -> Option<&str> {
-        self.data_centers.get(self.connected.load(Ordering::Relaxed))?.as_deref()
+        self.data_centers
+            .get(self.connected.load(Ordering::Relaxed))?
+            .as_deref()
     }
 
     /// The account id that was logged in to.

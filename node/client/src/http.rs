@@ -35,7 +35,8 @@ pub(crate) async fn request(
         match opened {
             Ok(transport) => {
                 let limit = server.answer_timeout;
-                let answered = timeout(limit, exchange(transport, address, server, (method, path, body))).await;
+                let answered =
+                    timeout(limit, exchange(transport, address, server, (method, path, body))).await;
                 let body = answered.map_err(|_| AccountError::Broken {
                     address: address.clone(),
                     reason: format!("no response within {} s", limit.as_secs_f32()),

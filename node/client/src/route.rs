@@ -55,7 +55,11 @@ pub(crate) fn extend(server: &mut Server, data_centers: Vec<DataCenter>) -> Vec<
     let needs_tls = server.addresses.iter().any(Address::tls);
     let mut names = vec![None; server.addresses.len()];
     for DataCenter { name, address, .. } in data_centers {
-        let is_usable = if address.tls() { server.tls.is_some() } else { !needs_tls };
+        let is_usable = if address.tls() {
+            server.tls.is_some()
+        } else {
+            !needs_tls
+        };
         match server.addresses.iter().position(|known| *known == address) {
             Some(place) => names[place] = Some(name),
             None if is_usable => {

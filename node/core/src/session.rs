@@ -16,7 +16,7 @@ mod unconfirmed;
 use std::sync::Arc;
 
 use crate::conversation::{Entry, SettledNotices};
-use crate::id::{Mid, ConversationId, Seq};
+use crate::id::{ConversationId, Mid, Seq};
 use crate::mutation::Mutations;
 
 pub use backlog::offline_frame_bytes;

@@ -144,15 +144,19 @@ pub(crate) fn router() -> Router<Arc<Edge>> {
         let tag = tag(file.content);
         router.route(
             file.path,
-            get(move |State(edge): State<Arc<Edge>>, asked: HeaderMap| async move {
-                let mut response = answer(file, &tag, &asked);
-                if let Some(data_centers) = &edge.runtime.data_centers {
-                    let members = data_centers.peers().into_iter().chain([data_centers.own()]);
-                    let policy = policy_with(members.map(|member| member.client_url));
-                    response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);
-                }
-                response
-            }),
+            get(
+                move |State(edge): State<Arc<Edge>>, asked: HeaderMap| async move {
+                    let mut response = answer(file, &tag, &asked);
+                    if let Some(data_centers) = &edge.runtime.data_centers {
+                        let members = data_centers.peers().into_iter().chain([data_centers.own()]);
+                        let policy = policy_with(members.map(|member| member.client_url));
+                        response
+                            .headers_mut()
+                            .insert(header::CONTENT_SECURITY_POLICY, policy);
+                    }
+                    response
+                },
+            ),
         )
     })
 }
@@ -163,7 +167,9 @@ fn policy_with(urls: impl Iterator<Item = String>) -> HeaderValue {
         let url: Uri = url.parse().ok()?;
         let scheme = url.scheme_str().filter(|scheme| ["ws", "wss"].contains(scheme))?;
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte);
-        let authority = url.authority().filter(|text| text.as_str().bytes().all(is_plain))?;
+        let authority = url
+            .authority()
+            .filter(|text| text.as_str().bytes().all(is_plain))?;
         Some(format!(" {scheme}://{authority}"))
     };
     let sources: String = urls.filter_map(origin).collect();
@@ -202,7 +208,12 @@ mod tests {
 
     #[test]
     fn client_urls_add_only_their_origins_to_the_policy() {
-        let urls = ["wss://west.example:8443/im/tim", "", "wss://a;script-src/", "https://b/"];
+        let urls = [
+            "wss://west.example:8443/im/tim",
+            "",
+            "wss://a;script-src/",
+            "https://b/",
+        ];
         let policy = policy_with(urls.into_iter().map(str::to_owned));
         let expected = POLICY.replace("connect-src 'self'", "connect-src 'self' wss://west.example:8443");
         assert_eq!(policy, expected);

@@ -6,7 +6,7 @@ use crate::{
 use std::sync::Arc;
 use tim_core::conversation::{Entry, KnownEntry, Operation, Replicated, RoomOperation, Submission};
 use tim_core::engine::PeerMessage;
-use tim_core::id::{Mid, AccountId, ContentHash, DeviceClass, MessageKey, Seq, SessionId, Tenure};
+use tim_core::id::{AccountId, ContentHash, DeviceClass, MessageKey, Mid, Seq, SessionId, Tenure};
 use tim_core::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
 use tim_proto::peer::v1 as peer;
 use tim_proto::peer::v1::answer::Answer as AnswerKind;
@@ -57,7 +57,11 @@ fn to_submit(stamp: &LaneStamp, submission: &Submission) -> peer::Submit {
         sent: submission.attempt,
         target: submission.operation.target().map_or(0, |target| target.0),
         vouched: submission.vouched,
-        replicated: submission.replicated.as_deref().map(Replicated::encode).unwrap_or_default(),
+        replicated: submission
+            .replicated
+            .as_deref()
+            .map(Replicated::encode)
+            .unwrap_or_default(),
     }
 }
 

@@ -91,7 +91,10 @@ impl Service {
                 refusal: None, entry, ..
             }) => {
                 self.runtime.metrics.accepted(operation);
-                Ok(Outcome::Stored { mid: entry.mid(), room })
+                Ok(Outcome::Stored {
+                    mid: entry.mid(),
+                    room,
+                })
             }
             Some(
                 submit::Outcome::Stored {

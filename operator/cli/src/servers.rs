@@ -71,7 +71,10 @@ impl LocalServer {
         let Some(data_center) = &self.seen.cluster.spec.data_center else {
             return Ok(own);
         };
-        let shared = self.folder.root().with_file_name(format!("{}.{name}", data_center.secret_ref.name));
+        let shared = self
+            .folder
+            .root()
+            .with_file_name(format!("{}.{name}", data_center.secret_ref.name));
         if own.exists() && !shared.exists() {
             std::fs::copy(&own, &shared).map_err(|error| Failure::unexpected(&error))?;
         }

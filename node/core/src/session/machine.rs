@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::conversation::Entry;
-use crate::id::{Mid, AccountId, ConversationId, Seq};
+use crate::id::{AccountId, ConversationId, Mid, Seq};
 use crate::session::backlog::Offline;
 use crate::session::conversation::Channel;
 use crate::session::machine::accepted::Owed;
@@ -252,7 +252,10 @@ impl Session {
 
     /// Whether the client has it or not, there is nothing left to be confirmed.
     fn erased(&mut self, now: Moment, conversation: ConversationId, mid: Mid, effects: &mut Vec<Effect>) {
-        let Some(seq) = mid.as_seq().or_else(|| self.unconfirmed.place_of(&conversation, mid)) else {
+        let Some(seq) = mid
+            .as_seq()
+            .or_else(|| self.unconfirmed.place_of(&conversation, mid))
+        else {
             return;
         };
         let was_waiting = self.unconfirmed.forget(&conversation, seq);

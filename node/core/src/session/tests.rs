@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::*;
 use crate::conversation::EntryKind;
 use crate::fixture::account;
-use crate::id::{Mid, DeviceClass, MessageKey};
+use crate::id::{DeviceClass, MessageKey, Mid};
 use crate::time::Moment;
 
 const CHAT: ConversationId = ConversationId([1; 16]);

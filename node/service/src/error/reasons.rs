@@ -164,5 +164,11 @@ fn of_conversation(refusal: Refusal) -> Explanation {
             "no room has this ID",
             "use the room ID, n in the response to command 41 with rtype 8",
         ),
+        // Only the border gateway gets these, and it handles them itself.
+        Refusal::MissingDependency | Refusal::AlreadyReplicated => rule(
+            "replication",
+            "an event from another data centre was not stored",
+            "none: the other data centre sends it again if needed",
+        ),
     }
 }

@@ -29,7 +29,10 @@ fn numbers(messages: &[TimMessage]) -> impl Iterator<Item = (usize, i64)> {
 /// Counts deliveries by message number until `count` different ones have arrived.
 async fn receive(client: &Client, events: &mut Events, counts: &mut BTreeMap<usize, usize>, count: usize) {
     while counts.len() < count {
-        let event = tokio::time::timeout(PATIENCE, events.next()).await.unwrap().unwrap();
+        let event = tokio::time::timeout(PATIENCE, events.next())
+            .await
+            .unwrap()
+            .unwrap();
         if matches!(event, Event::Connected { .. }) {
             client.request_offline().await.ok();
         }
@@ -89,7 +92,10 @@ async fn clients_of_a_killed_data_center_fail_over_and_lose_nothing() {
     for receipt in receipts {
         receipt.await.unwrap();
     }
-    println!("all messages were acknowledged {:?} after the kill", killed.elapsed());
+    println!(
+        "all messages were acknowledged {:?} after the kill",
+        killed.elapsed()
+    );
     assert_eq!(alice.data_center(), Some("west"));
 
     deployment.heal(EAST, WEST);

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::fixture::account;
-use crate::id::{Mid, ContentHash, DeviceClass, Epoch, MessageKey, Seq, Version};
+use crate::id::{ContentHash, DeviceClass, Epoch, MessageKey, Mid, Seq, Version};
 use crate::placement::direct_conversation;
 
 fn submission(from: &str, to: &str, number: u8, operation: Operation) -> Submission {

@@ -11,7 +11,7 @@ use crate::conversation::{
     decide,
 };
 use crate::fixture::account;
-use crate::id::{Mid, ContentHash, DeviceClass, Epoch, MessageKey};
+use crate::id::{ContentHash, DeviceClass, Epoch, MessageKey, Mid};
 use crate::placement::room_conversation;
 
 const MEMBERS_MAX: u32 = 5;

@@ -84,7 +84,11 @@ fn rtype_of(operation: RoomOperation) -> Option<i32> {
 pub(super) fn succeeded(connection: &mut Connection, pending: &Pending, operation: RoomOperation) {
     let room = pending.room.as_ref().map(|room| room.as_str().to_owned());
     let answer = match operation {
-        RoomOperation::Message | RoomOperation::Join | RoomOperation::Admit | RoomOperation::Dismiss | RoomOperation::Restate => {
+        RoomOperation::Message
+        | RoomOperation::Join
+        | RoomOperation::Admit
+        | RoomOperation::Dismiss
+        | RoomOperation::Restate => {
             return;
         }
         RoomOperation::Revoke(target) => TimAck {

@@ -32,7 +32,10 @@ impl Session<'_> {
             }
             Event::Connected { .. } => {
                 if let Some(lost) = self.lost.take() {
-                    let place = self.client.data_center().map(|name| format!(" to {}", of_others(name)));
+                    let place = self
+                        .client
+                        .data_center()
+                        .map(|name| format!(" to {}", of_others(name)));
                     self.note(&format!(
                         "reconnected{} after {:.1} s",
                         place.unwrap_or_default(),
