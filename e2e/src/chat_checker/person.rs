@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use futures::StreamExt as _;
-use futures::future::{BoxFuture, select_all};
+use futures::future::{BoxFuture, try_join_all};
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use tim_client::wire::TimMessage;
@@ -33,23 +33,27 @@ pub(super) struct Habits {
 /// A message on its way: its place in the log, when it was sent, what became of it.
 type Flight = BoxFuture<'static, (usize, Instant, Result<Sent, SendError>)>;
 
-/// Asks from both sides and waits for the first word that they are friends.
+/// Asks from both sides and waits until both are notified, because they may be in different data centres.
 pub(super) async fn make_friends(pair: &mut [(Client, Events)]) -> anyhow::Result<()> {
     let names: Vec<String> = pair.iter().map(|(client, _)| client.node().to_owned()).collect();
     for (index, (client, _)) in pair.iter().enumerate() {
         client.add_friend(&names[1 - index], TEXT_CANARY).await?;
     }
     let words = pair.iter_mut().map(|(_, events)| Box::pin(until_friends(events)));
-    let (word, ..) = tokio::time::timeout(FRIENDS_LIMIT, select_all(words))
+    let words = tokio::time::timeout(FRIENDS_LIMIT, try_join_all(words))
         .await
         .context("no word of it")?;
-    word
+    words.map(drop)
 }
 
 async fn until_friends(events: &mut Events) -> anyhow::Result<()> {
     while let Some(event) = events.next().await {
         match event {
-            Event::Message { message, .. } if message.bn_type == Some(business::FRIEND) => return Ok(()),
+            Event::Message { message, .. } | Event::Echo(message)
+                if message.bn_type == Some(business::FRIEND) =>
+            {
+                return Ok(());
+            }
             Event::OfflineBatch { messages, .. }
                 if messages
                     .iter()
