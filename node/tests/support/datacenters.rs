@@ -5,6 +5,7 @@
 mod backup;
 mod proxy;
 
+#[allow(unused_imports, reason = "not every test binary uses it")]
 pub use backup::Backup;
 
 use super::database::{Kind, Server};
