@@ -98,28 +98,13 @@ pub(super) async fn build(
     let members = own_generation(&handshaker, membership.members(), &name);
     let links = Links::new(trust.clone(), handshaker.clone(), members.clone());
     let control = open_control(&config, &name, &links, &membership).await?;
-    let (engine, inputs) = engine::channel(engine_shards(&config));
-    let (streams, stream_inputs) = streams::channel(links.clone(), &config.limits);
-    let runtime = Arc::new(Runtime::from(Handles {
-        addresses,
-        ids: id_scheme(&config),
-        session_cursors: cursor_sets(&config.sessions),
-        metrics: Arc::default(),
-        local_accounts: LocalAccounts::default(),
-        foreign_sessions: Default::default(),
-        sessions: Arc::new(SessionTable::default()),
-        view: ArcSwap::from_pointee(View::new(Vec::new())),
-        takes_logins: AtomicBool::new(false),
-        peers: Arc::new(Peers::new(links.clone(), engine.clone(), &config.limits)),
-        data_centers,
-        databases,
-        name,
-        config,
+    let (runtime, inputs, stream_inputs) = runtime(
+        (config, name, addresses),
         board,
-        engine,
-        streams,
-        members,
-    }));
+        databases,
+        data_centers,
+        (&links, members),
+    );
     let service = service(&runtime, Accounts::new(&runtime, password_tags)?).await?;
     let webhooks = Arc::new(Webhooks::new(&runtime.config.webhooks));
     let (comings, coming_inputs) = comings::channel(&service, &webhooks);
@@ -157,6 +142,39 @@ pub(super) async fn build(
     };
     run_tasks(&node, running, supervisor);
     Ok(node)
+}
+
+/// Creates the runtime's handles, and the receiving ends of the engine's and the streams' queues.
+fn runtime(
+    (config, name, addresses): (NodeConfig, NodeName, Addresses),
+    board: Arc<Board>,
+    databases: Arc<Databases>,
+    data_centers: Option<Arc<DataCenters>>,
+    (links, members): (&Links, watch::Receiver<Arc<Members>>),
+) -> (Arc<Runtime>, engine::Inputs, streams::Inputs) {
+    let (engine, inputs) = engine::channel(engine_shards(&config));
+    let (streams, stream_inputs) = streams::channel(links.clone(), &config.limits);
+    let runtime = Arc::new(Runtime::from(Handles {
+        addresses,
+        ids: id_scheme(&config),
+        session_cursors: cursor_sets(&config.sessions),
+        metrics: Arc::default(),
+        local_accounts: LocalAccounts::default(),
+        foreign_sessions: Default::default(),
+        sessions: Arc::new(SessionTable::default()),
+        view: ArcSwap::from_pointee(View::new(Vec::new())),
+        takes_logins: AtomicBool::new(false),
+        peers: Arc::new(Peers::new(links.clone(), engine.clone(), &config.limits)),
+        data_centers,
+        databases,
+        name,
+        config,
+        board,
+        engine,
+        streams,
+        members,
+    }));
+    (runtime, inputs, stream_inputs)
 }
 
 /// Fails if the statements for an external user database are invalid.
