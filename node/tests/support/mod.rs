@@ -277,11 +277,8 @@ impl Cluster {
 
     fn write_config(&self, index: usize) {
         let (root, node) = (self.directory.path(), &self.nodes[index]);
-        let seeds: Vec<String> = self
-            .nodes
-            .iter()
-            .map(|node| format!("\"127.0.0.1:{}\"", node.peer_port))
-            .collect();
+        let seed = |node: &Node| format!("\"127.0.0.1:{}\"", node.peer_port);
+        let seeds: Vec<String> = self.nodes.iter().map(seed).collect();
         let databases: Vec<String> = self.databases.iter().map(|name| format!("\"{name}\"")).collect();
         let server_api = match self.server_api.as_str() {
             "" => String::new(),

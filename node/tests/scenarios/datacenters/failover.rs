@@ -66,11 +66,11 @@ async fn clients_of_a_killed_data_center_fail_over_and_lose_nothing() {
     let submit = async |number: usize| {
         let mut message = TimMessage::direct(&to, operation::NORMAL);
         message.data_string = Some(number.to_string());
-        alice.submit(message).await.unwrap()
+        alice.submit(message).await
     };
     let mut counts = BTreeMap::new();
     for number in 0..EARLY {
-        submit(number).await.await.unwrap();
+        submit(number).await.unwrap().await.unwrap();
     }
     receive(&bob, &mut events, &mut counts, EARLY).await;
     // Confirmations that are this old must have reached the other data centre.
@@ -81,21 +81,16 @@ async fn clients_of_a_killed_data_center_fail_over_and_lose_nothing() {
     deployment.delay(EAST, WEST, Duration::from_millis(200));
     let mut receipts = std::collections::VecDeque::new();
     for number in EARLY..ALL {
-        receipts.push_back(submit(number).await);
+        receipts.push_back(submit(number).await.unwrap());
         if number < ALL / 2 && receipts.len() > 8 {
             receipts.pop_front().unwrap().await.unwrap();
         } else if number == ALL / 2 {
             deployment.kill(EAST);
         }
     }
-    let killed = Instant::now();
     for receipt in receipts {
         receipt.await.unwrap();
     }
-    println!(
-        "all messages were acknowledged {:?} after the kill",
-        killed.elapsed()
-    );
     assert_eq!(alice.data_center(), Some("west"));
 
     deployment.heal(EAST, WEST);

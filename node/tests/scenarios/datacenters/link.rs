@@ -1,7 +1,5 @@
 //! The link between data centres: refusals, activation, outages, retirement and clocks.
 
-#![allow(clippy::unwrap_used, reason = "tests")]
-
 use crate::support::administered::make_token;
 use crate::support::authority::base64_key;
 use crate::support::databases::Databases;

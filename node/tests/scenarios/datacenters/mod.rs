@@ -1,5 +1,7 @@
 //! Several clusters that serve one set of users.
 
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
+
 mod accounts;
 mod failover;
 mod link;

@@ -255,6 +255,18 @@ async fn is_refilled(cluster: &Cluster, chats: &[(String, Texts)]) -> bool {
         && try_login(cluster, &auth("bob", "secret")).await.is_none()
 }
 
+async fn change_password(cluster: &Cluster, name: &str) {
+    let change = TimReq {
+        rtype: Some(business::MODIFY_AUTH),
+        req_str: Some("secret".to_owned()),
+        req_str2: Some("changed".to_owned()),
+        ..TimReq::default()
+    };
+    let mut session = cluster.login(0, name).await;
+    session.send_struct(Command::Business, &change).await;
+    assert!(session.ack(Command::Business).await.ok);
+}
+
 async fn backup_is_restored(engine: Option<Kind>) {
     let mut deployment = Deployment::prepare(&[1, 1, 1]);
     if let Some(kind) = engine {
@@ -281,15 +293,7 @@ async fn backup_is_restored(engine: Option<Kind>) {
     let carol = deployment[WEST].register(0, "carol").await;
     befriend(&deployment[WEST], ("alice", &alice), ("carol", &carol)).await;
     let with_carol = vec![send(&mut deployment[WEST].login(0, "alice").await, &carol, "new").await];
-    let change = TimReq {
-        rtype: Some(business::MODIFY_AUTH),
-        req_str: Some("secret".to_owned()),
-        req_str2: Some("changed".to_owned()),
-        ..TimReq::default()
-    };
-    let mut session = deployment[WEST].login(0, "bob").await;
-    session.send_struct(Command::Business, &change).await;
-    assert!(session.ack(Command::Business).await.ok);
+    change_password(&deployment[WEST], "bob").await;
     with_bob.sort();
     let chats = [(bob, with_bob), (carol, with_carol)];
     for site in [EAST, WEST] {

@@ -1,7 +1,5 @@
 //! Conversations and cursors across data centres, with links that work and links that are cut.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
-
 use crate::support::collector::{Collector, Span};
 use crate::support::database::Kind;
 use crate::support::databases::Databases;

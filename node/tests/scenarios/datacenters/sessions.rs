@@ -1,7 +1,5 @@
 //! Presence, transient messages and routing across data centres.
 
-#![allow(clippy::unwrap_used, reason = "tests")]
-
 use crate::support::administered::make_token;
 use crate::support::datacenters::{Deployment, EAST, NAMES, NORTH, WEST};
 use crate::support::raw::Raw;
