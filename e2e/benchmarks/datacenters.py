@@ -30,6 +30,8 @@ spec:
       limits: {session_requests_per_second: 0, account_requests_per_second: 0}
 """
 NAMES = ("east", "west")
+# `tim bench` takes a redelivered message for its own if it is less than 5 s older than the run.
+PAUSE_SECONDS = 6
 
 
 class Deployment:
@@ -102,9 +104,10 @@ def backlog(deployment: Deployment, messages: int) -> None:
     deployment.tim("down west")
     sent, seconds = 0, 1.0
     while sent < messages:
+        time.sleep(PAUSE_SECONDS)
         figures = deployment.bench(NAMES[:1], f"--pairs 128 --window 8 --duration {math.ceil(seconds)}s")
         sent += figures["operations"]
-        seconds = min(30, max(1, (messages - sent) / rate(figures)))
+        seconds = min(90, max(1, (messages - sent) / rate(figures)))
     built = deployment.peak_mebibytes("east")
     started = time.monotonic()
     deployment.up()
