@@ -1,6 +1,9 @@
-// The operations of the protocol, one method each.
+// The operations of the tim protocol, one method each.
 
+import { TimError } from "./errors.ts";
+import { type ClientOptions, Messenger } from "./messenger.ts";
 import {
+  asContent,
   type Content,
   type Conversation,
   type Message,
@@ -11,11 +14,8 @@ import {
   toMessage,
   toWire,
 } from "./model.ts";
-import type { JobKind } from "./outbox.ts";
-import { Session } from "./session.ts";
-import { Command, type Payload } from "./wire.ts";
-
-export type { ClientOptions } from "./session.ts";
+import { CHANGE_PASSWORD, type JobKind } from "./outbox.ts";
+import { Command, type Payload, toBase64 } from "./wire.ts";
 
 /** `rtype` of command 41. */
 const Business = {
@@ -42,14 +42,21 @@ const Business = {
 /** `ntype` of command 42. */
 const Nodes = { Profiles: 4, Rooms: 5, UpdateProfile: 6, UpdateRoom: 7 } as const;
 
+/** `rtype` of command 22. */
+const VirtualRoom = { Create: 1, Remove: 2, Allow: 3, Disallow: 4, Subscribe: 5, Unsubscribe: 6 } as const;
+
 /** A session of one account. Add handlers with `on`, then call `connect`. Calls fail with a `TimError`. */
-export class Client extends Session {
+export class Client extends Messenger {
+  #subscriptions = new Set<string>();
+
+  constructor(options: ClientOptions) {
+    super(options);
+    this.on("state", ({ state }) => state === "online" && this.#resubscribe());
+  }
+
   /** Resolves once the message is stored. It is resent after reconnects and temporary errors, and stored only once. */
-  async send(to: Conversation, content: string | Content): Promise<Message> {
-    // The ID has to be unique, not secret. It stays below 2^53.
-    const payload = { ...toWire(to, OdType.Message, asContent(content)), id: 1 + Math.floor(Math.random() * 2 ** 52) };
-    const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
-    return toMessage(echo, this.account);
+  send(to: Conversation, content: string | Content): Promise<Message> {
+    return this.submit(to, OdType.Message, asContent(content));
   }
 
   /** Sends a message to online devices only, without storing it. Returns false if this client is offline. */
@@ -57,7 +64,7 @@ export class Client extends Session {
     return this.post(Command.Message, toWire(to, OdType.Transient, asContent(content)));
   }
 
-  /** Erases a message that this account sent. */
+  /** Erases a message that this account sent, or in a room that it leads, one from a member of lower rank. */
   async revoke(conversation: Conversation, mid: number): Promise<void> {
     await this.call({
       kind: "write",
@@ -128,6 +135,12 @@ export class Client extends Session {
     await this.call({ kind: "write", command: Command.Nodes, payload });
   }
 
+  /** Ends the account's other sessions. This client reconnects with the new password. */
+  async changePassword(oldPassword: string, newPassword: string): Promise<void> {
+    await this.#business("write", CHANGE_PASSWORD, { reqStr: oldPassword, reqStr2: newPassword });
+    this.updatePassword(newPassword);
+  }
+
   /** Returns the new room's ID. Rooms are private unless `open` is set. */
   async createRoom(topic: string, { open = false } = {}): Promise<string> {
     const [ack] = await this.#business("write", Business.CreateRoom, { node: topic, reqInt: open ? 2 : 1 });
@@ -187,6 +200,53 @@ export class Client extends Session {
     await this.call({ kind: "write", command: Command.Nodes, payload });
   }
 
+  /** Creates a virtual room, which relays a live stream and stores nothing. Returns its ID. */
+  async createVirtualRoom(): Promise<string> {
+    return (await this.#virtualRoom(VirtualRoom.Create))[0]?.n ?? "";
+  }
+
+  async removeVirtualRoom(room: string): Promise<void> {
+    await this.#virtualRoom(VirtualRoom.Remove, room);
+  }
+
+  /** Grants or revokes an account's permission to push to a virtual room that this account owns. */
+  async allowPush(room: string, account: string, allowed = true): Promise<void> {
+    await this.#virtualRoom(allowed ? VirtualRoom.Allow : VirtualRoom.Disallow, room, account);
+  }
+
+  /** Starts the `stream` events of a virtual room. The subscription is renewed after reconnects. */
+  async subscribe(room: string): Promise<void> {
+    await this.#virtualRoom(VirtualRoom.Subscribe, room);
+    this.#subscriptions.add(room);
+  }
+
+  async unsubscribe(room: string): Promise<void> {
+    this.#subscriptions.delete(room);
+    await this.#virtualRoom(VirtualRoom.Unsubscribe, room);
+    // A `subscribe` that was still pending has added it since.
+    this.#subscriptions.delete(room);
+  }
+
+  /** Pushes a frame to a virtual room. Returns false if this client is offline. A rejection is an `error` event. */
+  pushStream(room: string, data: Uint8Array, dtype = 0): boolean {
+    return this.post(Command.Stream, { id: 0, VNode: room, dtype, body: toBase64(data), fromNode: "" });
+  }
+
+  #resubscribe(): void {
+    for (const room of this.#subscriptions) {
+      this.#virtualRoom(VirtualRoom.Subscribe, room).catch((error) => {
+        // Other failures end the connection, and the next login subscribes again.
+        if (!(error instanceof TimError) || (error.kind !== "rejected" && error.kind !== "queueFull")) return;
+        this.#subscriptions.delete(room);
+        this.notify(["error", error]);
+      });
+    }
+  }
+
+  #virtualRoom(rtype: number, node?: string, node2?: string): Promise<Payload[]> {
+    return this.call({ kind: "write", command: Command.VirtualRoom, payload: { rtype, node, node2 } });
+  }
+
   #business(kind: JobKind, rtype: number, fields: object): Promise<Payload[]> {
     return this.call({ kind, command: Command.Business, payload: { rtype, ...fields } });
   }
@@ -205,5 +265,3 @@ export class Client extends Session {
     return new Map(frames.flatMap((frame) => Object.entries(frame.usermap ?? frame.roommap ?? {})));
   }
 }
-
-const asContent = (content: string | Content): Content => (typeof content === "string" ? { text: content } : content);

@@ -11,9 +11,14 @@ const PING_INTERVAL_MS = 15_000;
 const UNANSWERED_PINGS_MAX = 2;
 const CLOSE_TOO_BIG = 1009;
 const CLOSE_DRAINING = 1012;
+/** Unlike other close codes, it is not a logout for a session with extensions. */
+const CLOSE_RECONNECTING = 4000;
 
-/** `token` is a login token or a JWT. A function is called for the first login, and when its last token is rejected. */
-export type Credentials = Account | { token: string | (() => string | Promise<string>) };
+/**
+ * `token` is a login token or a JWT. A function is called for the first login, and when its last token is rejected.
+ * With a name and password as well, the server checks those if the token is unusable.
+ */
+export type Credentials = Account | (Partial<Account> & { token: string | (() => string | Promise<string>) });
 
 export type State = Events["state"]["state"];
 
@@ -24,7 +29,7 @@ export interface Socket {
   addEventListener(type: "message", listener: (event: { data: unknown }) => void): void;
   addEventListener(type: "close", listener: (event: { code: number; reason: string }) => void): void;
   send(data: Bytes): void;
-  close(): void;
+  close(code?: number): void;
   /** Closes without a close frame, which would end a token's session. The `ws` package has it. */
   terminate?(): void;
 }
@@ -33,8 +38,10 @@ export interface ConnectionOptions {
   /** One or more WebSocket URLs, such as `ws://127.0.0.1:5080/tim`. */
   url: string | string[];
   credentials: Credentials;
-  /** A description of the device, and its class for session limits. */
-  device?: { resource?: string; termtyp?: number };
+  /** A stable ID that gives the device its own delivery cursor, a description, and its class for session limits. */
+  device?: { id?: string; resource?: string; termtyp?: number };
+  /** Opts in to edits, reactions and the events `read`, `typing` and `changed`. */
+  extensions?: boolean;
   /** Default: the global `WebSocket`. Before Node.js 22, pass the `ws` package. */
   WebSocket?: new (
     url: string,
@@ -51,6 +58,7 @@ interface Listener {
 export class Connection {
   state?: State;
   account = "";
+  server?: string;
   /** Changes whenever a socket is abandoned. */
   generation = 0;
   #options: ConnectionOptions;
@@ -63,6 +71,7 @@ export class Connection {
   #timer?: ReturnType<typeof setTimeout>;
   #token?: string;
   #tokenIsNew = false;
+  #isInBackoff = false;
   #unansweredPings = 0;
   #largestFrame = 0;
 
@@ -73,6 +82,21 @@ export class Connection {
     this.#WebSocket = options.WebSocket ?? globalThis.WebSocket;
     if (!this.#WebSocket)
       throw new TypeError('this runtime has no WebSocket; pass the "ws" package as options.WebSocket');
+  }
+
+  get url(): string {
+    return this.#failover.url;
+  }
+
+  /** Sets the password for later logins, if this client has one. */
+  updatePassword(password: string): void {
+    const { credentials } = this.#options;
+    if (credentials.password === undefined) return;
+    this.#options = { ...this.#options, credentials: { ...credentials, password } };
+  }
+
+  skipBackoff(): void {
+    if (this.#isInBackoff && this.state === "reconnecting") void this.#open();
   }
 
   start(): void {
@@ -88,6 +112,7 @@ export class Connection {
   reconnect(error: TimError, draining = false): void {
     if (this.state === "closed") return;
     this.#abandon(false);
+    this.#isInBackoff = true;
     this.#after(this.#failover.failed(draining, Math.random()), () => this.#open());
     this.#enter("reconnecting", error);
   }
@@ -101,9 +126,10 @@ export class Connection {
   async #open(): Promise<void> {
     const [generation, { url }] = [this.generation, this.#failover];
     const isCurrent = () => generation === this.generation;
+    this.#isInBackoff = false;
     this.#after(LOGIN_TIMEOUT_MS, () => this.reconnect(new TimError("timeout", `login at ${url} timed out`)));
     try {
-      const login = encode(Command.Login, { ...this.#options.device, ...(await this.#credentials()) });
+      const login = encode(Command.Login, await this.#login());
       if (!isCurrent()) return;
       const socket = new this.#WebSocket(url);
       this.#socket = socket;
@@ -118,14 +144,16 @@ export class Connection {
     }
   }
 
-  async #credentials(): Promise<object> {
-    const { credentials } = this.#options;
-    if (!("token" in credentials))
-      return { name: credentials.name, pwd: credentials.password, domain: credentials.domain };
-    if (typeof credentials.token === "string") return { token: credentials.token };
+  async #login(): Promise<object> {
+    const { credentials, device: { id, resource, termtyp } = {}, extensions } = this.#options;
+    const { name, password: pwd, domain } = credentials;
+    const keys = { "tim.extensions": extensions ? "1" : undefined, "tim.device": id };
+    const login = { name, pwd, domain, resource, termtyp, extend: extensions || id !== undefined ? keys : undefined };
+    if (!("token" in credentials)) return login;
+    if (typeof credentials.token !== "function") return { ...login, token: credentials.token };
     this.#tokenIsNew = this.#token === undefined;
     this.#token ??= await credentials.token();
-    return { token: this.#token };
+    return { ...login, token: this.#token };
   }
 
   #receive(data: ArrayBuffer): void {
@@ -153,6 +181,7 @@ export class Connection {
   #loginResult(ack: Payload): void {
     if (ack.ok) {
       this.account = ack.n ?? "";
+      this.server = ack.t?.toString();
       this.#keepAlive();
       this.#findDataCenters();
       this.#enter("online");
@@ -168,7 +197,8 @@ export class Connection {
   #findDataCenters(): void {
     const { credentials } = this.#options;
     // A login token, unlike a JWT, is valid in one data centre only.
-    if ("token" in credentials && typeof credentials.token === "string" && !credentials.token.includes(".")) return;
+    const token = "token" in credentials && credentials.password === undefined ? credentials.token : undefined;
+    if (typeof token === "string" && !token.includes(".")) return;
     // Older servers lack the route. The known URLs then remain.
     route(this.#failover.url, this.account).then(
       (urls) => this.#failover.learn(urls),
@@ -204,8 +234,9 @@ export class Connection {
     this.#socket = undefined;
     this.#largestFrame = 0;
     clearTimeout(this.#timer);
-    if (socket?.terminate && !logOut) socket.terminate();
-    else socket?.close();
+    if (logOut) socket?.close();
+    else if (socket?.terminate) socket.terminate();
+    else socket?.close(CLOSE_RECONNECTING);
   }
 
   #after(milliseconds: number, action: () => void): void {

@@ -19,7 +19,8 @@ export const Code = {
 } as const;
 
 /** After `timeout`, `disconnected` and `closed`, a request that was already sent may still take effect. */
-export type ErrorKind = "rejected" | "timeout" | "disconnected" | "closed" | "loggedOut" | "queueFull" | "handler";
+export type ErrorKind =
+  "rejected" | "unsupported" | "timeout" | "disconnected" | "closed" | "loggedOut" | "queueFull" | "handler";
 
 export class TimError extends Error {
   override readonly name = "TimError";
@@ -28,17 +29,20 @@ export class TimError extends Error {
   readonly code?: number;
   /** The server's catalogue code, which `tim explain` describes. */
   readonly timCode?: string;
+  /** The HTTP status of a rejected upload or download. */
+  readonly status?: number;
 
-  constructor(kind: ErrorKind, message: string, options: { code?: number; cause?: unknown } = {}) {
+  constructor(kind: ErrorKind, message: string, options: { code?: number; status?: number; cause?: unknown } = {}) {
     super(message, options);
     this.kind = kind;
     this.code = options.code;
+    this.status = options.status;
     this.timCode = /^TIM-[A-Z]\d{3}/.exec(message)?.[0];
   }
 
   /** Whether the server may accept the same request later. */
   get temporary(): boolean {
-    return this.code !== undefined && this.code >= 5102 && this.code <= 5105;
+    return this.status === 503 || (this.code !== undefined && this.code >= 5102 && this.code <= 5105);
   }
 }
 

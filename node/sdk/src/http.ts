@@ -11,8 +11,11 @@ export interface Account {
   domain?: string;
 }
 
+/** Resolves a relative path next to a WebSocket URL, which keeps a proxy's path prefix. */
+export const httpUrl = (url: string, path: string) => new URL(path, url.replace(/^ws/i, "http")).href;
+
 async function request(url: string, path: string, init: RequestInit): Promise<Response> {
-  const target = new URL(path, url.replace(/^ws/i, "http"));
+  const target = httpUrl(url, path);
   // A redirect could lead a password to a plaintext URL.
   const response = await fetch(target, { signal: AbortSignal.timeout(TIMEOUT_MS), redirect: "error", ...init });
   if (!response.ok) throw new Error(`HTTP ${response.status}`);

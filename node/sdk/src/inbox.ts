@@ -6,12 +6,14 @@ import type { Payload } from "./wire.ts";
 
 const SEEN_MAX = 10_000;
 const BACKLOG_MAX = 10_000;
+/** The `odType`s whose `mid` names another message. */
+const TARGETING = new Set<unknown>([OdType.Revoke, OdType.Burn, OdType.Edit, OdType.Reaction]);
 
 /** Identifies a stored message as the server does: by sender, conversation, ID and content. */
 export function identity(wire: Payload): string | undefined {
   if (wire.odType === OdType.Transient) return undefined;
   // Copies from two data centres can differ in `mid`, and a system message's sender depends on how it is delivered.
-  const mid = wire.id === undefined || wire.odType === OdType.Revoke || wire.odType === OdType.Burn ? wire.mid : 0;
+  const mid = wire.id === undefined || TARGETING.has(wire.odType) ? wire.mid : 0;
   const parties = wire.msType === MsType.System ? [] : [wire.fromTid?.node, wire.toTid?.node, wire.roomTid?.node];
   const content = JSON.stringify([wire.dataString, wire.dataBinary, wire.udtype, wire.extend]);
   let hash = 0x811c9dc5; // FNV-1a

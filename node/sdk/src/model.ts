@@ -1,10 +1,24 @@
 // The types that applications see, and their conversion from and to the wire format.
 
 import type { TimError } from "./errors.ts";
-import { fromBase64, type Int64, type Payload, toBase64 } from "./wire.ts";
+import type { ConversationSummary } from "./extension.ts";
+import { fromBase64, type Int64, type Payload, toBase64, toMillis } from "./wire.ts";
 
 /** A direct chat or a room. With both IDs, a private message to one member of a room. */
 export type Conversation = { account: string; room?: string } | { room: string; account?: undefined };
+
+/** A string for use as a map key. A private message within a room belongs to the direct conversation. */
+export const conversationId = ({ account, room }: Conversation) =>
+  account === undefined ? `room:${room}` : `account:${account}`;
+
+export interface Attachment {
+  id: string;
+  name: string;
+  /** As the uploader declared it. */
+  mediaType: string;
+  /** In bytes. */
+  size: number;
+}
 
 export interface Content {
   text?: string;
@@ -12,9 +26,14 @@ export interface Content {
   /** An application-defined content type, from -32768 to 32767. */
   udtype?: number;
   extend?: Record<string, string>;
+  /** The `mid` of the message that this one replies to. */
+  replyTo?: number;
+  /** The result of `upload`. */
+  attachment?: { id: string };
 }
 
 export interface Message extends Content {
+  attachment?: Attachment;
   conversation: Conversation;
   /** The sender's account ID. */
   from: string;
@@ -28,6 +47,24 @@ export interface Message extends Content {
   timestampNs: string;
   /** 1 for a chat message, 5 for a transient one, 31 to 127 for an application-defined one. */
   odType: number;
+}
+
+/** The new content of the message `mid`. Of several edits, the one with the latest timestamp applies. */
+export type Edit = Pick<
+  Message,
+  "conversation" | "from" | "mid" | "timestamp" | "timestampNs" | "text" | "data" | "extend"
+>;
+
+/** One account's reaction to a message. The one with the latest timestamp applies. */
+export interface Reaction extends Pick<Message, "timestamp" | "timestampNs"> {
+  account: string;
+  /** Empty if the account has removed its reaction. */
+  text: string;
+}
+
+export interface ReactionChange extends Reaction {
+  conversation: Conversation;
+  mid: number;
 }
 
 const NOTICES = {
@@ -91,6 +128,17 @@ export interface Events {
   system: Omit<Message, "conversation" | "from">;
   revoked: { conversation: Conversation; mid: number };
   burned: { conversation: Conversation; mid: number };
+  edited: Edit;
+  reaction: ReactionChange;
+  /** An account, possibly this one on another device, has read up to `mid`. */
+  read: { conversation: Conversation; account: string; mid: number };
+  typing: { conversation: Conversation; account: string };
+  /** A friendship, a room or this account's preferences have changed. */
+  changed: { conversation?: Conversation };
+  /** The new value of `client.conversations`. */
+  conversations: readonly ConversationSummary[];
+  /** A frame of a subscribed virtual room. `from` is the room's owner. */
+  stream: { room: string; from: string; dtype: number; data: Uint8Array };
   notice: Notice;
   presence: Presence & { account: string; offline: boolean };
   /** All offline messages have been delivered. Follows every login. */
@@ -104,9 +152,24 @@ export interface Events {
 export type Event = { [Name in keyof Events]: [Name, Events[Name]] }[keyof Events];
 
 export const MsType = { System: 1, Direct: 2, Room: 3 } as const;
-export const OdType = { Message: 1, Revoke: 2, Burn: 3, Notice: 4, Transient: 5 } as const;
+export const OdType = { Message: 1, Revoke: 2, Burn: 3, Notice: 4, Transient: 5, Edit: 20, Reaction: 21 } as const;
+
+/** Keys of `extend` that have their own fields in `Message`. */
+const Key = {
+  ReplyTo: "tim.reply_to",
+  Attachment: "tim.attachment",
+  Name: "tim.attachment_name",
+  MediaType: "tim.attachment_type",
+  Size: "tim.attachment_size",
+} as const;
+
+export const asContent = (content: string | Content): Content =>
+  typeof content === "string" ? { text: content } : content;
 
 export function toWire({ account, room }: Conversation, odType: number, content: Content = {}): Payload {
+  let { extend } = content;
+  if (content.replyTo !== undefined) extend = { ...extend, [Key.ReplyTo]: String(content.replyTo) };
+  if (content.attachment) extend = { ...extend, [Key.Attachment]: content.attachment.id };
   return {
     msType: account === undefined ? MsType.Room : MsType.Direct,
     odType,
@@ -115,26 +178,57 @@ export function toWire({ account, room }: Conversation, odType: number, content:
     dataString: content.text,
     dataBinary: content.data && toBase64(content.data),
     udtype: content.udtype,
-    extend: content.extend,
+    extend,
   };
 }
 
 export function toMessage(wire: Payload, me: string): Message {
-  const [from, room, timestamp] = [wire.fromTid?.node ?? "", wire.roomTid?.node, BigInt(wire.timestamp ?? 0)];
+  const [from, room, timestamp] = [wire.fromTid?.node ?? "", wire.roomTid?.node, wire.timestamp ?? 0];
   const account = from === me ? (wire.toTid?.node ?? "") : from;
   return {
     conversation: room === undefined ? { account } : wire.msType === MsType.Room ? { room } : { account, room },
     from,
     id: String(wire.id ?? 0),
     mid: wire.mid ?? 0,
-    timestamp: Number(timestamp / 1_000_000n),
+    timestamp: toMillis(timestamp),
     timestampNs: String(timestamp),
     odType: wire.odType ?? 0,
     text: wire.dataString,
     data: wire.dataBinary === undefined ? undefined : fromBase64(wire.dataBinary),
     udtype: wire.udtype,
-    extend: wire.extend,
+    ...fromExtend(wire.extend),
   };
+}
+
+function fromExtend(keys: Record<string, string> = {}): Pick<Message, "extend" | "replyTo" | "attachment"> {
+  const {
+    [Key.ReplyTo]: replyTo,
+    [Key.Attachment]: id,
+    [Key.Name]: name = "",
+    [Key.MediaType]: mediaType = "",
+    [Key.Size]: size,
+    ...extend
+  } = keys;
+  return {
+    extend: Object.keys(extend).length > 0 ? extend : undefined,
+    replyTo: Number(replyTo) || undefined,
+    attachment: id === undefined ? undefined : { id, name, mediaType, size: Number(size) || 0 },
+  };
+}
+
+export function toEdit({ conversation, from, mid, timestamp, timestampNs, text, data, extend }: Message): Edit {
+  return { conversation, from, mid, timestamp, timestampNs, text, data, extend };
+}
+
+export function toReactionChange({
+  conversation,
+  from,
+  mid,
+  timestamp,
+  timestampNs,
+  text = "",
+}: Message): ReactionChange {
+  return { conversation, mid, account: from, text, timestamp, timestampNs };
 }
 
 export function toEvent(wire: Payload, me: string): Event {
@@ -146,6 +240,10 @@ export function toEvent(wire: Payload, me: string): Event {
       return ["revoked", { conversation, mid: message.mid }];
     case OdType.Burn:
       return ["burned", { conversation, mid: message.mid }];
+    case OdType.Edit:
+      return ["edited", toEdit(message)];
+    case OdType.Reaction:
+      return ["reaction", toReactionChange(message)];
     case OdType.Notice: {
       const type = NOTICES[wire.bnType as keyof typeof NOTICES] ?? "other";
       const account = (from === me ? wire.toTid?.node : from) || undefined;
@@ -154,6 +252,10 @@ export function toEvent(wire: Payload, me: string): Event {
     default:
       return [wire.odType === OdType.Transient ? "transient" : "message", message];
   }
+}
+
+export function toStream({ VNode = "", fromNode = "", dtype = 0, body = "" }: Payload): Event {
+  return ["stream", { room: VNode, from: fromNode, dtype, data: fromBase64(body) }];
 }
 
 export function toPresence({ fromTid, offline = false, status, show, subStatus, extend }: Payload): Event {

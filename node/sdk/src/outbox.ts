@@ -1,12 +1,15 @@
 // Queues messages and requests, and matches the server's responses to them. No I/O: the caller supplies the time.
 //
 // Each lane has one job in flight. For messages, the lane is the conversation, so a retry cannot reorder them.
-// All requests share one lane, because responses carry no request ID.
+// Requests share one lane, because responses carry no request ID. Those of command 98 do, so each has its own.
 
-import { rejection, TimError } from "./errors.ts";
+import { Code, rejection, TimError } from "./errors.ts";
 import { type Bytes, Command, encode, type Frame, type Payload } from "./wire.ts";
 
 const RETRY_MS = 500;
+const REQUESTS = "requests";
+/** `rtype` of command 41. */
+export const CHANGE_PASSWORD = 21;
 
 /**
  * The server acknowledges a repeated login after it has processed the earlier frames. This marks the end of a
@@ -20,8 +23,9 @@ const FLUSH = encode(Command.Nodes, { ntype: 5, nodelist: [""] });
  * - `message` ends with its echo, and is resent until then.
  * - `query` ends with the barrier, and is resent after a reconnect.
  * - `write` ends with an ack, and `silentWrite`, which has no ack on success, with the barrier. Neither is resent.
+ * - `extension` ends with the response that has its ID, and is resent after a reconnect.
  */
-export type JobKind = "message" | "query" | "write" | "silentWrite";
+export type JobKind = "message" | "query" | "write" | "silentWrite" | "extension";
 
 export interface Request {
   kind: JobKind;
@@ -58,7 +62,7 @@ export class Outbox {
       settle(new TimError("queueFull", `${this.#capacity} calls are pending; await some, or raise outboxSize`));
       return;
     }
-    const lane = kind === "message" ? `to ${payload.toTid?.node ?? payload.roomTid?.node}` : "requests";
+    const lane = laneOf(kind, payload);
     const [{ id, rtype }, bytes, deadline] = [payload, encode(command, payload), now + this.#timeoutMs];
     this.#jobs.push({
       kind,
@@ -103,7 +107,7 @@ export class Outbox {
       const text = `no result within ${this.#timeoutMs} ms; ${job.error?.message ?? "check the connection"}`;
       this.#finish(job, new TimError("timeout", text, { code: job.error?.code, cause: job.error }));
     }
-    return overdue.some((job) => job.sent && job.kind !== "message");
+    return overdue.some((job) => job.sent && job.lane === REQUESTS);
   }
 
   /** Takes a message that this account sent. Returns whether it is the echo of a pending one. */
@@ -115,18 +119,34 @@ export class Outbox {
 
   /** Takes an ack or a query result. Returns the error if it is a rejection that matches no job. */
   respond({ command, payload }: Frame, now: number): TimError | undefined {
-    const request = this.#jobs.find((job) => job.sent && job.kind !== "message");
-    if (command !== Command.Ack) {
+    const request = this.#jobs.find((job) => job.sent && job.lane === REQUESTS);
+    if (command === Command.Extension) {
+      // The rejection of a request that cannot be decoded has no ID. Requests are processed in order.
+      const job = this.#jobs.find((job) => job.sent && job.kind === "extension" && job.id === (payload.id ?? job.id));
+      if (job) this.#finish(job, payload.error ? rejection(payload) : [payload]);
+    } else if (command !== Command.Ack) {
       request?.responses.push(payload);
+    } else if (payload.timType === Command.Extension) {
+      // Only a server that does not implement the command acknowledges it, and it does so in order.
+      const job = this.#jobs.find((job) => job.sent && job.kind === "extension");
+      if (job) this.#finish(job, payload.error?.code === Code.Invalid ? unsupported() : rejection(payload));
+    } else if (
+      request?.rtype === CHANGE_PASSWORD &&
+      answers(payload, request) &&
+      payload.t === undefined &&
+      payload.error?.code === Code.Forbidden
+    ) {
+      // A wrong password is rejected twice, and the first ack names the cause.
+      request.error = rejection(payload);
     } else if (payload.timType === Command.Login) {
       if (request) this.#finish(request, request.error ?? request.responses);
     } else if (!this.#isRepeatedRejection(payload)) {
       const error = payload.ok ? undefined : rejection(payload);
       const job = this.#jobs.find((job) => job.sent && answers(payload, job));
       if (!job) return error;
-      job.error = error;
+      job.error = job.kind === "write" ? (job.error ?? error) : error;
       if (job.kind === "message" && error?.temporary) Object.assign(job, { sent: false, notBefore: now + RETRY_MS });
-      else if (job.kind === "write") this.#finish(job, error ?? [payload]);
+      else if (job.kind === "write") this.#finish(job, job.error ?? [payload]);
       else if (job.kind === "message" && error) this.#finish(job, error);
     }
     return undefined;
@@ -139,7 +159,7 @@ export class Outbox {
 
   disconnected(): void {
     for (const job of this.#jobs.filter((job) => job.sent)) {
-      if (job.kind === "message" || job.kind === "query") job.sent = false;
+      if (job.kind === "message" || job.kind === "query" || job.kind === "extension") job.sent = false;
       else
         this.#finish(job, new TimError("disconnected", "the connection was lost; the request may have taken effect"));
     }
@@ -161,6 +181,16 @@ export class Outbox {
     job.settle(result);
   }
 }
+
+function laneOf(kind: JobKind, { id, toTid, roomTid }: Payload): string {
+  if (kind === "message") return `to ${toTid?.node ?? roomTid?.node}`;
+  return kind === "extension" ? `call ${id}` : REQUESTS;
+}
+
+const unsupported = () =>
+  new TimError("unsupported", "the server lacks the messenger extension (command 98); upgrade it", {
+    code: Code.Invalid,
+  });
 
 function answers(ack: Payload, job: Job): boolean {
   if (ack.timType !== job.command) return false;

@@ -2,14 +2,16 @@
 
 import { Connection, type ConnectionOptions, type State } from "./connection.ts";
 import { rejection, TimError } from "./errors.ts";
+import { type Response, toNotification } from "./extension.ts";
 import { Inbox, identity } from "./inbox.ts";
-import { type Event, type Events, toEvent, toPresence } from "./model.ts";
+import { type Event, type Events, toEvent, toPresence, toStream } from "./model.ts";
 import { Outbox, type Request } from "./outbox.ts";
 import { Command, confirmation, encode, type Frame, type Payload } from "./wire.ts";
 
 const SYNC_RETRY_MS = 2000;
+const RESPONSES = new Set<number>([Command.Ack, Command.History, Command.Nodes, Command.Extension]);
 
-export interface ClientOptions extends ConnectionOptions {
+export interface SessionOptions extends ConnectionOptions {
   /** The time limit of `connect` and of each call, including reconnects. Default: 60,000. */
   timeoutMs?: number;
   /** The maximum number of pending calls. Default: 1,000. */
@@ -18,25 +20,25 @@ export interface ClientOptions extends ConnectionOptions {
 
 type Handler<Name extends keyof Events> = (event: Events[Name]) => unknown;
 
-export class Session {
+export abstract class Session {
   #handlers = new Map<keyof Events, Set<Handler<never>>>();
   #connection: Connection;
   #outbox: Outbox;
   #inbox = new Inbox(
     (event) => this.#dispatch(event),
-    (error) => this.#notify(["error", error]),
+    (error) => this.notify(["error", error]),
   );
-  #timeoutMs: number;
+  protected readonly timeoutMs: number;
   #timer?: ReturnType<typeof setTimeout>;
   #syncTimer?: ReturnType<typeof setTimeout>;
   #connected?: Promise<void>;
 
-  constructor(options: ClientOptions) {
+  constructor(options: SessionOptions) {
     const { timeoutMs = 60_000, outboxSize = 1000 } = options;
     if (!(timeoutMs > 0 && timeoutMs < 2 ** 31 && outboxSize >= 1)) {
       throw new RangeError("timeoutMs must be positive and below 2^31, and outboxSize at least 1");
     }
-    this.#timeoutMs = timeoutMs;
+    this.timeoutMs = timeoutMs;
     this.#outbox = new Outbox(outboxSize, timeoutMs);
     this.#connection = new Connection(options, {
       state: (change) => this.#stateChanged(change),
@@ -48,6 +50,16 @@ export class Session {
   /** This account's ID. Empty until the first login. */
   get account(): string {
     return this.#connection.account;
+  }
+
+  /** The WebSocket URL in use. */
+  get url(): string {
+    return this.#connection.url;
+  }
+
+  /** An opaque ID of the node that accepted the latest login. */
+  get server(): string | undefined {
+    return this.#connection.server;
   }
 
   /** Undefined until `connect` is called. */
@@ -68,9 +80,9 @@ export class Session {
     this.#connected ??= new Promise((resolve, reject) => {
       let cause: TimError | undefined;
       const timer = setTimeout(() => {
-        const text = `no login within ${this.#timeoutMs} ms; ${cause?.message ?? "check the URL"}`;
+        const text = `no login within ${this.timeoutMs} ms; ${cause?.message ?? "check the URL"}`;
         this.#connection.close(new TimError("timeout", text, { code: cause?.code, cause }));
-      }, this.#timeoutMs);
+      }, this.timeoutMs);
       const off = this.on("state", ({ state, error }) => {
         cause = error;
         if (state !== "online" && state !== "closed") return;
@@ -87,6 +99,18 @@ export class Session {
   /** Logs out and fails pending calls. The client cannot be reused. */
   close(): void {
     this.#connection.close();
+  }
+
+  /** Ends the wait before the next reconnect, for example when the network is back. */
+  reconnectNow(): void {
+    this.#connection.skipBackoff();
+  }
+
+  /** Runs before a delivery's handlers. Returns the event to dispatch, if any. A failure leaves it unconfirmed. */
+  protected abstract complete(event: Event): Promise<Event | undefined>;
+
+  protected updatePassword(password: string): void {
+    this.#connection.updatePassword(password);
   }
 
   protected call(request: Request): Promise<Payload[]> {
@@ -123,7 +147,7 @@ export class Session {
       this.#inbox.close();
     }
     this.#pump();
-    this.#notify(["state", change]);
+    this.notify(["state", change]);
   }
 
   #receive(frame: Frame): void {
@@ -145,21 +169,29 @@ export class Session {
         [{ event: command === Command.Presence ? toPresence(payload) : ["synced", undefined] }],
         confirm,
       );
+    } else if (command === Command.Stream) {
+      this.#inbox.push([{ event: toStream(payload) }], confirm);
+    } else if (command === Command.Extension && "event" in payload) {
+      const event = toNotification(payload as Response);
+      if (event) this.#inbox.push([{ event }], confirm);
     } else if (command === Command.Ack && payload.timType === Command.Offline && rejection(payload).temporary) {
       this.#syncTimer = setTimeout(() => this.post(Command.Offline), SYNC_RETRY_MS);
-    } else if (command === Command.Ack || command === Command.History || command === Command.Nodes) {
+    } else if (RESPONSES.has(command)) {
       const error = this.#outbox.respond(frame, performance.now());
-      if (error) this.#notify(["error", error]);
+      if (error) this.notify(["error", error]);
     }
     this.#pump();
   }
 
-  async #dispatch([name, value]: Event): Promise<void> {
+  async #dispatch(delivered: Event): Promise<void> {
+    const event = await this.complete(delivered);
+    if (!event) return;
+    const [name, value] = event;
     for (const handler of [...(this.#handlers.get(name) ?? [])]) await handler(value as never);
   }
 
   /** Calls handlers at once, without waiting for the inbox. Their failures, and errors without a handler, are logged. */
-  #notify([name, value]: Event): void {
+  protected notify([name, value]: Event): void {
     const handlers = [...(this.#handlers.get(name) ?? [])];
     if (name === "error" && handlers.length === 0) console.error(value);
     for (const handler of handlers) (async () => handler(value as never))().catch(console.error);

@@ -11,12 +11,15 @@ export const Command = {
   Broadcast: 19,
   Logout: 20,
   History: 21,
+  VirtualRoom: 22,
   Business: 41,
   Nodes: 42,
   Message: 90,
   Presence: 91,
   Revoke: 92,
   Burn: 93,
+  Stream: 94,
+  Extension: 98,
 } as const;
 
 export type Bytes = Uint8Array<ArrayBuffer>;
@@ -54,6 +57,10 @@ export interface Payload {
   subStatus?: number;
   show?: number;
   status?: string;
+  VNode?: string;
+  fromNode?: string;
+  dtype?: number;
+  body?: string;
 }
 
 export interface Frame {
@@ -94,6 +101,8 @@ function quoteLargeIntegers(json: string): string {
     return !inString && /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${token}"` : token;
   });
 }
+
+export const toMillis = (nanoseconds: Int64) => Number(BigInt(nanoseconds) / 1_000_000n);
 
 export const toBase64 = (bytes: Uint8Array) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
 

@@ -67,6 +67,52 @@ test("each login syncs, and a sync id is not confirmed on a later connection", a
   assert.deepEqual([afterLogin(first), afterLogin(second)], [["91"], ["91", "8c00000008"]]);
 });
 
+test("a server without command 98 fails the new calls and serves the old ones", async (context) => {
+  const { client, login } = setUp(context, { sync: true, device: { id: "phone" } });
+  const errors = [];
+  client.on("error", ({ kind }) => errors.push(kind));
+  void client.connect();
+  const [socket, { extend }] = await login();
+  assert.deepEqual(extend, { "tim.extensions": "1", "tim.device": "phone" });
+  socket.answer();
+  await new Promise(setImmediate);
+  const [limits, room] = [client.limits(), client.createRoom("notes")];
+  client.sendTyping({ account: "a" });
+  for (const _ of ["sync", "limits", "typing"]) socket.push([12], { timType: 98, error: { code: 4104 } });
+  socket.push([12], { timType: 41, ok: true, t: 8, n: "room" });
+  await assert.rejects(limits, { kind: "unsupported", message: /command 98/ });
+  assert.equal(await room, "room");
+  await new Promise(setImmediate);
+  assert.deepEqual([errors, client.state], [["unsupported"], "online"]);
+});
+
+test("typing is throttled, and invalid numbers never reach the server", async (context) => {
+  const { client, login } = setUp(context, { extensions: true });
+  void client.connect();
+  const [socket] = await login();
+  assert.equal(client.sendTyping({ room: "r" }), false);
+  socket.answer();
+  for (const room of ["r", "r", "s"]) client.sendTyping({ room });
+  await assert.rejects(client.markRead({ room: "r" }, 1.5), /mid must be an integer/);
+  await assert.rejects(client.react({ room: "r" }, Number.NaN, "x"), /mid must be an integer/);
+  assert.deepEqual(socket.sent.slice(2).map((frame) => JSON.parse(frame.subarray(1)).room), ["r", "s"]);
+});
+
+test("reconnectNow skips the backoff, and starts no second attempt", async (context) => {
+  const { client, login } = setUp(context);
+  void client.connect();
+  const [first] = await login();
+  first.answer();
+  context.mock.method(globalThis, "setTimeout", () => {});
+  first.drop();
+  let attempts = 0;
+  context.mock.method(first.constructor.prototype, "send", () => attempts++);
+  client.reconnectNow();
+  client.reconnectNow();
+  for (const _ of ["create", "open"]) await new Promise(setImmediate);
+  assert.equal(attempts, 1);
+});
+
 test("connect times out if no login succeeds", async (context) => {
   const { client } = setUp(context, { timeoutMs: 1 });
   await assert.rejects(client.connect(), { kind: "timeout" });

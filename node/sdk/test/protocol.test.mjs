@@ -76,6 +76,19 @@ test("a reconnect resends messages and queries, but no writes", () => {
   assert.deepEqual(flush(0), [1, 21, 16]);
 });
 
+test("requests of command 98 run in parallel, are resent, and end by ID", () => {
+  const { box, add, flush, results } = outbox();
+  for (const id of [1, 2, 3, 4]) add("extension", 98, { id });
+  assert.deepEqual(flush(0), [1, 2, 3, 4]);
+  box.respond({ command: 98, payload: { id: 2, error: { code: 4105 } } }, 0);
+  box.disconnected();
+  assert.deepEqual(flush(0), [1, 3, 4]);
+  box.respond({ command: 98, payload: { error: { code: 4104 } } }, 0);
+  box.respond({ command: 98, payload: { id: 3 } }, 0);
+  assert.equal(box.expire(1000), false);
+  assert.deepEqual([results[0].code, results[1].code, results[2], results[3].kind], [4105, 4104, [{ id: 3 }], "timeout"]);
+});
+
 test("the outbox is bounded in size and time", () => {
   const { box, add, send, flush, results } = outbox(2);
   send(1, "a");

@@ -1,0 +1,166 @@
+// The structs of command 98, and their conversion to the types that applications see. Times become Unix milliseconds.
+
+import { type Attachment, type Conversation, type Event, type Message, type Reaction, toMessage } from "./model.ts";
+import { type Int64, type Payload, toMillis } from "./wire.ts";
+
+/** `incoming` and `outgoing` are open friend requests. `blocked` means that this account has blocked the other. */
+export type Contact = "friend" | "incoming" | "outgoing" | "blocked" | "self" | "none";
+
+/** An item of the conversation list. */
+export interface ConversationSummary {
+  /** The opaque name that `ConversationPage.removed` uses. */
+  key: string;
+  conversation: Conversation;
+  /** The time of the latest activity. */
+  timestamp: number;
+  /** The newest message or the open friend request, without `data`. Its text may be cut at 256 bytes. */
+  preview?: Message;
+  /** At most 100. */
+  unread: number;
+  /** The newest message that this account has read, or 0. */
+  readMid: number;
+  /** The newest message that the other account of a direct conversation has read, or 0. */
+  peerReadMid: number;
+  pinned: boolean;
+  /** Whether this account has turned notifications off. */
+  muted: boolean;
+  /** Direct conversations only. */
+  contact?: Contact;
+  /** Rooms only, like the fields below. */
+  topic?: string;
+  members?: number;
+  /** Whether this account is the founder or a manager. */
+  moderator: boolean;
+  closed: boolean;
+  historyHidden: boolean;
+  /** When a moderator's mute of this account ends. */
+  mutedUntil?: number;
+}
+
+export interface ConversationPage {
+  conversations: ConversationSummary[];
+  removed: string[];
+  /** Pass it to get the next page, or later to get the changes. */
+  token: string;
+  more: boolean;
+}
+
+/** A message with the content of its latest edit. */
+export interface HistoryMessage extends Message {
+  editedAt?: number;
+  /** `editedAt` in nanoseconds, to compare with an `Edit`'s `timestampNs`. */
+  editedAtNs?: string;
+  /** At most one per account. Removed reactions are omitted. */
+  reactions: Reaction[];
+}
+
+export interface HistoryPage {
+  /** Newest first. */
+  messages: HistoryMessage[];
+  more: boolean;
+}
+
+export interface Device {
+  id: string;
+  resource?: string;
+  /** Updated at most once a day. */
+  lastLogin: number;
+  current: boolean;
+}
+
+export interface Limits {
+  /** 0 if the server stores no attachments. */
+  attachmentBytesMax: number;
+  attachmentQuotaBytes: number;
+  attachmentUsedBytes: number;
+}
+
+interface Target {
+  peer?: string;
+  room?: string;
+}
+
+type Converted = "key" | "conversation" | "timestamp" | "preview" | "mutedUntil";
+export interface WireConversation extends Target, Partial<Omit<ConversationSummary, Converted>> {
+  key: string;
+  timestamp: Int64;
+  preview?: Payload;
+  mutedUntil?: Int64;
+}
+
+interface WireHistoryItem {
+  message: Payload;
+  editedAt?: Int64;
+  reactions?: { account: string; text: string; timestamp: Int64 }[];
+}
+
+export interface Response {
+  event?: Target & { kind: string; account?: string; mid?: number };
+  more?: boolean;
+  token?: string;
+  conversations?: WireConversation[];
+  removed?: string[];
+  messages?: WireHistoryItem[];
+  receipts?: { account: string; mid: number }[];
+  attachment?: Attachment & { path: string; expiresAt: Int64 };
+  devices?: (Omit<Device, "lastLogin"> & { lastLogin: Int64 })[];
+  limits?: Limits;
+}
+
+export const toTarget = ({ account, room }: Conversation): Target =>
+  account === undefined ? { room } : { peer: account };
+
+const fromTarget = ({ peer = "", room }: Target): Conversation => (room === undefined ? { account: peer } : { room });
+
+export function toSummary(wire: WireConversation, me: string): ConversationSummary {
+  return {
+    key: wire.key,
+    conversation: fromTarget(wire),
+    timestamp: toMillis(wire.timestamp),
+    preview: wire.preview && toMessage(wire.preview, me),
+    unread: wire.unread ?? 0,
+    readMid: wire.readMid ?? 0,
+    peerReadMid: wire.peerReadMid ?? 0,
+    pinned: wire.pinned ?? false,
+    muted: wire.muted ?? false,
+    contact: wire.contact,
+    topic: wire.topic,
+    members: wire.members,
+    moderator: wire.moderator ?? false,
+    closed: wire.closed ?? false,
+    historyHidden: wire.historyHidden ?? false,
+    mutedUntil: wire.mutedUntil ? toMillis(wire.mutedUntil) : undefined,
+  };
+}
+
+export function toHistoryMessage({ message, editedAt, reactions = [] }: WireHistoryItem, me: string): HistoryMessage {
+  return {
+    ...toMessage(message, me),
+    editedAt: editedAt === undefined ? undefined : toMillis(editedAt),
+    editedAtNs: editedAt?.toString(),
+    reactions: reactions
+      .filter(({ text }) => text !== "")
+      .map(({ account, text, timestamp }) => ({
+        account,
+        text,
+        timestamp: toMillis(timestamp),
+        timestampNs: String(timestamp),
+      })),
+  };
+}
+
+/** Returns nothing for an event of a later protocol version. */
+export function toNotification({ event }: Response): Event | undefined {
+  if (!event) return undefined;
+  const [conversation, { account = "", mid = 0 }] = [fromTarget(event), event];
+  switch (event.kind) {
+    case "changed":
+      return ["changed", (event.peer ?? event.room) ? { conversation } : {}];
+    case "read":
+      return ["read", { conversation, account, mid }];
+    case "typing":
+      return ["typing", { conversation, account }];
+    default:
+      return undefined;
+  }
+}

@@ -1,0 +1,285 @@
+// The messenger extension: command 98, edits and reactions, as specified in docs/clients/messenger.md.
+
+import { type DownloadOptions, get, put, type UploadOptions } from "./attachments.ts";
+import type { SavedList } from "./conversation_list.ts";
+import { TimError } from "./errors.ts";
+import {
+  type ConversationPage,
+  type ConversationSummary,
+  type Device,
+  type HistoryPage,
+  type Limits,
+  type Response,
+  toHistoryMessage,
+  toSummary,
+  toTarget,
+} from "./extension.ts";
+import { httpUrl } from "./http.ts";
+import {
+  type Attachment,
+  asContent,
+  type Content,
+  type Conversation,
+  conversationId,
+  type Edit,
+  type Event,
+  type Message,
+  OdType,
+  type ReactionChange,
+  toEdit,
+  toMessage,
+  toReactionChange,
+  toWire,
+} from "./model.ts";
+import { Session, type SessionOptions } from "./session.ts";
+import { Synchronizer } from "./synchronizer.ts";
+import { Command, toMillis } from "./wire.ts";
+
+const PAGE_SIZE = 100;
+const TYPING_INTERVAL_MS = 3000;
+const CONTENT_WITHHELD = "tim.content_withheld";
+
+export interface ClientOptions extends SessionOptions {
+  /** Keeps `conversations` current, starting from an earlier `exportConversations()` if given. Implies `extensions`. */
+  sync?: boolean | SavedList;
+}
+
+export class Messenger extends Session {
+  #hasExtensions: boolean;
+  #synchronizer: Synchronizer;
+  #lastRequestId = 0;
+  #lastTyping?: { id: string; at: number };
+
+  constructor({ sync, ...options }: ClientOptions) {
+    const extensions = Boolean(options.extensions || sync);
+    super({ ...options, extensions });
+    this.#hasExtensions = extensions;
+    this.#synchronizer = new Synchronizer(
+      {
+        fetch: (token) => this.#request("conversations", { token, limit: PAGE_SIZE }),
+        changed: (items) => this.notify(["conversations", items]),
+        failed: (error) => this.notify(["error", error]),
+      },
+      typeof sync === "object" ? sync : undefined,
+    );
+    this.on("state", ({ state }) => state === "online" && this.#synchronizer.setAccount(this.account));
+    if (sync) this.#syncOnEvents(this.#synchronizer);
+  }
+
+  /** Pinned first, then by latest activity. With the option `sync` it stays current, and each change is a new array. */
+  get conversations(): readonly ConversationSummary[] {
+    return this.#synchronizer.list.items;
+  }
+
+  /** Fetches the changes to `conversations` now. */
+  syncConversations(): Promise<void> {
+    return this.#synchronizer.sync();
+  }
+
+  /** Returns the synced list and its token, to be passed as the option `sync` later. It contains message previews. */
+  exportConversations(): SavedList {
+    return this.#synchronizer.list.save();
+  }
+
+  /** Returns the conversations that `token` does not cover, for applications that keep their own list. */
+  async conversationPage({ token, limit }: { token?: string; limit?: number } = {}): Promise<ConversationPage> {
+    const page = await this.#request("conversations", { token, limit });
+    const conversations = (page.conversations ?? []).map((wire) => toSummary(wire, this.account));
+    return { conversations, removed: page.removed ?? [], token: page.token ?? "", more: page.more ?? false };
+  }
+
+  /** Returns messages with their edits and reactions. `before` is an exclusive `mid`. */
+  async historyPage(
+    conversation: Conversation,
+    { before, limit }: { before?: number; limit?: number } = {},
+  ): Promise<HistoryPage> {
+    const { messages = [], more = false } = await this.#request("history", {
+      ...toTarget(conversation),
+      mid: before,
+      limit,
+    });
+    return { messages: messages.map((item) => toHistoryMessage(item, this.account)), more };
+  }
+
+  /** Replaces the text, data and `extend` of a message that this account sent. */
+  async edit(
+    conversation: Conversation,
+    mid: number,
+    content: string | Pick<Content, "text" | "data" | "extend">,
+  ): Promise<Edit> {
+    const { text, data, extend } = asContent(content);
+    const edit = toEdit(await this.#annotate(conversation, OdType.Edit, { text, data, extend }, mid));
+    this.#synchronizer.edited(conversation, mid);
+    return edit;
+  }
+
+  /** Sets this account's reaction to a message. An empty text removes it. */
+  async react(conversation: Conversation, mid: number, text: string): Promise<ReactionChange> {
+    return toReactionChange(await this.#annotate(conversation, OdType.Reaction, { text }, mid));
+  }
+
+  /** Advances this account's read position, on all of its devices. */
+  async markRead(conversation: Conversation, mid: number): Promise<void> {
+    await this.#request("read", { ...toTarget(conversation), mid });
+    this.#synchronizer.read(conversation, this.account, mid, this.account);
+  }
+
+  /** Returns the newest `mid` that each member has read. */
+  async receipts(conversation: Conversation): Promise<Map<string, number>> {
+    const positions = new Map<string, number>();
+    let page: Response = {};
+    do {
+      page = await this.#request("receipts", { ...toTarget(conversation), token: page.token, limit: PAGE_SIZE });
+      for (const { account, mid } of page.receipts ?? []) positions.set(account, mid);
+    } while (page.more);
+    return positions;
+  }
+
+  /** Omitted fields keep their values. */
+  async setPreferences(
+    conversation: Conversation,
+    { pinned, muted }: { pinned?: boolean; muted?: boolean },
+  ): Promise<void> {
+    await this.#request("preferences", { ...toTarget(conversation), pinned, muted });
+    this.#synchronizer.predict(conversation, (summary) => ({
+      pinned: pinned ?? summary.pinned,
+      muted: muted ?? summary.muted,
+    }));
+  }
+
+  /** Call it on each keystroke: it sends at most every 3 s. Returns false if this client is offline. */
+  sendTyping(conversation: Conversation): boolean {
+    if (this.state !== "online") return false;
+    const [id, at] = [conversationId(conversation), performance.now()];
+    if (this.#lastTyping?.id === id && at - this.#lastTyping.at < TYPING_INTERVAL_MS) return true;
+    this.#lastTyping = { id, at };
+    return this.post(Command.Extension, { id: ++this.#lastRequestId, op: "typing", ...toTarget(conversation) });
+  }
+
+  /** Stops a member from sending to a room that this account leads. 0 seconds ends the mute. */
+  async muteMember(room: string, account: string, seconds: number): Promise<void> {
+    await this.#request("muteMember", { room, account, seconds });
+  }
+
+  /** Omitted fields keep their values. */
+  async configureRoom(
+    room: string,
+    { closed, historyHidden }: { closed?: boolean; historyHidden?: boolean },
+  ): Promise<void> {
+    await this.#request("configureRoom", { room, closed, historyHidden });
+  }
+
+  /** Returns this account's devices that have logged in with an ID. */
+  async devices(): Promise<Device[]> {
+    const { devices = [] } = await this.#request("devices");
+    return devices.map((device) => ({ ...device, lastLogin: toMillis(device.lastLogin) }));
+  }
+
+  /** Deletes a device and ends its session. */
+  async removeDevice(device: string): Promise<void> {
+    await this.#request("removeDevice", { device });
+  }
+
+  async limits(): Promise<Limits> {
+    return required((await this.#request("info")).limits, "limits");
+  }
+
+  /** Uploads a file for one message in this conversation. Pass the result to `send` as `attachment`. */
+  async upload(conversation: Conversation, file: Blob | Uint8Array, options: UploadOptions = {}): Promise<Attachment> {
+    options.signal?.throwIfAborted();
+    const blob = file instanceof Uint8Array ? new Blob([file as Uint8Array<ArrayBuffer>]) : file;
+    // The server accepts no parameters, such as a charset.
+    const { name = (blob as Partial<File>).name || "file", mediaType = blob.type.replace(/\s*;.*/, "") } = options;
+    const {
+      url,
+      expiresAt: _,
+      ...attachment
+    } = await this.#access("upload", { ...toTarget(conversation), name, mediaType, size: blob.size });
+    await put(url, blob, options, this.timeoutMs);
+    return attachment;
+  }
+
+  /** Returns a message's attachment with a temporary URL, as for an `<img>`. The URL includes its credential. */
+  downloadUrl(conversation: Conversation, mid: number): Promise<Attachment & { url: string; expiresAt: number }> {
+    return this.#access("download", { ...toTarget(conversation), mid });
+  }
+
+  /** Returns the content of a message's attachment, or a range of it. */
+  async download(
+    conversation: Conversation,
+    mid: number,
+    options: DownloadOptions = {},
+  ): Promise<Uint8Array<ArrayBuffer>> {
+    const { url, size } = await this.downloadUrl(conversation, mid);
+    return get(url, size, options, this.timeoutMs);
+  }
+
+  /** Sends a stored message, an edit or a reaction, and returns its echo. */
+  protected async submit(to: Conversation, odType: number, content: Content, mid?: number): Promise<Message> {
+    // The ID has to be unique, not secret. It stays below 2^53.
+    const payload = { ...toWire(to, odType, content), mid, id: 1 + Math.floor(Math.random() * 2 ** 52) };
+    const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
+    const message = toMessage(echo, this.account);
+    this.#synchronizer.message(message, this.account);
+    return message;
+  }
+
+  /** In a room with hidden history, edits arrive without content. Only members who may read the message can fetch it. */
+  protected async complete(event: Event): Promise<Event | undefined> {
+    if (event[0] !== "edited" || !event[1].extend?.[CONTENT_WITHHELD]) return event;
+    const { conversation, mid } = event[1];
+    try {
+      const [message] = (await this.historyPage(conversation, { before: mid + 1, limit: 1 })).messages;
+      if (message?.mid !== mid) return undefined;
+      const { editedAt: timestamp = event[1].timestamp, editedAtNs: timestampNs = event[1].timestampNs } = message;
+      return ["edited", { ...toEdit(message), timestamp, timestampNs }];
+    } catch (error) {
+      // This account has left the room since.
+      if (error instanceof TimError && error.kind === "rejected" && !error.temporary) return undefined;
+      throw error;
+    }
+  }
+
+  #annotate(to: Conversation, odType: number, content: Content, mid: number): Promise<Message> {
+    if (!this.#hasExtensions) throw new TimError("unsupported", "edits and reactions need the option extensions: true");
+    requireIntegers({ mid });
+    return this.submit(to, odType, content, mid);
+  }
+
+  async #request(op: string, fields: object = {}): Promise<Response> {
+    requireIntegers(fields);
+    const payload = { id: ++this.#lastRequestId, op, ...fields };
+    const [response] = await this.call({ kind: "extension", command: Command.Extension, payload });
+    return response as Response;
+  }
+
+  async #access(op: string, fields: object): Promise<Attachment & { url: string; expiresAt: number }> {
+    const { path, expiresAt, ...attachment } = required((await this.#request(op, fields)).attachment, "attachment");
+    return { ...attachment, url: httpUrl(this.url, `./${path.replace(/^\//, "")}`), expiresAt: toMillis(expiresAt) };
+  }
+
+  /** These handlers run before the application's, which therefore see the updated list. */
+  #syncOnEvents(synchronizer: Synchronizer): void {
+    this.on("state", ({ state }) => (state === "online" ? synchronizer.start() : synchronizer.stop()));
+    this.on("message", (message) => synchronizer.message(message, this.account));
+    this.on("edited", ({ conversation, mid }) => synchronizer.edited(conversation, mid));
+    this.on("read", ({ conversation, account, mid }) => synchronizer.read(conversation, account, mid, this.account));
+    for (const name of ["changed", "notice", "revoked", "burned"] as const)
+      this.on(name, () => synchronizer.invalidate());
+  }
+}
+
+/** The server could not decode another number, and so could not name the request in its response. */
+function requireIntegers(fields: object): void {
+  for (const [name, value] of Object.entries(fields)) {
+    const max = name === "limit" ? 2 ** 31 - 1 : Number.MAX_SAFE_INTEGER;
+    if (typeof value === "number" && !(Number.isInteger(value) && value >= 0 && value <= max)) {
+      throw new RangeError(`${name} must be an integer from 0 to ${max}; got ${value}`);
+    }
+  }
+}
+
+function required<Value>(value: Value | undefined, name: string): Value {
+  if (value === undefined) throw new TimError("unsupported", `the server's response has no ${name}`);
+  return value;
+}

@@ -1,0 +1,170 @@
+// Decides when to sync the conversation list, and runs one sync at a time.
+
+import {
+  afterMessage,
+  afterOwnRead,
+  afterPeerRead,
+  ConversationList,
+  type Prediction,
+  type SavedList,
+} from "./conversation_list.ts";
+import { Code, TimError } from "./errors.ts";
+import type { ConversationSummary, Response } from "./extension.ts";
+import { type Conversation, type Message, OdType } from "./model.ts";
+
+/** The delays before a sync. All triggers within a delay share one. */
+const Delay = {
+  /** Only the server knows the new state. */
+  Unknown: 300,
+  /** The list already shows a prediction. Also the first backoff after a failure. */
+  Predicted: 5000,
+  /** Recovers from lost events. */
+  Periodic: 60_000,
+} as const;
+const PAGES_MAX = 1000;
+
+interface Host {
+  fetch(token: string | undefined): Promise<Response>;
+  changed(items: readonly ConversationSummary[]): void;
+  failed(error: TimError): void;
+}
+
+export class Synchronizer {
+  readonly list: ConversationList;
+  #host: Host;
+  /** False while offline, and if the application syncs by itself. */
+  #isAutomatic = false;
+  #published: readonly ConversationSummary[];
+  #timer?: ReturnType<typeof setTimeout>;
+  #dueAt = Infinity;
+  #failures = 0;
+  #backoffUntil = 0;
+  #tail = Promise.resolve();
+  #queued?: Promise<void>;
+
+  constructor(host: Host, saved?: SavedList) {
+    this.#host = host;
+    this.list = new ConversationList(saved);
+    this.#published = this.list.items;
+  }
+
+  setAccount(account: string): void {
+    this.list.setAccount(account);
+    this.#publish();
+  }
+
+  /** Syncs now, and automatically from now on. */
+  start(): void {
+    this.#isAutomatic = true;
+    this.#syncInBackground();
+  }
+
+  stop(): void {
+    this.#isAutomatic = false;
+    this.#cancelTimer();
+  }
+
+  /** Resolves after a complete sync that began after this call. */
+  sync(): Promise<void> {
+    if (!this.#queued) {
+      this.#queued = this.#tail.then(() => this.#run());
+      this.#tail = this.#queued.catch(() => {});
+    }
+    return this.#queued;
+  }
+
+  /** The list has changed in a way that cannot be predicted. */
+  invalidate(): void {
+    this.#schedule(Delay.Unknown);
+  }
+
+  predict(conversation: Conversation, prediction: Prediction): void {
+    if (!this.#isAutomatic) return;
+    this.list.predict(conversation, prediction);
+    this.#schedule(this.list.get(conversation) ? Delay.Predicted : Delay.Unknown);
+    this.#publish();
+  }
+
+  message(message: Message, me: string): void {
+    if (message.odType === OdType.Message) this.predict(message.conversation, afterMessage(message, me));
+  }
+
+  edited(conversation: Conversation, mid: number): void {
+    if (this.list.get(conversation)?.preview?.mid === mid) this.invalidate();
+  }
+
+  read(conversation: Conversation, account: string, mid: number, me: string): void {
+    if (account === me) {
+      this.predict(conversation, afterOwnRead(mid));
+      if (this.list.get(conversation)?.unread) this.invalidate();
+    } else if (account === conversation.account) {
+      this.predict(conversation, afterPeerRead(mid));
+    }
+  }
+
+  async #run(): Promise<void> {
+    this.#queued = undefined;
+    this.#cancelTimer();
+    const { predicted } = this.list;
+    try {
+      for (let [page, more] = [0, true]; more && page < PAGES_MAX; page++) {
+        const response = await this.#fetch();
+        more = response.more ?? false;
+        this.list.apply(response);
+        if (!more) this.list.confirm(predicted);
+        this.#publish();
+      }
+      this.#failures = this.#backoffUntil = 0;
+      this.#schedule(Delay.Periodic);
+    } catch (error) {
+      const backoff = Math.min(Delay.Predicted * 2 ** this.#failures++, Delay.Periodic);
+      if (error instanceof TimError && error.kind === "unsupported") this.stop();
+      this.#backoffUntil = performance.now() + backoff;
+      this.#cancelTimer();
+      this.#schedule(backoff);
+      throw error;
+    }
+  }
+
+  /** Starts over if the server rejects the token, which may come from damaged storage. */
+  async #fetch(): Promise<Response> {
+    const { token } = this.list;
+    try {
+      return await this.#host.fetch(token);
+    } catch (error) {
+      if (!(token && error instanceof TimError && error.kind === "rejected" && error.code === Code.Invalid))
+        throw error;
+      const response = await this.#host.fetch(undefined);
+      this.list.clear();
+      return response;
+    }
+  }
+
+  /** Reports only the first of consecutive failures. */
+  #syncInBackground(): void {
+    if (this.#queued) return;
+    this.sync().catch((error: TimError) => {
+      if (this.#failures === 1 && error.kind !== "closed" && error.kind !== "loggedOut") this.#host.failed(error);
+    });
+  }
+
+  #schedule(delay: number): void {
+    const now = performance.now();
+    const dueAt = Math.max(now + delay, this.#backoffUntil);
+    if (!this.#isAutomatic || dueAt >= this.#dueAt) return;
+    this.#cancelTimer();
+    this.#dueAt = dueAt;
+    this.#timer = setTimeout(() => this.#syncInBackground(), dueAt - now);
+  }
+
+  #cancelTimer(): void {
+    clearTimeout(this.#timer);
+    this.#dueAt = Infinity;
+  }
+
+  #publish(): void {
+    if (this.list.items === this.#published) return;
+    this.#published = this.list.items;
+    this.#host.changed(this.#published);
+  }
+}

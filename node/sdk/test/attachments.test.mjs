@@ -1,0 +1,37 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { test } from "node:test";
+import { get, put } from "../dist/attachments.js";
+
+async function serve(context, handler) {
+  const server = createServer(handler);
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  context.after(() => server.close().closeAllConnections());
+  return `http://127.0.0.1:${server.address().port}/`;
+}
+
+test("a range is cut out of a full response, and a short response fails", async (context) => {
+  const url = await serve(context, (_, response) => response.end("0123456789"));
+  assert.equal(Buffer.from(await get(url, 10, { start: 2, end: 5 }, 60_000)).toString(), "234");
+  await assert.rejects(get(url, 11, {}, 60_000), { kind: "disconnected", message: /ended early/ });
+  await assert.rejects(get(url, 10, { start: -1 }, 60_000), RangeError);
+});
+
+test("a transfer ends when it stalls or is aborted", async (context) => {
+  const controller = new AbortController();
+  const url = await serve(context, (request) => request.url === "/abort" && controller.abort());
+  await assert.rejects(get(url, 1, {}, 20), { kind: "timeout" });
+  await assert.rejects(get(`${url}abort`, 1, { signal: controller.signal }, 60_000), { name: "AbortError" });
+});
+
+test("a rejected upload reports the server's error and releases its reservation", async (context) => {
+  let onDelete;
+  const deleted = new Promise((resolve) => (onDelete = resolve));
+  const url = await serve(context, (request, response) => {
+    if (request.method === "DELETE") onDelete();
+    request.resume().on("end", () => response.writeHead(503).end('{"code":"TIM-P999","message":"busy"}'));
+  });
+  await assert.rejects(put(url, new Blob(["x"]), {}, 60_000), { status: 503, timCode: "TIM-P999", temporary: true });
+  await deleted;
+});
