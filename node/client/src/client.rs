@@ -14,9 +14,13 @@ use tim_wire::structs::{business, operation};
 use tim_wire::{Command, Encoding, TimMessage, TimNodes, TimPresence, TimReq, WireStruct};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
+use crate::connection::LoginKeys;
 use crate::driver::{self, DISCONNECTED, Order};
 use crate::session::Outgoing;
-use crate::{Confirmation, ConnectError, Events, Options, RequestError, SendError, Sent, route, telemetry};
+use crate::{
+    Address, Confirmation, ConnectError, Events, Options, RequestError, SendError, Sent, Server, route,
+    telemetry,
+};
 
 /// `TimReq.rtype` of the history with an account.
 const HISTORY_OF_ACCOUNT: i32 = 1;
@@ -30,8 +34,9 @@ pub struct Client {
     connected: Arc<AtomicUsize>,
     /// The data centre's name for each address, where known.
     data_centers: Arc<[Option<String>]>,
+    pub(crate) server: Arc<Server>,
     node: Arc<str>,
-    encoding: Encoding,
+    pub(crate) encoding: Encoding,
     sent_frame_bytes_max: usize,
 }
 
@@ -41,12 +46,17 @@ impl Client {
     /// # Errors
     /// What the last address answered; at once when the login is refused for good.
     pub async fn connect(options: Options) -> Result<(Self, Events), ConnectError> {
+        Self::start(options, None).await
+    }
+
+    pub(crate) async fn start(options: Options, keys: LoginKeys) -> Result<(Self, Events), ConnectError> {
+        let server = Arc::new(options.server.clone());
         let limits = options.limits;
         let encoding = options.encoding;
         let (orders, order_queue) = mpsc::channel(limits.commands_max.max(1));
         let (event_queue, events) = mpsc::channel(limits.events_max.max(1));
         let connected = Arc::new(AtomicUsize::new(DISCONNECTED));
-        let node = driver::start(options, order_queue, event_queue, connected.clone()).await?;
+        let node = driver::start(options, keys, order_queue, event_queue, connected.clone()).await?;
         let client = Self {
             orders,
             in_flight: Arc::new(Semaphore::new(
@@ -54,6 +64,7 @@ impl Client {
             )),
             connected,
             data_centers: Arc::default(),
+            server,
             node: node.into(),
             encoding,
             sent_frame_bytes_max: limits.sent_frame_bytes_max,
@@ -68,11 +79,18 @@ impl Client {
     ///
     /// # Errors
     /// As [`Self::connect`].
-    pub async fn connect_with_failover(mut options: Options) -> Result<(Self, Events), ConnectError> {
+    pub async fn connect_with_failover(options: Options) -> Result<(Self, Events), ConnectError> {
+        Box::pin(Self::start_with_failover(options, None)).await
+    }
+
+    pub(crate) async fn start_with_failover(
+        mut options: Options,
+        keys: LoginKeys,
+    ) -> Result<(Self, Events), ConnectError> {
         let name = options.credentials.auth().name.unwrap_or_default();
         let listed = Box::pin(route(&options.server, &name)).await;
         let data_centers = route::extend(&mut options.server, listed.unwrap_or_default()).into();
-        let (client, events) = Self::connect(options).await?;
+        let (client, events) = Self::start(options, keys).await?;
         Ok((
             Self {
                 data_centers,
@@ -88,6 +106,11 @@ impl Client {
         self.data_centers
             .get(self.connected.load(Ordering::Relaxed))?
             .as_deref()
+    }
+
+    /// The address of the current connection.
+    pub(crate) fn address(&self) -> Option<&Address> {
+        self.server.addresses.get(self.connected.load(Ordering::Relaxed))
     }
 
     /// The account id that was logged in to.
@@ -326,7 +349,7 @@ impl Client {
         ))
     }
 
-    fn checked(&self, frame: Bytes) -> Result<Bytes, SendError> {
+    pub(crate) fn checked(&self, frame: Bytes) -> Result<Bytes, SendError> {
         let (length, limit) = (frame.len(), self.sent_frame_bytes_max);
         if length > limit {
             Err(SendError::TooLarge { length, limit })
@@ -340,7 +363,7 @@ impl Client {
 ///
 /// It counts upwards from the time of the first one, with some bits of chance below the milliseconds: servers keep ids in an
 /// index, which is written at one place that way.
-fn new_message_id() -> i64 {
+pub(crate) fn new_message_id() -> i64 {
     const CHANCE_BITS: u32 = 21;
     static NEXT: LazyLock<AtomicI64> = LazyLock::new(|| {
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -1,5 +1,7 @@
 //! Opens a logged-in WebSocket.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use futures::{SinkExt as _, StreamExt as _};
 use hyper::Request;
@@ -7,7 +9,7 @@ use hyper::header::{
     CONNECTION, HOST, HeaderValue, ORIGIN, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE,
 };
 use tim_wire::frame::client_frame;
-use tim_wire::{Command, ServerFrame, TimAck, WireStruct};
+use tim_wire::{Command, ServerFrame, TimAck, TimAuth, WireStruct};
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 use tokio_tungstenite::tungstenite::protocol::{Message, WebSocketConfig};
@@ -19,8 +21,15 @@ use crate::{Address, ConnectError, Options, Rejection};
 /// A logged-in socket.
 pub(crate) type Socket = WebSocketStream<Transport>;
 
+/// The `extend` field of every login.
+pub(crate) type LoginKeys = Option<BTreeMap<String, String>>;
+
 /// Opens and logs in, each step within its limit. Gives the account id with the socket.
-pub(crate) async fn open(options: &Options, address: &Address) -> Result<(Socket, String), ConnectError> {
+pub(crate) async fn open(
+    options: &Options,
+    keys: &LoginKeys,
+    address: &Address,
+) -> Result<(Socket, String), ConnectError> {
     let limit = options.server.connect_timeout;
     let mut socket =
         timeout(limit, upgrade(options, address))
@@ -32,7 +41,7 @@ pub(crate) async fn open(options: &Options, address: &Address) -> Result<(Socket
             })??;
     tokio::time::sleep(options.login_wait).await;
     let limit = options.limits.login_timeout;
-    let ack = timeout(limit, log_in(options, address, &mut socket))
+    let ack = timeout(limit, log_in(options, keys, address, &mut socket))
         .await
         .map_err(|_| ConnectError::Timeout {
             address: address.clone(),
@@ -80,13 +89,22 @@ fn upgrade_request(options: &Options, address: &Address) -> Result<Request<()>, 
     request.body(())
 }
 
-async fn log_in(options: &Options, address: &Address, socket: &mut Socket) -> Result<TimAck, ConnectError> {
+async fn log_in(
+    options: &Options,
+    keys: &LoginKeys,
+    address: &Address,
+    socket: &mut Socket,
+) -> Result<TimAck, ConnectError> {
     let failed = |reason: String| ConnectError::Handshake {
         address: address.clone(),
         reason,
     };
     let encoding = options.encoding;
-    let frame = client_frame(Command::Auth, encoding, &options.auth().encode_payload(encoding));
+    let auth = TimAuth {
+        extend: keys.clone(),
+        ..options.auth()
+    };
+    let frame = client_frame(Command::Auth, encoding, &auth.encode_payload(encoding));
     socket
         .send(Message::Binary(frame))
         .await

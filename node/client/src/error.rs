@@ -1,6 +1,6 @@
 //! What can go wrong, and what to do then.
 
-use tim_wire::{ErrorCode, TimAck};
+use tim_wire::{ErrorCode, TimAck, TimError};
 
 use crate::Address;
 
@@ -27,7 +27,10 @@ pub struct Rejection {
 
 impl Rejection {
     pub(crate) fn of(ack: &TimAck) -> Self {
-        let error = ack.error.clone().unwrap_or_default();
+        Self::of_error(ack.error.clone().unwrap_or_default())
+    }
+
+    pub(crate) fn of_error(error: TimError) -> Self {
         let number = error.code.unwrap_or(ErrorCode::Undefined.number());
         Self {
             number,

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::header::{HOST, ORIGIN};
+use hyper::http::request::Builder;
 use hyper::{Method, Request};
 use hyper_util::rt::TokioIo;
 use tokio::time::timeout;
@@ -22,17 +23,7 @@ pub(crate) async fn request(
 ) -> Result<(Bytes, Address), AccountError> {
     let mut last = ConnectError::NoAddress;
     for address in &server.addresses {
-        let limit = server.connect_timeout;
-        let opened = timeout(limit, Transport::open(server, address))
-            .await
-            .unwrap_or_else(|_| {
-                Err(ConnectError::Timeout {
-                    address: address.clone(),
-                    step: "connection",
-                    limit,
-                })
-            });
-        match opened {
+        match open(server, address).await {
             Ok(transport) => {
                 let limit = server.answer_timeout;
                 let answered =
@@ -47,6 +38,33 @@ pub(crate) async fn request(
         }
     }
     Err(last.into())
+}
+
+/// Connects within the server's `connect_timeout`.
+pub(crate) async fn open(server: &Server, address: &Address) -> Result<Transport, ConnectError> {
+    let limit = server.connect_timeout;
+    timeout(limit, Transport::open(server, address))
+        .await
+        .unwrap_or_else(|_| {
+            Err(ConnectError::Timeout {
+                address: address.clone(),
+                step: "connection",
+                limit,
+            })
+        })
+}
+
+/// Starts a request. `path` includes the address's prefix.
+pub(crate) fn builder(server: &Server, address: &Address, method: Method, path: &str) -> Builder {
+    let request = Request::builder()
+        .method(method)
+        .uri(path)
+        .header(HOST, address.authority())
+        .header(ORIGIN, address.origin());
+    match &server.traceparent {
+        Some(traceparent) => request.header("traceparent", traceparent),
+        None => request,
+    }
 }
 
 /// One request on a connection of its own: these requests are rare.
@@ -64,15 +82,7 @@ async fn exchange(
         .await
         .map_err(|error| broken(error.to_string()))?;
     let path = format!("{}{path}", address.prefix());
-    let mut request = Request::builder()
-        .method(method)
-        .uri(path.as_str())
-        .header(HOST, address.authority())
-        .header(ORIGIN, address.origin());
-    if let Some(traceparent) = &server.traceparent {
-        request = request.header("traceparent", traceparent);
-    }
-    let request = request
+    let request = builder(server, address, method, &path)
         .body(Full::new(body))
         .map_err(|error| broken(error.to_string()))?;
     let exchange = async {

@@ -11,6 +11,9 @@
 //! order what had no echo yet, confirms what is delivered and leaves out what it has shown already.
 //! The application takes [`Event`]s and calls methods of [`Client`]; [`SendError::advice`] says what to do
 //! about a failure.
+//!
+//! [`messenger`] adds TimCluster's extensions: the conversation list, read positions, edits, reactions, attachments and
+//! moderation.
 
 mod account;
 mod address;
@@ -21,6 +24,7 @@ mod driver;
 mod error;
 mod event;
 mod http;
+pub mod messenger;
 mod options;
 mod requests;
 mod rooms;

@@ -8,12 +8,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use tim_wire::extension::TimResponse;
 use tim_wire::{TimAck, TimMessage, TimReq};
 use tokio::sync::{mpsc, oneshot};
 
 use self::serve::Ended;
 use crate::backoff::{Attempt, Backoff};
-use crate::connection::{self, Socket};
+use crate::connection::{self, LoginKeys, Socket};
 use crate::session::{Outgoing, Session, Waiting};
 use crate::{CloseReason, Confirmation, ConnectError, Event, Options, RequestError};
 
@@ -37,6 +38,12 @@ pub(crate) enum Order {
         request: TimReq,
         waiting: Waiting<TimAck>,
     },
+    /// Send a request of command 98.
+    Call {
+        id: i64,
+        frame: Bytes,
+        waiting: Waiting<TimResponse>,
+    },
     /// Confirm a delivery.
     Confirm(Confirmation),
     /// End.
@@ -46,16 +53,17 @@ pub(crate) enum Order {
 /// Logs in, starts the task, and gives the account id.
 pub(crate) async fn start(
     options: Options,
+    login_keys: LoginKeys,
     orders: mpsc::Receiver<Order>,
     events: mpsc::Sender<Event>,
     connected: Arc<AtomicUsize>,
 ) -> Result<String, ConnectError> {
     let mut last = ConnectError::NoAddress;
     for (address, place) in options.server.addresses.iter().enumerate() {
-        match Box::pin(connection::open(&options, place)).await {
+        match Box::pin(connection::open(&options, &login_keys, place)).await {
             Ok((socket, node)) => {
                 connected.store(address, Ordering::Relaxed);
-                let mut driver = Driver::new(options, address, orders, events, connected);
+                let mut driver = Driver::new(options, login_keys, address, orders, events, connected);
                 driver.session.connected(node.clone());
                 tokio::spawn(driver.run(socket));
                 return Ok(node);
@@ -69,6 +77,7 @@ pub(crate) async fn start(
 
 struct Driver {
     options: Options,
+    login_keys: LoginKeys,
     session: Session,
     /// Index of the address in use.
     address: usize,
@@ -85,6 +94,7 @@ struct Driver {
 impl Driver {
     fn new(
         options: Options,
+        login_keys: LoginKeys,
         address: usize,
         orders: mpsc::Receiver<Order>,
         events: mpsc::Sender<Event>,
@@ -93,6 +103,7 @@ impl Driver {
         let session = Session::new(&options);
         Self {
             options,
+            login_keys,
             session,
             address,
             orders,
@@ -172,11 +183,11 @@ impl Driver {
         &mut self,
         attempt: Attempt,
     ) -> Result<Result<(Socket, String), ConnectError>, CloseReason> {
-        let options = self.options.clone();
+        let (options, login_keys) = (self.options.clone(), self.login_keys.clone());
         let mut opening = Box::pin(async move {
             tokio::time::sleep(attempt.wait).await;
             match options.server.addresses.get(attempt.address) {
-                Some(address) => connection::open(&options, address).await,
+                Some(address) => connection::open(&options, &login_keys, address).await,
                 None => Err(ConnectError::NoAddress),
             }
         });
@@ -206,6 +217,7 @@ impl Driver {
             Order::Send(outgoing) => self.session.send(outgoing, false, Instant::now()),
             Order::History { waiting, .. } => drop(waiting.send(Err(RequestError::Disconnected))),
             Order::VirtualRoom { waiting, .. } => drop(waiting.send(Err(RequestError::Disconnected))),
+            Order::Call { waiting, .. } => drop(waiting.send(Err(RequestError::Disconnected))),
             Order::Frame(_) | Order::Confirm(_) | Order::Close(_) => {}
         }
     }

@@ -174,6 +174,7 @@ impl Driver {
                 Order::VirtualRoom { request, waiting } => {
                     self.session.operate_room(&request, waiting, now);
                 }
+                Order::Call { id, frame, waiting } => self.session.call(id, frame, waiting, now),
                 Order::Confirm(confirmation) => self.session.confirm(confirmation),
                 Order::Close(done) => {
                     self.closing = Some(done);

@@ -1,6 +1,7 @@
 //! What frames mean and what waits for an answer. Pure: frames, calls and the time go in; frames, events
 //! and confirmations to make later come out in [`Output`].
 
+mod calls;
 mod duplicates;
 mod outbox;
 mod questions;
@@ -12,12 +13,14 @@ use std::collections::VecDeque;
 use std::time::Instant;
 
 use bytes::Bytes;
+use tim_wire::extension::{self, TimResponse};
 use tim_wire::frame::{BigData, client_frame, confirmation_frame};
 use tim_wire::{
     Command, DecodeError, Encoding, ErrorCode, ServerFrame, TimAck, TimMessage, TimMessageList, TimReq,
     WireStruct,
 };
 
+use self::calls::Calls;
 use self::duplicates::Duplicates;
 use self::outbox::Outbox;
 pub(crate) use self::outbox::Outgoing;
@@ -53,6 +56,7 @@ pub(crate) struct Session {
     /// What has come of an answer of several frames.
     page: Vec<TimMessage>,
     room_operations: Questions<TimAck>,
+    calls: Calls,
     duplicates: Duplicates,
     /// Length of the largest frame that went out on this connection and is not kept for the next one.
     largest_sent_once: usize,
@@ -72,6 +76,7 @@ impl Session {
             histories: Questions::new(options.limits.request_timeout),
             page: Vec::new(),
             room_operations: Questions::new(options.limits.request_timeout),
+            calls: Calls::new(options.limits.request_timeout),
             duplicates: Duplicates::new(options.limits.remembered_max),
             largest_sent_once: 0,
             unreadable: None,
@@ -97,6 +102,7 @@ impl Session {
         self.histories.disconnected();
         self.page.clear();
         self.room_operations.disconnected();
+        self.calls.disconnected();
     }
 
     /// Keeps a message until its outcome, and sends it if there is a connection.
@@ -146,6 +152,12 @@ impl Session {
         self.room_operations.push(waiting, now);
     }
 
+    /// Sends a request of command 98.
+    pub(crate) fn call(&mut self, id: i64, frame: Bytes, waiting: Waiting<TimResponse>, now: Instant) {
+        self.send_once(frame);
+        self.calls.push(id, waiting, now);
+    }
+
     /// Confirms a delivery, unless it came by an earlier connection.
     pub(crate) fn confirm(&mut self, confirmation: Confirmation) {
         if confirmation.connection == self.connection {
@@ -159,7 +171,7 @@ impl Session {
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let later = self.output.later.front().map(|(time, _)| *time);
         let questions = [self.histories.deadline(), self.room_operations.deadline()];
-        let others = [self.outbox.deadline(), later];
+        let others = [self.outbox.deadline(), self.calls.deadline(), later];
         questions.into_iter().chain(others).flatten().min()
     }
 
@@ -168,6 +180,7 @@ impl Session {
         self.outbox.expire(now);
         self.histories.expire(now);
         self.room_operations.expire(now);
+        self.calls.expire(now);
         while let Some((_, frame)) = self.output.later.pop_front_if(|(time, _)| *time <= now) {
             self.output.frames.push_back(frame);
         }
@@ -198,6 +211,13 @@ impl Session {
             Some(Command::Nodes) => Event::Nodes(self.decode(&frame)?),
             Some(Command::Stream) => Event::Stream(self.decode(&frame)?),
             Some(command) if command.is_big_data() => big_data(command, frame),
+            None if frame.number == extension::COMMAND => {
+                let response = self.decode(&frame)?;
+                if self.calls.responded(response) {
+                    return Ok(());
+                }
+                Event::Frame(frame)
+            }
             _ => Event::Frame(frame),
         };
         self.output.events.push_back(event);
@@ -228,6 +248,7 @@ impl Session {
                 };
                 self.room_operations.answered(answer)
             }
+            None if u8::try_from(ack.tim_type) == Ok(extension::COMMAND) => self.calls.acknowledged(&ack),
             // Of no command: what was sent could not be read. The connection ends behind it.
             None if !ack.ok => {
                 self.unreadable = Some(Rejection::of(&ack));

@@ -369,3 +369,44 @@ fn raw_frames_are_told_apart_and_rooms_answer_in_order() {
     ));
     assert!(session.output.events.is_empty());
 }
+
+#[test]
+fn extension_requests_end_by_id_ack_timeout_or_disconnect() {
+    let mut session = session(|options| options.limits.request_timeout = Duration::from_secs(10));
+    let start = Instant::now();
+    let [mut acknowledged, mut answered, mut late, mut lost] = [1_u8, 2, 3, 4].map(|id| {
+        let (waiting, result) = oneshot::channel();
+        session.call(
+            id.into(),
+            Bytes::new(),
+            waiting,
+            start + Duration::from_secs(id.into()),
+        );
+        result
+    });
+    let response = TimResponse {
+        id: Some(2),
+        ..TimResponse::default()
+    };
+    session
+        .receive(extension::response_frame(&response, Encoding::Thrift), start)
+        .unwrap();
+    let unknown_command = TimAck {
+        tim_type: 98,
+        ..TimAck::failure(Command::Ping, ErrorCode::Parameters)
+    };
+    receive(&mut session, Command::Ack, None, &unknown_command);
+    assert_eq!(session.deadline(), Some(start + Duration::from_secs(13)));
+    session.tick(start + Duration::from_secs(13));
+    session.disconnected();
+
+    assert_eq!(answered.try_recv().unwrap(), Ok(response));
+    let unsupported = acknowledged.try_recv().unwrap().unwrap_err().to_string();
+    assert!(
+        unsupported.contains("lacks the messenger extension"),
+        "{unsupported}"
+    );
+    assert_eq!(late.try_recv().unwrap(), Err(RequestError::Timeout));
+    assert_eq!(lost.try_recv().unwrap(), Err(RequestError::Disconnected));
+    assert!(session.output.events.is_empty());
+}

@@ -1,0 +1,291 @@
+//! Streams the content of attachments over HTTP.
+
+use std::convert::Infallible;
+use std::fmt::Display;
+use std::io;
+use std::ops::{Bound, Range, RangeBounds};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::SinkExt as _;
+use futures::channel::mpsc;
+use http_body_util::{BodyExt as _, Empty, Limited, StreamBody};
+use hyper::body::{Body, Frame, Incoming};
+use hyper::header::{CONTENT_LENGTH, RANGE};
+use hyper::http::request::Builder;
+use hyper::{Method, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use tim_wire::extension::{TimAttachment, TimRequest, op};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::Chat;
+use crate::{Address, Client, ConnectError, RequestError, Server, http};
+
+const CHUNK_BYTES: u64 = 64 << 10;
+const ERROR_BYTES_MAX: usize = 8 << 10;
+
+/// A failed upload or download.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum TransferError {
+    /// The server did not grant access, for example because of the size limit or quota. Nothing was transferred.
+    #[error(transparent)]
+    Request(#[from] RequestError),
+    /// The HTTP connection could not be opened. May be retried.
+    #[error(transparent)]
+    Connect(#[from] ConnectError),
+    /// The server rejected the transfer. Status 503 may be retried.
+    #[error("HTTP {status}: {info}")]
+    Rejected {
+        /// The HTTP status.
+        status: u16,
+        /// The server's `TIM-` code, cause and remedy.
+        info: String,
+    },
+    /// The connection broke, or stalled for [`Server::answer_timeout`]. May be retried.
+    #[error("the transfer was interrupted: {0}")]
+    Interrupted(String),
+    /// The application's reader or writer failed.
+    #[error("cannot read or write the content: {0}")]
+    Io(#[from] io::Error),
+}
+
+fn interrupted(cause: impl Display) -> TransferError {
+    TransferError::Interrupted(cause.to_string())
+}
+
+fn stalled(limit: Duration) -> TransferError {
+    interrupted(format_args!("no progress for {} s", limit.as_secs_f32()))
+}
+
+impl Client {
+    /// Uploads the first `size` bytes of `content`, for one message in this conversation. Pass the result to
+    /// [`Self::send_attachment`].
+    ///
+    /// # Errors
+    /// See [`TransferError`]. A failed upload uses no quota.
+    pub async fn upload(
+        &self,
+        chat: &Chat,
+        name: &str,
+        media_type: &str,
+        size: u64,
+        content: impl AsyncRead + Unpin,
+    ) -> Result<TimAttachment, TransferError> {
+        let request = TimRequest {
+            name: Some(name.to_owned()),
+            media_type: Some(media_type.to_owned()),
+            size: Some(size.try_into().unwrap_or(i64::MAX)),
+            ..chat.request(op::UPLOAD)
+        };
+        let (attachment, endpoint) = self.access(request).await?;
+        if let Err(error) = Box::pin(endpoint.put(size, content)).await {
+            // If this fails too, the reservation expires.
+            let _ = Box::pin(endpoint.fetch(endpoint.request(Method::DELETE))).await;
+            return Err(error);
+        }
+        Ok(attachment)
+    }
+
+    /// Returns the attachment of the message `mid`, and a temporary URL of its content that includes the credential.
+    ///
+    /// # Errors
+    /// See [`TransferError::Request`].
+    pub async fn download_url(
+        &self,
+        chat: &Chat,
+        mid: i64,
+    ) -> Result<(TimAttachment, String), TransferError> {
+        let (attachment, endpoint) = self.access(download_request(chat, mid)).await?;
+        Ok((attachment, endpoint.address.origin() + &endpoint.path))
+    }
+
+    /// Writes a byte range of the attachment of the message `mid` to `output`. Pass `..` for all of it. The range is
+    /// cut at the end of the file.
+    ///
+    /// # Errors
+    /// See [`TransferError`]. The bytes written so far are valid, so another call can resume after them.
+    pub async fn download(
+        &self,
+        chat: &Chat,
+        mid: i64,
+        range: impl RangeBounds<u64>,
+        output: impl AsyncWrite + Unpin,
+    ) -> Result<TimAttachment, TransferError> {
+        let (attachment, endpoint) = self.access(download_request(chat, mid)).await?;
+        let size = attachment.size.try_into().unwrap_or(0);
+        let range = within(&range, size);
+        if !range.is_empty() {
+            Box::pin(endpoint.get(range, size, output)).await?;
+        }
+        Ok(attachment)
+    }
+
+    async fn access(&self, request: TimRequest) -> Result<(TimAttachment, Endpoint<'_>), TransferError> {
+        let attachment = self.call(request).await?.attachment;
+        let attachment = attachment.ok_or_else(|| interrupted("the response has no attachment"))?;
+        // The path is valid only in the data centre that issued it.
+        let address = self.address().ok_or(RequestError::Disconnected)?;
+        let path = format!("{}/{}", address.prefix(), attachment.path.trim_start_matches('/'));
+        let server = &self.server;
+        Ok((
+            attachment,
+            Endpoint {
+                server,
+                address,
+                path,
+            },
+        ))
+    }
+}
+
+fn download_request(chat: &Chat, mid: i64) -> TimRequest {
+    TimRequest {
+        mid: Some(mid),
+        ..chat.request(op::DOWNLOAD)
+    }
+}
+
+fn within(range: &impl RangeBounds<u64>, size: u64) -> Range<u64> {
+    let start = match range.start_bound() {
+        Bound::Included(start) => *start,
+        Bound::Excluded(start) => start.saturating_add(1),
+        Bound::Unbounded => 0,
+    };
+    let end = match range.end_bound() {
+        Bound::Included(end) => end.saturating_add(1),
+        Bound::Excluded(end) => *end,
+        Bound::Unbounded => size,
+    };
+    start..end.min(size)
+}
+
+/// The signed path of one attachment.
+struct Endpoint<'a> {
+    server: &'a Server,
+    address: &'a Address,
+    path: String,
+}
+
+/// A successful response, and the task that drives its connection until it is dropped.
+type Exchange = (Response<Incoming>, JoinSet<hyper::Result<()>>);
+
+impl Endpoint<'_> {
+    fn request(&self, method: Method) -> Builder {
+        http::builder(self.server, self.address, method, &self.path)
+    }
+
+    async fn put(&self, size: u64, mut content: impl AsyncRead + Unpin) -> Result<(), TransferError> {
+        let limit = self.server.answer_timeout;
+        let (mut chunks, body) = mpsc::channel::<Result<Frame<Bytes>, Infallible>>(1);
+        let request = self.request(Method::PUT).header(CONTENT_LENGTH, size);
+        // Ends only with an error. Otherwise the response ends the upload.
+        let feed = async {
+            let mut remaining = size;
+            while remaining > 0 {
+                let mut chunk = Vec::new();
+                let length = remaining.min(CHUNK_BYTES);
+                let read = (&mut content).take(length).read_to_end(&mut chunk).await?;
+                if (read as u64) < length {
+                    let text = format!("the content is shorter than the declared {size} bytes");
+                    return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text).into());
+                }
+                remaining -= length;
+                let sent = timeout(limit, chunks.send(Ok(Frame::data(chunk.into())))).await;
+                if sent.map_err(|_| stalled(limit))?.is_err() {
+                    break;
+                }
+            }
+            chunks.close_channel();
+            sleep(limit).await;
+            Err(stalled(limit))
+        };
+        tokio::select! {
+            response = self.send(request, StreamBody::new(body)) => response.map(drop),
+            failure = feed => failure,
+        }
+    }
+
+    async fn get(
+        &self,
+        range: Range<u64>,
+        size: u64,
+        mut output: impl AsyncWrite + Unpin,
+    ) -> Result<(), TransferError> {
+        let (limit, length) = (self.server.answer_timeout, range.end - range.start);
+        let mut request = self.request(Method::GET);
+        if length < size {
+            request = request.header(RANGE, format!("bytes={}-{}", range.start, range.end - 1));
+        }
+        let (mut response, _connection) = self.fetch(request).await?;
+        if length < size && response.status() != StatusCode::PARTIAL_CONTENT {
+            return Err(interrupted("the server or a proxy ignored the range"));
+        }
+        let mut received = 0;
+        while let Some(frame) = timeout(limit, response.frame())
+            .await
+            .map_err(|_| stalled(limit))?
+        {
+            let chunk = frame.map_err(interrupted)?.into_data().unwrap_or_default();
+            received += chunk.len() as u64;
+            if received > length {
+                break;
+            }
+            output.write_all(&chunk).await?;
+        }
+        output.flush().await?;
+        if received == length {
+            Ok(())
+        } else {
+            Err(interrupted(format_args!(
+                "received {received} bytes instead of {length}"
+            )))
+        }
+    }
+
+    /// Sends a request without a body.
+    async fn fetch(&self, request: Builder) -> Result<Exchange, TransferError> {
+        let limit = self.server.answer_timeout;
+        let sent = timeout(limit, self.send(request, Empty::<Bytes>::new())).await;
+        sent.map_err(|_| stalled(limit))?
+    }
+
+    async fn send<B>(&self, request: Builder, body: B) -> Result<Exchange, TransferError>
+    where
+        B: Body<Data = Bytes, Error = Infallible> + Send + Unpin + 'static,
+    {
+        let request = request.body(body).map_err(interrupted)?;
+        let transport = TokioIo::new(http::open(self.server, self.address).await?);
+        let (mut sender, connection) = hyper::client::conn::http1::handshake(transport)
+            .await
+            .map_err(interrupted)?;
+        let mut task = JoinSet::new();
+        task.spawn(connection);
+        let response = sender.send_request(request).await.map_err(interrupted)?;
+        if response.status().is_success() {
+            return Ok((response, task));
+        }
+        let status = response.status().as_u16();
+        let info = error_text(response.into_body()).await;
+        Err(TransferError::Rejected {
+            status,
+            info: info.unwrap_or_else(|| "no reason given".to_owned()),
+        })
+    }
+}
+
+async fn error_text(body: Incoming) -> Option<String> {
+    let body = Limited::new(body, ERROR_BYTES_MAX)
+        .collect()
+        .await
+        .ok()?
+        .to_bytes();
+    let error: serde_json::Value = serde_json::from_slice(&body).ok()?;
+    Some(format!(
+        "{} {}",
+        error["code"].as_str()?,
+        error["message"].as_str()?
+    ))
+}

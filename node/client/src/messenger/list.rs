@@ -1,0 +1,79 @@
+//! A copy of the conversation list.
+
+use std::cmp::Reverse;
+use std::collections::HashSet;
+
+use tim_wire::extension::{TimConversation, TimResponse};
+
+/// One account's conversations, with the token that covers them.
+/// [`Client::sync_conversations`](crate::Client::sync_conversations) updates it.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ConversationList {
+    token: Option<String>,
+    items: Vec<TimConversation>,
+}
+
+impl ConversationList {
+    /// Restores a list from its [`Self::token`] and [`Self::items`], which must have been saved together.
+    #[must_use]
+    pub const fn restore(token: Option<String>, items: Vec<TimConversation>) -> Self {
+        Self { token, items }
+    }
+
+    /// The token of the latest page.
+    #[must_use]
+    pub fn token(&self) -> Option<&str> {
+        self.token.as_deref()
+    }
+
+    /// Pinned first, then by latest activity.
+    #[must_use]
+    pub fn items(&self) -> &[TimConversation] {
+        &self.items
+    }
+
+    /// Applies a response to the operation `conversations`.
+    pub fn apply(&mut self, page: TimResponse) {
+        let changed = page.conversations.unwrap_or_default();
+        let mut outdated: HashSet<String> = page.removed.into_iter().flatten().collect();
+        outdated.extend(changed.iter().map(|item| item.key.clone()));
+        self.items.retain(|item| !outdated.contains(&item.key));
+        self.items.extend(changed);
+        self.items
+            .sort_by_key(|item| Reverse((item.pinned, item.timestamp)));
+        self.token = page.token.or(self.token.take());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn page(items: &[(&str, i64, bool)], removed: &[&str], token: &str) -> TimResponse {
+        let item = |&(key, timestamp, pinned): &(&str, i64, bool)| TimConversation {
+            key: key.to_owned(),
+            timestamp,
+            pinned,
+            ..TimConversation::default()
+        };
+        TimResponse {
+            conversations: Some(items.iter().map(item).collect()),
+            removed: Some(removed.iter().map(|&key| key.to_owned()).collect()),
+            token: Some(token.to_owned()),
+            ..TimResponse::default()
+        }
+    }
+
+    #[test]
+    fn pages_replace_remove_and_reorder_items() {
+        let mut list = ConversationList::default();
+        list.apply(page(
+            &[("a", 4, false), ("b", 3, false), ("c", 2, false)],
+            &[],
+            "1",
+        ));
+        list.apply(page(&[("d", 1, true), ("c", 5, false)], &["b"], "2"));
+        let keys: Vec<&str> = list.items().iter().map(|item| item.key.as_str()).collect();
+        assert_eq!((keys, list.token()), (vec!["d", "c", "a"], Some("2")));
+    }
+}

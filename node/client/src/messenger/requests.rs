@@ -1,0 +1,263 @@
+//! The requests of command 98, one method each.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use tim_wire::extension::{
+    self, TimDevice, TimHistoryItem, TimLimits, TimReceipt, TimRequest, TimResponse, op,
+};
+use tim_wire::{Encoding, ErrorCode, WireStruct as _};
+use tokio::sync::oneshot;
+
+use super::{Chat, ConversationList, request};
+use crate::client::new_message_id;
+use crate::driver::Order;
+use crate::{Client, Rejection, RequestError};
+
+/// Marks a client frame as JSON.
+const JSON_FLAG: u8 = 0x80;
+const PAGE_SIZE: i32 = 100;
+/// Ends a sync of a list that changes faster than it is read. The next sync continues it.
+const SYNC_PAGES_MAX: usize = 1000;
+
+/// Messages with their edits and reactions.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct HistoryPage {
+    /// Newest first.
+    pub messages: Vec<TimHistoryItem>,
+    /// Whether older messages follow.
+    pub more: bool,
+}
+
+/// Requests of command 98. They are not resent after a disconnect. One that changes something may have taken effect
+/// despite [`RequestError::Timeout`] or [`RequestError::Disconnected`], and is safe to repeat.
+impl Client {
+    /// Sends any request under a new `id`, and returns its response.
+    ///
+    /// # Errors
+    /// A response with an `error` is [`RequestError::Rejected`].
+    pub async fn call(&self, request: TimRequest) -> Result<TimResponse, RequestError> {
+        let id = new_message_id();
+        let flag = if self.encoding == Encoding::Json {
+            JSON_FLAG
+        } else {
+            0
+        };
+        let payload = TimRequest { id, ..request }.encode_payload(self.encoding);
+        let frame = Bytes::from([&[extension::COMMAND | flag], &payload[..]].concat());
+        let frame = self.checked(frame).map_err(|error| {
+            RequestError::Rejected(Rejection {
+                number: ErrorCode::Parameters.number(),
+                info: error.to_string(),
+            })
+        })?;
+        let (waiting, response) = oneshot::channel();
+        self.order(Order::Call { id, frame, waiting }).await?;
+        response.await.unwrap_or(Err(RequestError::Closed))
+    }
+
+    /// Applies the changes since the list's last sync. Call it after each login, on [`Update::Changed`](super::Update::Changed),
+    /// after messages and periodically.
+    ///
+    /// # Errors
+    /// The list keeps the pages that have arrived, and the next call continues after them.
+    pub async fn sync_conversations(&self, list: &mut ConversationList) -> Result<(), RequestError> {
+        for _ in 0..SYNC_PAGES_MAX {
+            let request = TimRequest {
+                token: list.token().map(str::to_owned),
+                limit: Some(PAGE_SIZE),
+                ..request(op::CONVERSATIONS)
+            };
+            let page = self.call(request).await?;
+            let more = page.more == Some(true);
+            list.apply(page);
+            if !more {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns up to `limit` messages that are older than the `mid` in `before`, or the newest.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn history_page(
+        &self,
+        chat: &Chat,
+        before: Option<i64>,
+        limit: u32,
+    ) -> Result<HistoryPage, RequestError> {
+        let request = TimRequest {
+            mid: before,
+            limit: Some(limit.try_into().unwrap_or(i32::MAX)),
+            ..chat.request(op::HISTORY)
+        };
+        let page = self.call(request).await?;
+        Ok(HistoryPage {
+            messages: page.messages.unwrap_or_default(),
+            more: page.more == Some(true),
+        })
+    }
+
+    /// Returns the message `mid`, unless it is erased or hidden from this account.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn fetch_message(&self, chat: &Chat, mid: i64) -> Result<Option<TimHistoryItem>, RequestError> {
+        let page = self.history_page(chat, Some(mid.saturating_add(1)), 1).await?;
+        Ok(page
+            .messages
+            .into_iter()
+            .find(|item| item.message.mid == Some(mid)))
+    }
+
+    /// Advances this account's read position to `mid`, on all of its devices.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn mark_read(&self, chat: &Chat, mid: i64) -> Result<(), RequestError> {
+        self.change(TimRequest {
+            mid: Some(mid),
+            ..chat.request(op::READ)
+        })
+        .await
+    }
+
+    /// Returns the members' read positions.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn receipts(&self, chat: &Chat) -> Result<Vec<TimReceipt>, RequestError> {
+        let (mut receipts, mut token) = (Vec::new(), None);
+        loop {
+            let request = TimRequest {
+                token,
+                limit: Some(PAGE_SIZE),
+                ..chat.request(op::RECEIPTS)
+            };
+            let page = self.call(request).await?;
+            receipts.extend(page.receipts.unwrap_or_default());
+            token = page.token;
+            if page.more != Some(true) {
+                return Ok(receipts);
+            }
+        }
+    }
+
+    /// Sets whether this account's list shows the conversation first.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn set_pinned(&self, chat: &Chat, pinned: bool) -> Result<(), RequestError> {
+        self.change(TimRequest {
+            pinned: Some(pinned),
+            ..chat.request(op::PREFERENCES)
+        })
+        .await
+    }
+
+    /// Sets whether this account's notifications for the conversation are off.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn set_muted(&self, chat: &Chat, muted: bool) -> Result<(), RequestError> {
+        self.change(TimRequest {
+            muted: Some(muted),
+            ..chat.request(op::PREFERENCES)
+        })
+        .await
+    }
+
+    /// Notifies the other members that this account is typing. Repeat it every few seconds.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn send_typing(&self, chat: &Chat) -> Result<(), RequestError> {
+        self.change(chat.request(op::TYPING)).await
+    }
+
+    /// Stops a member from sending to a room, for a duration rounded up to seconds. Zero ends the mute.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn mute_member(
+        &self,
+        room: &str,
+        account: &str,
+        duration: Duration,
+    ) -> Result<(), RequestError> {
+        self.change(TimRequest {
+            room: Some(room.to_owned()),
+            account: Some(account.to_owned()),
+            seconds: Some(
+                duration
+                    .as_nanos()
+                    .div_ceil(1_000_000_000)
+                    .try_into()
+                    .unwrap_or(i64::MAX),
+            ),
+            ..request(op::MUTE_MEMBER)
+        })
+        .await
+    }
+
+    /// Sets whether a room rejects messages and new members.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn set_room_closed(&self, room: &str, closed: bool) -> Result<(), RequestError> {
+        self.change(TimRequest {
+            room: Some(room.to_owned()),
+            closed: Some(closed),
+            ..request(op::CONFIGURE_ROOM)
+        })
+        .await
+    }
+
+    /// Sets whether a room's members see only the messages sent since they joined.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn set_history_hidden(&self, room: &str, hidden: bool) -> Result<(), RequestError> {
+        self.change(TimRequest {
+            room: Some(room.to_owned()),
+            history_hidden: Some(hidden),
+            ..request(op::CONFIGURE_ROOM)
+        })
+        .await
+    }
+
+    /// Returns this account's devices that have logged in with an ID.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn devices(&self) -> Result<Vec<TimDevice>, RequestError> {
+        Ok(self.call(request(op::DEVICES)).await?.devices.unwrap_or_default())
+    }
+
+    /// Deletes a device and ends its session.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn remove_device(&self, id: &str) -> Result<(), RequestError> {
+        self.change(TimRequest {
+            device: Some(id.to_owned()),
+            ..request(op::REMOVE_DEVICE)
+        })
+        .await
+    }
+
+    /// Returns the size limit and quota of attachments.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn limits(&self) -> Result<TimLimits, RequestError> {
+        Ok(self.call(request(op::INFO)).await?.limits.unwrap_or_default())
+    }
+
+    async fn change(&self, request: TimRequest) -> Result<(), RequestError> {
+        self.call(request).await.map(drop)
+    }
+}

@@ -1,0 +1,125 @@
+//! Decodes the edits, reactions and events that an [`Event`] carries.
+
+use tim_wire::extension::{self, TimEvent, TimResponse, event, message};
+use tim_wire::{TimMessage, WireStruct as _};
+
+use super::Chat;
+use crate::{Client, Event};
+
+/// A change to a conversation other than a new or erased message.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub enum Update {
+    /// A message was edited. Of several edits, the one with the latest timestamp applies.
+    Edited {
+        /// The conversation.
+        chat: Chat,
+        /// The edited message.
+        mid: i64,
+        /// The new content and the edit's timestamp. A room with hidden history withholds it: use
+        /// [`Client::fetch_message`].
+        content: Option<Box<TimMessage>>,
+    },
+    /// An account has set or removed its reaction. The one with the latest timestamp applies.
+    Reaction {
+        /// The conversation.
+        chat: Chat,
+        /// The message.
+        mid: i64,
+        /// The account.
+        account: String,
+        /// Empty if the reaction was removed.
+        text: String,
+        /// In Unix nanoseconds.
+        timestamp: i64,
+    },
+    /// An account, possibly this one on another device, has advanced its read position.
+    Read {
+        /// The conversation.
+        chat: Chat,
+        /// The account.
+        account: String,
+        /// The newest message that it has read.
+        mid: i64,
+    },
+    /// An account is typing.
+    Typing {
+        /// The conversation.
+        chat: Chat,
+        /// The account.
+        account: String,
+    },
+    /// A friendship, a room or this account's preferences have changed. Sync the conversation list.
+    Changed {
+        /// The conversation, if the server names one.
+        chat: Option<Chat>,
+    },
+}
+
+impl Update {
+    /// Returns the edit or reaction that a delivery to the account `me` is, or `None` for any other message.
+    #[must_use]
+    pub fn of_message(delivery: &TimMessage, me: &str) -> Option<Self> {
+        if ![message::EDIT, message::REACTION].contains(&delivery.od_type) {
+            return None;
+        }
+        let (chat, mid) = (Chat::of_message(delivery, me)?, delivery.mid?);
+        if delivery.od_type == message::EDIT {
+            let is_withheld = delivery
+                .extend
+                .as_ref()
+                .is_some_and(|keys| keys.contains_key(message::CONTENT_WITHHELD));
+            let content = (!is_withheld).then(|| Box::new(delivery.clone()));
+            return Some(Self::Edited { chat, mid, content });
+        }
+        Some(Self::Reaction {
+            chat,
+            mid,
+            account: delivery.from_node()?.to_owned(),
+            text: delivery.data_string.clone().unwrap_or_default(),
+            timestamp: delivery.timestamp.unwrap_or_default(),
+        })
+    }
+
+    fn of_event(notification: TimEvent) -> Option<Self> {
+        let chat = Chat::named(notification.peer, notification.room);
+        match notification.kind.as_str() {
+            event::CHANGED => Some(Self::Changed { chat }),
+            event::READ => Some(Self::Read {
+                chat: chat?,
+                account: notification.account?,
+                mid: notification.mid?,
+            }),
+            event::TYPING => Some(Self::Typing {
+                chat: chat?,
+                account: notification.account?,
+            }),
+            _ => None,
+        }
+    }
+}
+
+impl Client {
+    /// Returns the updates in one of this client's events, in order.
+    ///
+    /// Edits and reactions arrive as messages with odType 20 and 21, so that they keep their order and are confirmed like
+    /// other messages. The remaining updates arrive as [`Event::Frame`].
+    #[must_use]
+    pub fn updates(&self, event: &Event) -> Vec<Update> {
+        let messages = match event {
+            Event::Frame(frame) if frame.number == extension::COMMAND => {
+                let response = TimResponse::decode_payload(&frame.payload, self.encoding).ok();
+                return response
+                    .and_then(|response| Update::of_event(response.event?))
+                    .into_iter()
+                    .collect();
+            }
+            Event::Echo(message) => std::slice::from_ref(message),
+            other => other.messages(),
+        };
+        messages
+            .iter()
+            .filter_map(|message| Update::of_message(message, self.node()))
+            .collect()
+    }
+}
