@@ -19,6 +19,7 @@ use crate::terminal::{Colour, Painted, Terminal, of_others};
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 use tim_catalogue::command_line;
+use tim_client::messenger::Chat;
 use tim_client::wire::structs::operation;
 use tim_client::wire::{ErrorCode, TimMessage};
 use tim_client::{Client, Event, Events, Receipt, SendError, Sent};
@@ -28,6 +29,8 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 const FRIEND_INTERVAL: Duration = Duration::from_secs(2);
 /// After the input has ended, what was typed may take this long to be stored.
 const FINISH_MAX: Duration = Duration::from_secs(30);
+/// The time limit for storing read positions.
+const MARK_READ_MAX: Duration = Duration::from_secs(2);
 
 /// What the session knows.
 struct Session<'a> {
@@ -49,6 +52,8 @@ struct Session<'a> {
     on_its_way: Option<(Instant, Receipt)>,
     /// Numbers of the last messages that were stored from here; each conversation counts its own.
     last_own: HashMap<Conversation, i64>,
+    /// The newest `mid` shown in each conversation since the read positions were last stored.
+    shown: HashMap<Chat, i64>,
     input_ended: Option<Instant>,
     offline_shown: bool,
     friends_said: bool,
@@ -106,6 +111,7 @@ pub(super) async fn run(terminal: &Terminal, place: Place, account: &str, peer: 
         outbox: Outbox::default(),
         on_its_way: None,
         last_own: HashMap::new(),
+        shown: HashMap::new(),
         input_ended: None,
         offline_shown: false,
         friends_said: false,
@@ -125,6 +131,7 @@ impl Session<'_> {
         loop {
             self.send_next().await;
             if let Some(exit) = self.is_over() {
+                self.mark_read().await;
                 self.client.close().await;
                 return exit;
             }
@@ -145,8 +152,24 @@ impl Session<'_> {
                     None => return Ok(Exit::Done),
                 },
                 outcome = outcome(&mut self.on_its_way) => self.outcome(outcome),
-                _ = friend_timer.tick() => self.ask_again().await,
+                _ = friend_timer.tick() => {
+                    tokio::spawn(self.mark_read());
+                    self.ask_again().await;
+                }
             }
+        }
+    }
+
+    /// Stores the read positions. Failures are ignored, because other tim servers have none.
+    fn mark_read(&mut self) -> impl Future<Output = ()> + use<> {
+        let (client, shown) = (self.client.clone(), std::mem::take(&mut self.shown));
+        async move {
+            let requests = async {
+                for (chat, mid) in shown {
+                    client.mark_read(&chat, mid).await.ok();
+                }
+            };
+            tokio::time::timeout(MARK_READ_MAX, requests).await.ok();
         }
     }
 

@@ -4,6 +4,8 @@ use super::Session;
 use crate::terminal::{Colour, Painted, of_others};
 use std::time::{Duration, Instant};
 use tim_client::Event;
+use tim_client::messenger::{Chat, Update};
+use tim_client::wire::extension::message::{ATTACHMENT_NAME, REPLY_TO};
 use tim_client::wire::structs::{business, node_kind, operation};
 use tim_client::wire::{Command, ErrorCode, TimAck, TimMessage, TimNodes, TimPresence};
 
@@ -55,10 +57,11 @@ impl Session<'_> {
     async fn echo(&mut self, message: &TimMessage) {
         if let Some(erased) = erased(message) {
             self.note(&format!("you {erased}"));
+        } else if let Some(update) = Update::of_message(message, self.client.node()) {
+            self.update("you", update).await;
         } else if message.od_type != operation::BUSINESS {
-            let text = message.data_string.as_deref().unwrap_or("(no text)");
             self.terminal
-                .result(format!("you (other device): {}", of_others(text)));
+                .result(format!("you (other device): {}", of_others(&content(message))));
         } else if let (Some(business::FRIEND), Some(friend)) = (message.bn_type, message.to_node()) {
             self.notice(business::FRIEND, friend).await;
         }
@@ -76,12 +79,44 @@ impl Session<'_> {
             let name = self.accounts.of(&from);
             return self.note(&format!("{name} {erased}"));
         }
+        if let Some(update) = Update::of_message(message, self.client.node()) {
+            return self.update(self.accounts.of(&from), update).await;
+        }
         self.show(message, if waited { "   (offline message)" } else { "" });
+        if let (Some(chat), Some(mid)) = (Chat::of_message(message, self.client.node()), message.mid) {
+            let newest = self.shown.entry(chat).or_default();
+            *newest = mid.max(*newest);
+        }
+    }
+
+    /// Shows an edit or a reaction.
+    async fn update(&self, name: &str, update: Update) {
+        match update {
+            Update::Edited {
+                content: Some(edit), ..
+            } => self.show(&edit, "   (edited)"),
+            Update::Edited { chat, mid, .. } => {
+                if let Ok(Some(item)) = self.client.fetch_message(&chat, mid).await {
+                    self.show(&item.message, "   (edited)");
+                }
+            }
+            Update::Reaction { chat, mid, text, .. } => {
+                let room = match chat {
+                    Chat::Room(room) => format!("[{room}] "),
+                    Chat::Peer(_) => String::new(),
+                };
+                self.note(&match text.as_str() {
+                    "" => format!("{room}{name} removed a reaction to #{mid}"),
+                    text => format!("{room}{name} reacted to #{mid} with {text}"),
+                });
+            }
+            _ => {}
+        }
     }
 
     pub(super) fn show(&self, message: &TimMessage, remark: &str) {
         let name = self.accounts.of(message.from_node().unwrap_or_default());
-        let text = message.data_string.as_deref().unwrap_or("(no text)");
+        let text = content(message);
         let number = message.mid.map_or_else(String::new, |mid| format!("#{mid} "));
         let room = message
             .room_node()
@@ -188,6 +223,21 @@ impl Session<'_> {
             }
         }
     }
+}
+
+/// The message's text, after the number that it replies to and its attachment's name.
+fn content(message: &TimMessage) -> String {
+    let key = |key| message.extend.as_ref().and_then(|keys| keys.get(key));
+    let parts = [
+        key(REPLY_TO).map(|mid| format!("(reply to #{mid})")),
+        key(ATTACHMENT_NAME).map(|name| format!("(file {name})")),
+        message.data_string.clone(),
+    ];
+    let text = parts
+        .into_iter()
+        .flatten()
+        .reduce(|text, part| format!("{text} {part}"));
+    text.unwrap_or_else(|| "(no text)".to_owned())
 }
 
 /// What a notice that a message is gone says, and of which one.

@@ -5,6 +5,7 @@ use crate::chat::{Accounts, Place, password};
 use crate::failure::{Failure, Outcome};
 use crate::terminal::Terminal;
 use tim_catalogue::{command_line, protocol};
+use tim_client::messenger::MessengerOptions;
 use tim_client::wire::{Encoding, ErrorCode};
 use tim_client::{
     AccountError, Client, ConnectError, Credentials, Events, Options, Rejection, Server, register,
@@ -85,5 +86,5 @@ fn is_unknown(rejection: &Rejection) -> bool {
 async fn connect(server: &Server, credentials: Credentials) -> Result<Connected, ConnectError> {
     let mut options = Options::new(server.clone(), credentials);
     options.resource = "tim chat".into();
-    Box::pin(Client::connect_with_failover(options)).await
+    Client::connect_messenger(options, MessengerOptions::default().failover()).await
 }

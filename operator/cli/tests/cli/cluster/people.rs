@@ -6,8 +6,10 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::process::Output;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tim_client::messenger::{Chat, ConversationList, MessengerOptions, Update};
 use tim_client::wire::Encoding;
-use tim_client::{Credentials, Server};
+use tim_client::{Client, Credentials, Options, Server};
 
 /// What she chose on the chat page.
 const CAROLS_PASSWORD: &str = "correct horse";
@@ -81,9 +83,43 @@ fn somebody_who_registered_on_the_page_is_written_to_and_comes_in_with_her_passw
     alice.await_output("carol: from a script");
     assert!(!alice.output().contains(CAROLS_PASSWORD));
     assert_eq!(again.finish().code(), Some(0));
+    replies_edits_and_reactions_are_shown_and_read(&url, &alice);
     the_password_is_asked_for_and_not_shown(&place);
     assert_eq!(alice.finish().code(), Some(0));
     assert_eq!(place.exit_code(&["down"]), 0);
+}
+
+fn replies_edits_and_reactions_are_shown_and_read(url: &str, alice: &Running) {
+    let options = Options::new(
+        url.parse().unwrap(),
+        Credentials::password("carol", CAROLS_PASSWORD, ""),
+    );
+    let as_carol = async {
+        let (carol, mut events) = Client::connect_messenger(options, MessengerOptions::default())
+            .await
+            .unwrap();
+        let mut list = ConversationList::default();
+        carol.sync_conversations(&mut list).await.unwrap();
+        let chat = Chat::of_item(&list.items()[0]).unwrap();
+        let last = list.items()[0].preview.as_ref().unwrap().mid.unwrap();
+        let reply = carol.reply(&chat, last, "typo").await.unwrap().mid.unwrap();
+        carol.edit(&chat, reply, "corrected").await.unwrap();
+        carol.react(&chat, reply, "+1").await.unwrap();
+        let is_read = |update: &Update| matches!(update, Update::Read { mid, .. } if *mid == reply);
+        while !carol.updates(&events.next().await.unwrap()).iter().any(is_read) {}
+        carol.close().await;
+        (last, reply)
+    };
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let within_limit = async { tokio::time::timeout(Duration::from_secs(60), as_carol).await };
+    let (last, reply) = runtime.block_on(within_limit).unwrap();
+    alice.await_output(&format!("carol: (reply to #{last}) typo"));
+    alice.await_output(&format!("#{reply} carol: corrected   (edited)"));
+    await_that("the reaction is shown", || {
+        alice
+            .errors()
+            .contains(&format!("carol reacted to #{reply} with +1"))
+    });
 }
 
 fn the_password_is_asked_for_and_not_shown(place: &Place) {
@@ -121,7 +157,7 @@ fn the_password_is_asked_for_and_not_shown(place: &Place) {
 fn where_names_tell_no_ids_two_terminals_of_one_machine_find_each_other() {
     let place = place();
     let file = std::fs::read_to_string(place.file()).unwrap();
-    let salt = "  config:\n    inline:\n      accounts: {salt: another}\n";
+    let salt = "      accounts: {salt: another}\n";
     std::fs::write(place.file(), file + salt).unwrap();
     one_node(&place);
     let mut alice = place.start(&["chat", "--as", "alice", "bob"]);
