@@ -23,6 +23,21 @@ impl Databases {
         K: Clone,
         F: Future<Output = Result<Vec<Admitted<T>>, StoreError>>,
     {
+        self.in_chunks(keys, SESSIONS_PER_QUERY_MAX, bytes, query).await
+    }
+
+    /// [`Self::of_each`] with at most `keys_per_query` keys in each query.
+    pub(super) async fn in_chunks<K, T, F>(
+        &self,
+        keys: &[K],
+        keys_per_query: usize,
+        bytes: impl Fn(&K) -> &[u8],
+        query: impl Fn(Database, Vec<(K, Epoch)>) -> F,
+    ) -> Result<Vec<T>, Report>
+    where
+        K: Clone,
+        F: Future<Output = Result<Vec<Admitted<T>>, StoreError>>,
+    {
         let mut answers: Vec<Option<T>> = keys.iter().map(|_| None).collect();
         let mut missing: Vec<usize> = (0..keys.len()).collect();
         let mut attempt = 0;
@@ -35,7 +50,7 @@ impl Databases {
             }
             let mut refused = None;
             for (name, places) in by_database {
-                for places in places.chunks(SESSIONS_PER_QUERY_MAX) {
+                for places in places.chunks(keys_per_query) {
                     let asked = places.iter().map(|(place, epoch)| (keys[*place].clone(), *epoch));
                     let result = query(self.database(&name)?, asked.collect()).await;
                     self.note(&name, &result, false);

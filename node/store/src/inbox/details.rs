@@ -1,0 +1,219 @@
+//! The details of the conversations on one page of the list.
+
+use tim_core::conversation::{Entry, MemberState, Room, RoomMember};
+use tim_core::id::{AccountId, ConversationId, Epoch, Mid, Seq, Slot};
+use tim_core::inbox::{Relationship, Scan, Summary};
+use tim_core::placement;
+
+use super::recent::Recent;
+use crate::admit::Admitted;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::queries::Query;
+use crate::schema::MEMBER_STATE;
+use crate::statement::{KeyColumn, KeyRows, join, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// One conversation of a page.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InboxQuery {
+    /// The conversation.
+    pub conversation: ConversationId,
+    /// Its summary. The details may be newer.
+    pub summary: Summary,
+    /// The other account, if its read position is wanted.
+    pub peer: Option<AccountId>,
+    /// Whether a friend request may be the preview.
+    pub has_open_request: bool,
+}
+
+/// The newest visible message or the open friend request, reduced to a `P`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Preview<P> {
+    /// The entry's position.
+    pub seq: Seq,
+    /// Its content, without any edit.
+    pub content: P,
+}
+
+/// What the list shows of a conversation beyond its summary.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InboxDetails<P> {
+    /// The account's read position and preferences.
+    pub own: MemberState,
+    /// The peer's read position.
+    pub peer_read: Mid,
+    /// The room and the account's row, if it is a member.
+    pub membership: Option<(Room, RoomMember)>,
+    /// See [`Scan::unread`]. It is a lower bound if the scan reached its size limit.
+    pub unread: u32,
+    /// The preview, if there is one.
+    pub preview: Option<Preview<P>>,
+}
+
+/// A query that its fence has admitted.
+pub(super) struct Target<'a> {
+    /// Its index in the call.
+    index: usize,
+    pub(super) query: &'a InboxQuery,
+    pub(super) slot: Slot,
+    pub(super) key: RowKey,
+}
+
+impl Target<'_> {
+    /// Begins a key row of `place`, `slot` and `conversation`.
+    pub(super) fn key_row<'k>(&self, keys: &'k mut KeyRows, place: usize) -> &'k mut KeyRows {
+        keys.row()
+            .number(place as i64)
+            .number(self.slot.0.into())
+            .bytes(&self.key)
+    }
+}
+
+impl Database {
+    /// Loads the details of a page. `reduce` turns each preview into a small value as soon as it is read, so that large
+    /// messages do not accumulate. Once too many bytes have been read, the remaining results are `None`; the first never is.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn inbox_details<P: Send + Sync>(
+        &self,
+        account: &AccountId,
+        queries: &[(InboxQuery, Epoch)],
+        reduce: fn(&Entry) -> Option<P>,
+    ) -> Result<Vec<Admitted<Option<InboxDetails<P>>>>, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let details = transaction.inbox_details(account, queries, reduce).await?;
+                Ok((transaction, details))
+            })
+        })
+        .await
+    }
+}
+
+impl Transaction {
+    async fn inbox_details<P: Send + Sync>(
+        &mut self,
+        account: &AccountId,
+        queries: &[(InboxQuery, Epoch)],
+        reduce: fn(&Entry) -> Option<P>,
+    ) -> Result<Vec<Admitted<Option<InboxDetails<P>>>>, StoreError> {
+        let uses: Vec<_> = queries
+            .iter()
+            .map(|(query, epoch)| (placement::slot(&query.conversation.0), *epoch))
+            .collect();
+        let admitted = self.admit(&uses, Access::Read).await?;
+        let target = |index: usize| Target {
+            index,
+            query: &queries[index].0,
+            slot: uses[index].0,
+            key: self.database.keys().conversation(&queries[index].0.conversation),
+        };
+        let targets: Vec<_> = (0..uses.len())
+            .filter(|index| admitted[*index].is_ok())
+            .map(target)
+            .collect();
+        let states = self.inbox_member_states(account, &targets).await?;
+        let memberships = self.inbox_memberships(account, &targets).await?;
+        let mut recents = Vec::with_capacity(targets.len());
+        for ((target, [own, _]), membership) in targets.iter().zip(&states).zip(&memberships) {
+            let Summary { trimmed, head, .. } = target.query.summary;
+            let mut scan = Scan::new(account.clone(), own.read, trimmed, head);
+            if let Some((room, member)) = membership {
+                scan = scan.in_room(
+                    room.quiet.clone(),
+                    room.settings.history_hidden.then_some(&member.windows),
+                );
+            }
+            recents.push(Recent::new(target, scan, reduce));
+        }
+        self.scan_recent(&mut recents).await?;
+        let mut details: Vec<_> = admitted
+            .into_iter()
+            .map(|admitted| admitted.map(|()| None))
+            .collect();
+        for ((recent, [own, peer]), membership) in recents.into_iter().zip(states).zip(memberships) {
+            details[recent.target.index] = Ok(Some(InboxDetails {
+                own,
+                peer_read: peer.read,
+                membership,
+                unread: recent.scan.unread(),
+                preview: recent.preview,
+            }));
+        }
+        Ok(details)
+    }
+
+    /// Returns the account's state and the peer's for each target.
+    async fn inbox_member_states(
+        &self,
+        account: &AccountId,
+        targets: &[Target<'_>],
+    ) -> Result<Vec<[MemberState; 2]>, StoreError> {
+        let (mut keys, mut wanted) = (KeyRows::new(), Vec::new());
+        for (index, target) in targets.iter().enumerate() {
+            for (side, member) in std::iter::once(account).chain(&target.query.peer).enumerate() {
+                let member = self.database.keys().account(member);
+                target.key_row(&mut keys, wanted.len()).bytes(&member);
+                wanted.push((index, side, member));
+            }
+        }
+        let columns = [
+            KeyColumn::Number("place"),
+            KeyColumn::Number("slot"),
+            KeyColumn::Bytes("conversation"),
+            KeyColumn::Bytes("account"),
+        ];
+        let query = Query::over(keys, summary("SELECT", MEMBER_STATE.name), || {
+            format!(
+                "SELECT k.place, s.sealed FROM {keys} {join} tim_member_state s \
+                 ON s.slot = k.slot AND s.conversation = k.conversation AND s.account = k.account",
+                keys = key_rows(self.engine(), &columns),
+                join = join(self.engine()),
+            )
+        });
+        let mut states = vec![[MemberState::default(); 2]; targets.len()];
+        for row in self.rows_found(query).await? {
+            let (index, side, member) = wanted[self.database.index_of(&row)?];
+            let sealed = row
+                .try_get_by_index(1)
+                .map_err(|error| self.database.error(error))?;
+            states[index][side] = self
+                .database
+                .member_state(&targets[index].key, &member, sealed)?
+                .1;
+        }
+        Ok(states)
+    }
+
+    async fn inbox_memberships(
+        &self,
+        account: &AccountId,
+        targets: &[Target<'_>],
+    ) -> Result<Vec<Option<(Room, RoomMember)>>, StoreError> {
+        let account = self.database.keys().account(account);
+        let (mut room_keys, mut member_keys) = (KeyRows::new(), KeyRows::new());
+        for (index, target) in targets.iter().enumerate() {
+            if let Relationship::Room(_) = target.query.summary.relationship {
+                target.key_row(&mut room_keys, index);
+                target.key_row(&mut member_keys, index).bytes(&account);
+            }
+        }
+        let key_of = |index: usize| targets[index].key;
+        let mut rooms: Vec<Option<Room>> = vec![None; targets.len()];
+        for (index, room) in self.rooms_by(room_keys, key_of).await? {
+            rooms[index] = Some(room).filter(|room| !room.cancelled);
+        }
+        let mut memberships = vec![None; targets.len()];
+        for (index, member) in self.members_by(member_keys, key_of).await? {
+            memberships[index] = rooms[index]
+                .take()
+                .filter(|_| member.standing.is_member())
+                .map(|room| (room, member));
+        }
+        Ok(memberships)
+    }
+}

@@ -1,0 +1,270 @@
+//! Reads the newest messages of a page's conversations, for their previews and unread counts.
+//!
+//! Most scans end within a few batched lookups by primary key. A scan continues alone, with the queries of history, if it meets a
+//! large message or a long run of other entries, or if the conversation is replicated and therefore ordered by `mid`.
+
+use sea_orm::QueryResult;
+use tim_core::conversation::{Entry, EntryKind};
+use tim_core::id::{Mid, Seq};
+use tim_core::inbox::{MAX_UNREAD, Scan};
+
+use super::details::{Preview, Target};
+use crate::error::StoreError;
+use crate::page::{Allowance, Page, Piece, Reading, SMALL_BYTES};
+use crate::queries::Query;
+use crate::schema::{LANE, MESSAGE};
+use crate::statement::{KeyColumn, KeyRows, join, key_rows};
+use crate::transaction::{Transaction, summary};
+
+/// Positions per conversation in each batched round.
+const ROUND_WIDTHS: [u64; 3] = [4, 16, 96];
+/// Positions per batched statement, whose result is then at most 4 MiB.
+const POSITIONS_PER_STATEMENT: u64 = 512;
+/// An open friend request is looked for among this many newest entries.
+const REQUEST_WIDTH: u64 = 4;
+/// Pages of a scan that continues alone.
+const PAGES_MAX: u32 = 16;
+/// Positions per such page.
+const PAGE_WIDTH: u64 = 1_000;
+/// Bytes per such page, unless its only message is larger.
+const PAGE_BYTES: usize = 1 << 20;
+/// A scan stops after this many bytes, and so does a call after the scan that exceeds them.
+const BYTES_MAX: usize = 16 << 20;
+
+/// The scan of one conversation.
+pub(super) struct Recent<'a, P> {
+    pub(super) target: &'a Target<'a>,
+    pub(super) scan: Scan,
+    pub(super) preview: Option<Preview<P>>,
+    reduce: fn(&Entry) -> Option<P>,
+    is_batched: bool,
+    /// A friend request that was too large for the batch.
+    large_request: Option<Seq>,
+}
+
+impl<'a, P> Recent<'a, P> {
+    pub(super) fn new(target: &'a Target<'a>, scan: Scan, reduce: fn(&Entry) -> Option<P>) -> Self {
+        Self {
+            target,
+            scan,
+            preview: None,
+            reduce,
+            is_batched: !target.query.summary.is_replicated,
+            large_request: None,
+        }
+    }
+
+    fn visit(&mut self, entry: &Entry) {
+        if self.scan.visit(entry) {
+            self.offer(entry);
+        }
+    }
+
+    /// Makes an entry the preview, unless that is a later one.
+    fn offer(&mut self, entry: &Entry) {
+        let seq = entry.seq;
+        if self.preview.as_ref().is_none_or(|preview| preview.seq < seq) {
+            self.preview = (self.reduce)(entry).map(|content| Preview { seq, content });
+        }
+    }
+}
+
+/// The positions `(after, until]` of the conversation with an index.
+type Range = (usize, (Seq, Seq));
+
+/// An entry that a batched lookup has found.
+struct Found {
+    index: usize,
+    seq: Seq,
+    /// `None` if it is large.
+    row: Option<QueryResult>,
+}
+
+impl Transaction {
+    /// Runs the scans in order, and drops those for which no bytes are left.
+    pub(super) async fn scan_recent<P: Send + Sync>(
+        &self,
+        recents: &mut Vec<Recent<'_, P>>,
+    ) -> Result<(), StoreError> {
+        self.find_requests(recents).await?;
+        for width in ROUND_WIDTHS {
+            self.batched_round(recents, width).await?;
+        }
+        let (mut bytes, mut finished) = (0, 0);
+        while finished < recents.len() && bytes < BYTES_MAX {
+            bytes += Box::pin(self.finish_alone(&mut recents[finished])).await?;
+            finished += 1;
+        }
+        recents.truncate(finished);
+        Ok(())
+    }
+
+    async fn find_requests<P: Send + Sync>(&self, recents: &mut [Recent<'_, P>]) -> Result<(), StoreError> {
+        let mut ranges: Vec<Range> = Vec::new();
+        for (index, recent) in recents.iter().enumerate() {
+            let (query, head) = (recent.target.query, recent.target.query.summary.head);
+            if query.has_open_request {
+                ranges.push((index, (Seq(head.0.saturating_sub(REQUEST_WIDTH)), head)));
+            }
+        }
+        let mut found = self
+            .look_up(recents, &ranges, [EntryKind::FriendRequest; 2])
+            .await?;
+        found.dedup_by_key(|found| found.index);
+        for Found { index, seq, row } in found {
+            let recent = &mut recents[index];
+            match row {
+                Some(row) => recent.offer(&self.database.entry(&recent.target.key, &row, 1)?),
+                None => recent.large_request = Some(seq),
+            }
+        }
+        Ok(())
+    }
+
+    async fn batched_round<P: Send + Sync>(
+        &self,
+        recents: &mut [Recent<'_, P>],
+        width: u64,
+    ) -> Result<(), StoreError> {
+        let mut ranges: Vec<Range> = Vec::new();
+        for (index, recent) in recents.iter_mut().enumerate() {
+            if let Some(range) = recent.scan.range(width).filter(|_| recent.is_batched) {
+                recent.scan.resume_at(range.0);
+                ranges.push((index, range));
+            }
+        }
+        for ranges in ranges.chunks((POSITIONS_PER_STATEMENT / width) as usize) {
+            let kinds = [EntryKind::Message, EntryKind::RoomMessage];
+            for Found { index, seq, row } in self.look_up(recents, ranges, kinds).await? {
+                let recent = &mut recents[index];
+                match row {
+                    _ if !recent.is_batched || recent.scan.is_finished() => {}
+                    Some(row) => recent.visit(&self.database.entry(&recent.target.key, &row, 1)?),
+                    None => {
+                        recent.scan.resume_at(seq);
+                        recent.is_batched = false;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the entries of some kinds, each range newest first. Every position is its own key row, because MariaDB would
+    /// read the whole conversation to join a range.
+    async fn look_up<P: Send + Sync>(
+        &self,
+        recents: &[Recent<'_, P>],
+        ranges: &[Range],
+        kinds: [EntryKind; 2],
+    ) -> Result<Vec<Found>, StoreError> {
+        let (mut keys, mut positions) = (KeyRows::new(), Vec::new());
+        for (index, (after, until)) in ranges {
+            for seq in (after.0 + 1..=until.0).rev() {
+                recents[*index]
+                    .target
+                    .key_row(&mut keys, positions.len())
+                    .number(seq as i64);
+                positions.push((*index, Seq(seq)));
+            }
+        }
+        let columns = [
+            KeyColumn::Number("place"),
+            KeyColumn::Number("slot"),
+            KeyColumn::Bytes("conversation"),
+            KeyColumn::Number("seq"),
+        ];
+        let query = Query::over(keys, summary("SELECT", MESSAGE.name), || {
+            let [one, other] = kinds.map(EntryKind::to_code);
+            format!(
+                "SELECT k.place, m.seq, m.message, m.kind, m.timestamp_ns, \
+                 CASE WHEN LENGTH(m.sealed) <= {SMALL_BYTES} THEN m.sealed END, LENGTH(m.sealed) \
+                 FROM {keys} {join} tim_message m ON m.slot = k.slot AND m.conversation = k.conversation \
+                 AND m.lane = {LANE} AND m.seq = k.seq AND m.kind IN ({one}, {other})",
+                keys = key_rows(self.engine(), &columns),
+                join = join(self.engine()),
+            )
+        });
+        let mut found = Vec::new();
+        for row in self.rows_found(query).await? {
+            let (index, seq) = positions[self.database.index_of(&row)?];
+            let row = (self.length(&row, 6)? <= SMALL_BYTES as i64).then_some(row);
+            found.push(Found { index, seq, row });
+        }
+        found.sort_by_key(|found| (found.index, std::cmp::Reverse(found.seq)));
+        Ok(found)
+    }
+
+    /// Finishes one scan and returns the bytes that it has read.
+    async fn finish_alone<P: Send + Sync>(&self, recent: &mut Recent<'_, P>) -> Result<usize, StoreError> {
+        let query = recent.target.query;
+        let allowance = |entries| Allowance {
+            entries,
+            bytes: PAGE_BYTES,
+            least: 1,
+        };
+        let mut bytes = 0;
+        if let Some(until) = recent.large_request {
+            let piece = Piece {
+                reading: Reading::Delivery,
+                after: before(until),
+                until,
+            };
+            let page = self.page(&query.conversation, piece, allowance(1)).await?;
+            page.entries.iter().for_each(|entry| recent.offer(entry));
+            bytes += page.bytes;
+        }
+        let mut events_up_to = query.summary.is_replicated.then_some(Mid::MAX);
+        for round in 1..=PAGES_MAX {
+            if recent.scan.is_finished() || bytes >= BYTES_MAX {
+                break;
+            }
+            let allowance = allowance(4_u32.saturating_pow(round).min(MAX_UNREAD));
+            bytes += match (events_up_to, recent.scan.range(PAGE_WIDTH)) {
+                (Some(up_to), _) => {
+                    let page = self.event_page(&query.conversation, up_to, allowance).await?;
+                    page.entries.iter().for_each(|entry| recent.visit(entry));
+                    events_up_to = continued(&page, allowance).map(|last| Mid(last.mid().0 - 1));
+                    if events_up_to.is_none() && !recent.scan.is_finished() {
+                        let stored = self.replica_of(recent.target.slot, &recent.target.key).await?;
+                        recent
+                            .scan
+                            .resume_at(stored.map_or(Seq(0), |stored| stored.replica.base));
+                    }
+                    page.bytes
+                }
+                (None, Some((after, until))) => {
+                    let reading = Reading::History;
+                    let page = self
+                        .page(
+                            &query.conversation,
+                            Piece {
+                                reading,
+                                after,
+                                until,
+                            },
+                            allowance,
+                        )
+                        .await?;
+                    page.entries.iter().for_each(|entry| recent.visit(entry));
+                    recent
+                        .scan
+                        .resume_at(continued(&page, allowance).map_or(after, |last| before(last.seq)));
+                    page.bytes
+                }
+                (None, None) => break,
+            };
+        }
+        Ok(bytes)
+    }
+}
+
+/// Returns the last entry of a page that its allowance has ended.
+fn continued(page: &Page, allowance: Allowance) -> Option<&Entry> {
+    let is_cut = page.is_full || page.entries.len() == allowance.entries as usize;
+    page.entries.last().filter(|_| is_cut)
+}
+
+fn before(seq: Seq) -> Seq {
+    Seq(seq.0.saturating_sub(1))
+}

@@ -1,0 +1,163 @@
+//! The queries of the conversation list.
+
+use tim_core::conversation::{MemberStateChange, Operation, Submission};
+use tim_core::id::{AccountId, Epoch, Mid};
+use tim_core::inbox::Summary;
+use tim_store::{Database, InboxDetails, InboxQuery, MemberStateId};
+
+use crate::replication::site::Site;
+use crate::support::{EPOCH, Engine, Fresh, Pair, on_every_engine, submission};
+
+on_every_engine!(
+    previews_and_unread_counts_follow_the_log,
+    replicated_conversation_is_scanned_by_mid
+);
+
+async fn summary(database: &Database, pair: &Pair) -> Summary {
+    let summaries = database.inbox_summaries(&pair.other, &[(pair.id, EPOCH)]).await;
+    summaries.unwrap().remove(0).unwrap().unwrap()
+}
+
+/// Returns the page as the pairs' second account sees it. A preview is the start of its body.
+async fn details(database: &Database, pairs: &[&Pair]) -> Vec<Option<InboxDetails<String>>> {
+    let mut queries = Vec::new();
+    for pair in pairs {
+        let query = InboxQuery {
+            conversation: pair.id,
+            summary: summary(database, pair).await,
+            peer: Some(pair.one.clone()),
+            has_open_request: pair.one.as_str() == "requester",
+        };
+        queries.push((query, EPOCH));
+    }
+    let details = database.inbox_details(&pairs[0].other, &queries, |entry| {
+        Some(String::from_utf8_lossy(&entry.body[..entry.body.len().min(5)]).into_owned())
+    });
+    details.await.unwrap().into_iter().map(Result::unwrap).collect()
+}
+
+fn shown(details: &Option<InboxDetails<String>>) -> (&str, u32) {
+    let details = details.as_ref().unwrap();
+    let preview = details.preview.as_ref();
+    (preview.map_or("", |preview| &preview.content), details.unread)
+}
+
+async fn change(database: &Database, pair: &Pair, account: &AccountId, read: Mid) {
+    let id = MemberStateId {
+        conversation: pair.id,
+        account: account.clone(),
+    };
+    let change = MemberStateChange {
+        read: Some(read),
+        pinned: Some(true),
+        muted: None,
+    };
+    database
+        .change_member_states(&[((id, change), EPOCH)], 1)
+        .await
+        .unwrap();
+}
+
+fn messages(pair: &Pair, count: usize, text: &[u8]) -> Vec<Submission> {
+    (0..count).map(|_| pair.message(text)).collect()
+}
+
+async fn previews_and_unread_counts_follow_the_log(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let site = Site::open(&fresh, 1).await;
+    let database = &site.database;
+    let pairs = ["many", "read", "sparse", "large", "empty", "requester"].map(|peer| Pair::new(peer, "me"));
+    let [many, read, sparse, large, _, requester] = &pairs;
+    for pair in &pairs[..5] {
+        pair.befriend(database).await;
+    }
+    let from =
+        |pair: &Pair, operation, text: &[u8]| submission(pair, &pair.one, &pair.other, operation, text);
+    site.submit(messages(many, 130, b"many")).await;
+    site.submit(messages(read, 30, b"read")).await;
+    let erased = site.send(read.message(b"gone")).await;
+    site.send(from(read, Operation::Revoke(erased.mid()), b"")).await;
+    site.submit(messages(sparse, 2, b"early")).await;
+    site.submit(
+        (0..130)
+            .map(|_| from(sparse, Operation::Application, b"app"))
+            .collect(),
+    )
+    .await;
+    site.send(large.message(b"answered")).await;
+    site.send(submission(
+        large,
+        &large.other,
+        &large.one,
+        Operation::Message,
+        &[b'm'; 9_000],
+    ))
+    .await;
+    site.submit(messages(large, 2, &[b'L'; 9_000])).await;
+    site.send(from(requester, Operation::AddFriend, b"hello")).await;
+
+    let initial = summary(database, read).await;
+    change(database, read, &read.one, Mid(7)).await;
+    let by_peer = summary(database, read).await;
+    change(database, read, &read.other, Mid(12)).await;
+    let by_self = summary(database, read).await;
+    let states = [initial, by_peer, by_self]
+        .map(|summary| (summary.member_versions.map(|one| one > 0), summary.pinned));
+    assert_eq!(
+        states,
+        [
+            ([false, false], false),
+            ([false, true], false),
+            ([true, true], true)
+        ]
+    );
+
+    let page = details(database, &pairs.each_ref()).await;
+    let expected = [
+        ("many", 100),
+        ("read", 20),
+        ("early", 2),
+        ("LLLLL", 2),
+        ("", 0),
+        ("hello", 0),
+    ];
+    assert_eq!(page.iter().map(shown).collect::<Vec<_>>(), expected);
+    let positions = page[1]
+        .as_ref()
+        .map(|details| (details.own.read, details.peer_read));
+    assert_eq!(positions, Some((Mid(12), Mid(7))));
+
+    let others = [(Pair::new("unknown", "me").id, EPOCH), (many.id, Epoch(0))];
+    let summaries = database.inbox_summaries(&many.other, &others).await.unwrap();
+    assert!(matches!(summaries[..], [Ok(None), Err(_)]), "{summaries:?}");
+}
+
+async fn replicated_conversation_is_scanned_by_mid(engine: Engine) {
+    let fresh = [Fresh::new(engine).await, Fresh::new(Engine::Sqlite).await];
+    let (east, west) = (Site::open(&fresh[0], 1).await, Site::open(&fresh[1], 2).await);
+    let pair = Pair::new("peer", "me");
+    for site in [&east, &west] {
+        pair.befriend(&site.database).await;
+        site.send(pair.message(b"old")).await;
+    }
+    let (east, west) = (east.replicating(&[2]), west.replicating(&[1]));
+    let earlier = west.send(pair.message(b"west")).await;
+    east.submit(messages(&pair, 5, b"east")).await;
+    west.ship(&east).await;
+    assert_eq!(shown(&details(&east.database, &[&pair]).await[0]), ("east", 7));
+    change(&east.database, &pair, &pair.other, earlier.mid()).await;
+    assert_eq!(shown(&details(&east.database, &[&pair]).await[0]), ("east", 5));
+}
+
+#[tokio::test]
+async fn large_messages_end_the_page_after_its_first_conversation() {
+    let fresh = Fresh::new(Engine::Sqlite).await;
+    let site = Site::open(&fresh, 1).await;
+    let pairs = ["first", "second"].map(|peer| Pair::new(peer, "me"));
+    for pair in &pairs {
+        pair.befriend(&site.database).await;
+    }
+    site.submit(messages(&pairs[0], 5, &vec![b'L'; 4 << 20])).await;
+    let page = details(&site.database, &pairs.each_ref()).await;
+    assert_eq!((shown(&page[0]), &page[1]), (("LLLLL", 4), &None));
+}
