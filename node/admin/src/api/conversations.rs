@@ -1,0 +1,334 @@
+//! An account's conversation list, read positions and preferences.
+
+use super::OrProblem;
+use super::body::{Body, Params, Path};
+use super::history::{Message, shown};
+use crate::access::{Admin, AdminState, Caller, Concerned, Operate, Read};
+use crate::operations::{self, rooms};
+use crate::problem::Problem;
+use axum::http::StatusCode;
+use axum::routing::{get, patch, post};
+use axum::{Json, Router};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use tim_core::id::Mid;
+use tim_node_service::messenger::{Chat, conversations, receipts};
+use tim_wire::extension::{TimConversation, TimHistoryItem};
+use utoipa::{IntoParams, ToSchema};
+
+const NANOS_PER_MILLI: i64 = 1_000_000;
+
+/// Which part of a conversation list to return.
+#[derive(Debug, Deserialize, ToSchema)]
+pub(super) struct ConversationQuery {
+    /// The `token` of the previous response, for the next page or for the changes since. Omit for the first page.
+    token: Option<String>,
+    /// Page size, 1 to 100. Default: 50.
+    limit: Option<u32>,
+}
+
+/// A page of a conversation list.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Conversations {
+    /// The new and changed conversations: pinned first, then by latest activity.
+    conversations: Vec<Conversation>,
+    /// The keys of the conversations that are no longer listed.
+    removed: Vec<String>,
+    /// Whether another page follows. A page can be short or empty before the last.
+    more: bool,
+    /// Pass as `token` in the next request.
+    token: String,
+}
+
+/// A direct conversation or a room, from one account's point of view.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Conversation {
+    /// Identifies the conversation in `removed`.
+    key: String,
+    /// Direct conversations: ID of the other account.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    peer: Option<String>,
+    /// Rooms: the room ID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    room: Option<String>,
+    /// Time of the latest activity, in Unix milliseconds.
+    unix_millis: i64,
+    /// The newest message as edited, or the open friend request. It has at most 256 bytes of text and no binary data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Message>,
+    /// Number of unread messages, at most 100.
+    unread: i32,
+    /// Number of the newest message that the account has read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    read_number: Option<i64>,
+    /// Direct conversations: number of the newest message that the other account has read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    peer_read_number: Option<i64>,
+    /// Whether the account has pinned the conversation.
+    pinned: bool,
+    /// Whether the account has turned its notifications off.
+    muted: bool,
+    /// Direct conversations: `friend`, `incoming` or `outgoing` (an open friend request), `blocked`, `self` or `none`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    contact: Option<String>,
+    /// Rooms: the first 256 bytes of the topic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topic: Option<String>,
+    /// Rooms: number of members.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    members: Option<i32>,
+    /// Rooms: whether the account is the founder or a manager.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    moderator: Option<bool>,
+    /// Rooms: whether the room rejects messages and new members.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    closed: Option<bool>,
+    /// Rooms: whether members can read only the messages sent during their membership.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    history_hidden: Option<bool>,
+    /// Rooms: when the account's latest mute ends or ended, in Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    muted_until_unix_millis: Option<i64>,
+}
+
+impl From<TimConversation> for Conversation {
+    fn from(item: TimConversation) -> Self {
+        let preview = item.preview.map(|message| TimHistoryItem {
+            message,
+            ..TimHistoryItem::default()
+        });
+        Self {
+            key: item.key,
+            peer: item.peer,
+            room: item.room,
+            unix_millis: item.timestamp / NANOS_PER_MILLI,
+            preview: preview.map(shown),
+            unread: item.unread,
+            read_number: item.read_mid,
+            peer_read_number: item.peer_read_mid,
+            pinned: item.pinned,
+            muted: item.muted,
+            contact: item.contact,
+            topic: item.topic,
+            members: item.members,
+            moderator: item.moderator,
+            closed: item.closed,
+            history_hidden: item.history_hidden,
+            muted_until_unix_millis: item.muted_until.map(|nanos| nanos / NANOS_PER_MILLI),
+        }
+    }
+}
+
+/// Changes to an account's state in a conversation. Omitted fields keep their values.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ConversationChange {
+    /// Number of the newest message that the account has read. The read position never moves back.
+    read_number: Option<u64>,
+    /// Whether the conversation is listed first.
+    pinned: Option<bool>,
+    /// Whether its notifications are off.
+    muted: Option<bool>,
+}
+
+/// Which receipts to return.
+#[derive(Debug, Deserialize, IntoParams, ToSchema)]
+#[into_params(parameter_in = Query)]
+pub(super) struct ReceiptQuery {
+    /// Page size, 1 to 1000. Default: 100.
+    limit: Option<u32>,
+    /// The `next` value of the previous page. Omit for the first page.
+    token: Option<String>,
+}
+
+/// A page of read positions.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct Receipts {
+    /// One per member that has a read position.
+    receipts: Vec<Receipt>,
+    /// Pass as `token` to get the next page. Omitted on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+}
+
+/// One member's read position.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Receipt {
+    /// Account ID.
+    account: String,
+    /// Number of the newest message that it has read.
+    read_number: i64,
+}
+
+pub(super) fn routes() -> Router<AdminState> {
+    Router::new()
+        .route("/accounts/{account}/conversations", post(list))
+        .route("/accounts/{account}/conversations/{peer}", patch(change_direct))
+        .route(
+            "/accounts/{account}/conversations/{peer}/receipts",
+            get(direct_receipts),
+        )
+        .route(
+            "/accounts/{account}/rooms/{room}/conversation",
+            patch(change_room),
+        )
+        .route("/accounts/{account}/rooms/{room}/receipts", get(room_receipts))
+}
+
+fn page_size(limit: Option<u32>, default: u32, max: u32) -> Result<u32, Problem> {
+    match limit.unwrap_or(default) {
+        limit if (1..=max).contains(&limit) => Ok(limit),
+        limit => Err(Problem::field("limit", &format!("{limit}; valid: 1 to {max}"))),
+    }
+}
+
+/// Lists an account's conversations, or those that have changed since a token.
+///
+/// It changes nothing. The method is POST because a token can be too long for a URL.
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/conversations", tag = "conversations", security(("token" = ["admin"])),
+    operation_id = "listConversations", params(("account" = String, Path, description = "Account ID.")), request_body = ConversationQuery,
+    responses((status = 200, description = "A page of conversations.", body = Conversations), OrProblem))]
+pub(super) async fn list(
+    caller: Caller<Admin>,
+    Path(account): Path<String>,
+    Body(query): Body<ConversationQuery>,
+) -> Result<Json<Conversations>, Problem> {
+    let actor = rooms::actor("account", &account, None)?;
+    let limit = page_size(query.limit, 50, conversations::PAGE_MAX)?;
+    let (service, concerned) = (Arc::clone(&caller.service), Concerned::from(&actor.account));
+    let work = async move {
+        service.require_messenger()?;
+        Ok(service
+            .conversations(&actor, query.token.as_deref(), limit, usize::MAX)
+            .await?)
+    };
+    // Previews are message content, so the audit log records the read.
+    let page = caller.change("list_conversations", concerned, work).await?;
+    Ok(Json(Conversations {
+        conversations: page
+            .conversations
+            .into_iter()
+            .flatten()
+            .map(Conversation::from)
+            .collect(),
+        removed: page.removed.unwrap_or_default(),
+        more: page.more.unwrap_or_default(),
+        token: page.token.unwrap_or_default(),
+    }))
+}
+
+async fn change(
+    caller: &Caller<Operate>,
+    account: &str,
+    chat: Chat,
+    change: ConversationChange,
+) -> Result<StatusCode, Problem> {
+    let actor = rooms::actor("account", account, None)?;
+    let concerned = match &chat {
+        Chat::Peer(peer) => Concerned::from(&actor.account).account(peer.as_str()),
+        Chat::Room(room) => Concerned::from(&actor.account).room(room.as_str()),
+    };
+    let ConversationChange {
+        read_number,
+        pinned,
+        muted,
+    } = change;
+    let has_preferences = pinned.is_some() || muted.is_some();
+    if read_number.is_none() && !has_preferences {
+        return Err(Problem::field(
+            "readNumber",
+            "missing; set readNumber, pinned or muted",
+        ));
+    }
+    let service = Arc::clone(&caller.service);
+    let work = async move {
+        service.require_messenger()?;
+        if let Some(number) = read_number {
+            service.mark_read(&actor, &chat, Mid(number)).await?;
+        }
+        if has_preferences {
+            service.set_preferences(&actor, &chat, pinned, muted).await?;
+        }
+        Ok(StatusCode::NO_CONTENT)
+    };
+    caller.change("change_conversation", concerned, work).await
+}
+
+/// Sets an account's read position or preferences in a direct conversation.
+#[utoipa::path(patch, path = "/api/v1/accounts/{account}/conversations/{peer}", tag = "conversations", security(("token" = ["operate"])),
+    operation_id = "changeConversation", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")), request_body = ConversationChange,
+    responses((status = 204, description = "The changes are stored."), OrProblem))]
+pub(super) async fn change_direct(
+    caller: Caller<Operate>,
+    Path((account, peer)): Path<(String, String)>,
+    Body(changes): Body<ConversationChange>,
+) -> Result<StatusCode, Problem> {
+    let chat = Chat::Peer(operations::account("peer", &peer)?);
+    change(&caller, &account, chat, changes).await
+}
+
+/// Sets a member's read position or preferences in a room.
+#[utoipa::path(patch, path = "/api/v1/accounts/{account}/rooms/{room}/conversation", tag = "conversations", security(("token" = ["operate"])),
+    operation_id = "changeRoomConversation", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")), request_body = ConversationChange,
+    responses((status = 204, description = "The changes are stored."), OrProblem))]
+pub(super) async fn change_room(
+    caller: Caller<Operate>,
+    Path((account, room)): Path<(String, String)>,
+    Body(changes): Body<ConversationChange>,
+) -> Result<StatusCode, Problem> {
+    let chat = Chat::Room(rooms::room_id(&caller.service, "room", &room)?);
+    change(&caller, &account, chat, changes).await
+}
+
+async fn list_receipts(
+    caller: &Caller<Read>,
+    account: &str,
+    chat: Chat,
+    query: ReceiptQuery,
+) -> Result<Json<Receipts>, Problem> {
+    let actor = rooms::actor("account", account, None)?;
+    let (service, limit) = (&caller.service, page_size(query.limit, 100, receipts::PAGE_MAX)?);
+    let work = async {
+        service.require_messenger()?;
+        Ok(service
+            .receipts(&actor, &chat, query.token.as_deref(), limit)
+            .await?)
+    };
+    let page = caller.read("list_receipts", work).await?;
+    let receipts = page.receipts.into_iter().flatten().map(|receipt| Receipt {
+        account: receipt.account,
+        read_number: receipt.mid,
+    });
+    Ok(Json(Receipts {
+        receipts: receipts.collect(),
+        next: page.token,
+    }))
+}
+
+/// Lists the read positions in a direct conversation, as one account sees them.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/conversations/{peer}/receipts", tag = "conversations", security(("token" = ["read"])),
+    operation_id = "listReceipts", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ReceiptQuery),
+    responses((status = 200, description = "A page of read positions.", body = Receipts), OrProblem))]
+pub(super) async fn direct_receipts(
+    caller: Caller<Read>,
+    Path((account, peer)): Path<(String, String)>,
+    Params(query): Params<ReceiptQuery>,
+) -> Result<Json<Receipts>, Problem> {
+    let chat = Chat::Peer(operations::account("peer", &peer)?);
+    list_receipts(&caller, &account, chat, query).await
+}
+
+/// Lists the read positions of a room's members. The account must be a member.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms/{room}/receipts", tag = "conversations", security(("token" = ["read"])),
+    operation_id = "listRoomReceipts", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), ReceiptQuery),
+    responses((status = 200, description = "A page of read positions.", body = Receipts), OrProblem))]
+pub(super) async fn room_receipts(
+    caller: Caller<Read>,
+    Path((account, room)): Path<(String, String)>,
+    Params(query): Params<ReceiptQuery>,
+) -> Result<Json<Receipts>, Problem> {
+    let chat = Chat::Room(rooms::room_id(&caller.service, "room", &room)?);
+    list_receipts(&caller, &account, chat, query).await
+}

@@ -1,0 +1,167 @@
+//! The conversation list. [`tim_core::inbox`] explains its paging.
+
+mod page;
+mod view;
+
+use crate::error::Error;
+use crate::principal::Principal;
+use crate::service::Service;
+use page::Page;
+use std::collections::HashSet;
+use tim_core::id::{AccountId, ConversationId, RoomId};
+use tim_core::inbox::{Changes, Contact, Item, Relationship, Summary};
+use tim_store::{InboxDetails, InboxQuery, Listed, ListedConversation};
+use tim_wire::TimMessage;
+use tim_wire::extension::TimResponse;
+
+/// Maximum conversations in a page.
+pub const PAGE_MAX: u32 = 100;
+/// Maximum reads of details per page. A further read replaces conversations that turned out to be empty.
+const READS_MAX: usize = 4;
+/// Maximum reads of edits per read of details.
+const EDIT_READS_MAX: usize = 4;
+/// Bytes per read of edits.
+const EDIT_BYTES_MAX: usize = 1 << 20;
+
+/// A conversation that is listed, unless its details show that it is empty.
+struct Candidate {
+    listed: ListedConversation,
+    summary: Summary,
+    /// `None` for a room.
+    contact: Option<Contact>,
+}
+
+impl Candidate {
+    fn item(&self) -> Item {
+        self.summary.item(self.contact)
+    }
+
+    fn query(&self) -> InboxQuery {
+        let shows_peer = self.contact != Some(Contact::Own) && self.summary.shows_peer_position();
+        InboxQuery {
+            conversation: self.listed.conversation,
+            summary: self.summary,
+            peer: match &self.listed.what {
+                Listed::Direct(peer) if shows_peer => Some(peer.clone()),
+                Listed::Direct(_) | Listed::Room(_) => None,
+            },
+            has_open_request: self.contact.is_some_and(Contact::is_request),
+        }
+    }
+}
+
+impl Service {
+    /// Returns the top conversations that `token` does not cover, in a response of at most `bytes_max` bytes.
+    pub async fn conversations(
+        &self,
+        principal: &Principal,
+        token: Option<&str>,
+        limit: u32,
+        bytes_max: usize,
+    ) -> Result<TimResponse, Error> {
+        let account = &principal.account;
+        let mut page = Page::new(account, token, bytes_max)?;
+        self.require_administered(principal).await?;
+        let candidates = Box::pin(self.candidates(account)).await?;
+        let items: Vec<Item> = candidates.iter().map(Candidate::item).collect();
+        let Changes { removed, pending } = page.token.reconcile(&items);
+        page.removed = removed;
+        let limit = limit.clamp(1, PAGE_MAX) as usize;
+        let mut pending = &pending[..];
+        for _ in 0..READS_MAX {
+            let wanted = &pending[..pending.len().min(limit - page.conversations.len())];
+            if wanted.is_empty() {
+                break;
+            }
+            let queries: Vec<InboxQuery> = wanted.iter().map(|index| candidates[*index].query()).collect();
+            let details = Box::pin(self.inbox_details(account, &queries)).await?;
+            let mut added = 0;
+            for (index, details) in wanted.iter().zip(details) {
+                if !page.add(&items[*index], view::conversation(&candidates[*index], details)) {
+                    break;
+                }
+                added += 1;
+            }
+            pending = &pending[added..];
+            if added < wanted.len() {
+                break;
+            }
+        }
+        page.finish(account, !pending.is_empty())
+    }
+
+    /// Checks that the account exists if an administrator acts for it.
+    pub(super) async fn require_administered(&self, principal: &Principal) -> Result<(), Error> {
+        if principal.is_administered {
+            self.accounts.require(&principal.account).await?;
+        }
+        Ok(())
+    }
+
+    async fn candidates(&self, account: &AccountId) -> Result<Vec<Candidate>, Error> {
+        let (users, databases) = (&self.accounts.users, &self.runtime.databases);
+        // An external user database overrides the stored friendships and memberships.
+        let friends = users.roster(account).await.transpose()?;
+        let friends: HashSet<AccountId> = friends.into_iter().flatten().collect();
+        let rooms = users.rooms_of(&self.runtime, account).await.transpose()?;
+        let rooms: Option<HashSet<RoomId>> = rooms.map(HashSet::from_iter);
+        let listed = databases.listed(account).await?;
+        let ids: Vec<ConversationId> = listed.iter().map(|listed| listed.conversation).collect();
+        let summaries = databases.inbox_summaries(account, &ids).await?;
+        let candidate = |(listed, summary): (ListedConversation, Option<Summary>)| {
+            let summary = summary?;
+            let contact = match (&listed.what, summary.relationship) {
+                (Listed::Direct(peer), Relationship::Direct(relations)) => {
+                    Some(match Contact::of(relations, account, peer) {
+                        Contact::Unrelated if friends.contains(peer) => Contact::Friend,
+                        contact => contact,
+                    })
+                }
+                (Listed::Room(room), Relationship::Room(standing))
+                    if standing.is_member() && rooms.as_ref().is_none_or(|rooms| rooms.contains(room)) =>
+                {
+                    None
+                }
+                _ => return None,
+            };
+            Some(Candidate {
+                listed,
+                summary,
+                contact,
+            })
+        };
+        Ok(listed.into_iter().zip(summaries).filter_map(candidate).collect())
+    }
+
+    /// Returns the details of a non-empty prefix of the queries, with the latest edits in their previews.
+    async fn inbox_details(
+        &self,
+        account: &AccountId,
+        queries: &[InboxQuery],
+    ) -> Result<Vec<InboxDetails<TimMessage>>, Error> {
+        let databases = &self.runtime.databases;
+        let mut details = databases.inbox_details(account, queries, view::preview).await?;
+        let (mut indexes, mut messages) = (Vec::new(), Vec::new());
+        for (index, (query, details)) in queries.iter().zip(&details).enumerate() {
+            if let Some(preview) = &details.preview {
+                indexes.push(index);
+                messages.push((query.conversation, preview.seq));
+            }
+        }
+        let mut done = 0;
+        for _ in 0..EDIT_READS_MAX {
+            if done == messages.len() {
+                break;
+            }
+            for annotated in databases.annotations(&messages[done..], EDIT_BYTES_MAX).await? {
+                let edit = annotated.edit.as_ref().and_then(view::preview);
+                if let (Some(preview), Some(edit)) = (&mut details[indexes[done]].preview, edit) {
+                    preview.content = super::merge_edit(std::mem::take(&mut preview.content), edit);
+                }
+                done += 1;
+            }
+        }
+        details.truncate(indexes.get(done).copied().unwrap_or(usize::MAX));
+        Ok(details)
+    }
+}

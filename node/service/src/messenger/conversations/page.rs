@@ -1,0 +1,127 @@
+//! Builds one response of the conversation list and its token, within a size limit.
+
+use crate::error::Error;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use tim_core::id::AccountId;
+use tim_core::inbox::{BadToken, Item, Key, Token};
+use tim_wire::extension::{TimConversation, TimResponse};
+use tim_wire::{Encoding, WireStruct as _};
+
+/// The frame header, the member names, `id`, `more` and an empty token.
+const EMPTY_RESPONSE_BYTES: usize = 128;
+/// One conversation in the token. Its key in `removed` is shorter, so a removal never enlarges the response.
+const TOKEN_ENTRY_BYTES: usize = (Token::ENTRY_BYTES * 4).div_ceil(3);
+
+pub(super) struct Page {
+    pub(super) token: Token,
+    pub(super) removed: Vec<Key>,
+    pub(super) conversations: Vec<TimConversation>,
+    /// An upper bound of the response's size in either encoding.
+    bytes: usize,
+    bytes_max: usize,
+    has_progress: bool,
+}
+
+impl Page {
+    pub(super) fn new(account: &AccountId, token: Option<&str>, bytes_max: usize) -> Result<Self, Error> {
+        let text = token.unwrap_or_default();
+        let token = match text {
+            "" => Ok(Token::default()),
+            _ if text.len() > (Token::MAX_BYTES * 4).div_ceil(3) => Err(BadToken::Format),
+            _ => BASE64
+                .decode(text)
+                .map_or(Err(BadToken::Damaged), |bytes| Token::decode(&bytes, account)),
+        };
+        let invalid = |problem| {
+            Error::Invalid(format!(
+                "token: {problem}; omit it to load the list from the start"
+            ))
+        };
+        Ok(Self {
+            token: token.map_err(invalid)?,
+            removed: Vec::new(),
+            conversations: Vec::new(),
+            bytes: EMPTY_RESPONSE_BYTES + text.len(),
+            bytes_max,
+            has_progress: false,
+        })
+    }
+
+    /// Adds a conversation, or with `None` one that is not listed in its present state. Returns `false` if it does not fit.
+    pub(super) fn add(&mut self, item: &Item, conversation: Option<TimConversation>) -> bool {
+        let conversation = conversation.map(|conversation| TimConversation {
+            key: BASE64.encode(item.key.0),
+            ..conversation
+        });
+        let json = conversation
+            .as_ref()
+            .map(|one| one.encode_payload(Encoding::Json));
+        let bytes = self.bytes + TOKEN_ENTRY_BYTES + json.map_or(0, |json| json.len() + 1);
+        if bytes > self.bytes_max {
+            return false;
+        }
+        (self.bytes, self.has_progress) = (bytes, true);
+        // The token also covers an unlisted conversation, so that it is not read again until it changes.
+        if self.token.cover(item) && conversation.is_none() {
+            self.removed.push(item.key);
+        }
+        self.conversations.extend(conversation);
+        true
+    }
+
+    pub(super) fn finish(self, account: &AccountId, more: bool) -> Result<TimResponse, Error> {
+        let is_stuck = more && !self.has_progress && self.removed.is_empty();
+        if is_stuck || self.bytes > self.bytes_max {
+            return Err(Error::Invalid(format!(
+                "conversations: the list is too long for this session's frames of {} bytes; raise limits.frame_bytes_max",
+                self.bytes_max
+            )));
+        }
+        Ok(TimResponse {
+            more: Some(more),
+            token: Some(BASE64.encode(self.token.encode(account))),
+            conversations: Some(self.conversations),
+            removed: Some(self.removed.iter().map(|key| BASE64.encode(key.0)).collect()),
+            ..TimResponse::default()
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn responses_fit_the_frame_until_the_token_fills_it() {
+        let account = AccountId::new("me").unwrap();
+        let item = |number| Item {
+            key: Key([number; 6]),
+            fingerprint: 0,
+            pinned: false,
+            timestamp_ns: 0,
+        };
+        let conversation = TimConversation {
+            topic: Some("\u{1}".repeat(20)),
+            ..TimConversation::default()
+        };
+        let (mut token, mut next) = (None::<String>, 0);
+        let error = loop {
+            let mut page = Page::new(&account, token.as_deref(), 1_024).unwrap();
+            while page.add(&item(next), Some(conversation.clone())) {
+                next += 1;
+            }
+            let mut response = match page.finish(&account, true) {
+                Ok(response) => response,
+                Err(error) => break error,
+            };
+            response.id = Some(i64::MIN);
+            for encoding in Encoding::ALL {
+                assert!(tim_wire::extension::response_frame(&response, encoding).len() <= 1_024);
+            }
+            token = response.token;
+        };
+        assert!(next > 40, "{next}");
+        assert!(error.to_string().contains("limits.frame_bytes_max"), "{error}");
+    }
+}

@@ -1,0 +1,91 @@
+//! Converts a conversation of the list to its wire form.
+
+use super::Candidate;
+use crate::tim::stored_message;
+use tim_core::conversation::{Entry, Rank};
+use tim_core::id::Mid;
+use tim_core::inbox::Contact;
+use tim_store::{InboxDetails, Listed};
+use tim_wire::TimMessage;
+use tim_wire::extension::{TimConversation, contact, message};
+
+/// Maximum length of a preview's text, of its `extend` values, and of a topic.
+const TEXT_BYTES_MAX: usize = 256;
+/// The keys of `extend` that a preview keeps.
+const PREVIEW_KEYS: [&str; 5] = [
+    message::REPLY_TO,
+    message::ATTACHMENT,
+    message::ATTACHMENT_NAME,
+    message::ATTACHMENT_TYPE,
+    message::ATTACHMENT_SIZE,
+];
+
+/// Returns a small copy of a stored message, edit or friend request.
+pub(super) fn preview(entry: &Entry) -> Option<TimMessage> {
+    let mut message = stored_message(entry, &entry.sender, false)?;
+    message.data_string = message.data_string.as_deref().map(shortened);
+    (message.data_binary, message.extra) = (None, None);
+    if let Some(extend) = &mut message.extend {
+        extend.retain(|key, value| PREVIEW_KEYS.contains(&key.as_str()) && value.len() <= TEXT_BYTES_MAX);
+    }
+    message.extend.take_if(|extend| extend.is_empty());
+    Some(message)
+}
+
+fn shortened(text: &str) -> String {
+    text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned()
+}
+
+/// Returns the conversation without its key, or `None` if it is not listed.
+pub(super) fn conversation(
+    candidate: &Candidate,
+    details: InboxDetails<TimMessage>,
+) -> Option<TimConversation> {
+    let position = |mid: Mid| Some(mid.0.cast_signed()).filter(|mid| *mid > 0);
+    let common = TimConversation {
+        timestamp: candidate.summary.timestamp_ns,
+        preview: details.preview.map(|preview| preview.content),
+        unread: details.unread.cast_signed(),
+        read_mid: position(details.own.read),
+        pinned: details.own.pinned.is_set,
+        muted: details.own.muted.is_set,
+        ..TimConversation::default()
+    };
+    match &candidate.listed.what {
+        Listed::Direct(peer) => {
+            let contact = candidate
+                .contact
+                .filter(|contact| !contact.needs_message() || common.preview.is_some())?;
+            Some(TimConversation {
+                peer: Some(peer.to_string()),
+                peer_read_mid: position(details.peer_read),
+                contact: Some(contact_name(contact).to_owned()),
+                ..common
+            })
+        }
+        Listed::Room(id) => {
+            let (room, member) = details.membership?;
+            Some(TimConversation {
+                room: Some(id.to_string()),
+                topic: room.profile.topic.as_deref().map(shortened),
+                members: Some(room.members.cast_signed()),
+                moderator: Some(room.rank(&member.account) >= Rank::Manager),
+                closed: Some(room.settings.closed),
+                history_hidden: Some(room.settings.history_hidden),
+                muted_until: Some(member.muted_until_ms.saturating_mul(1_000_000)).filter(|until| *until > 0),
+                ..common
+            })
+        }
+    }
+}
+
+fn contact_name(contact: Contact) -> &'static str {
+    match contact {
+        Contact::Friend => contact::FRIEND,
+        Contact::Incoming => contact::INCOMING,
+        Contact::Outgoing => contact::OUTGOING,
+        Contact::Blocked => contact::BLOCKED,
+        Contact::Own => contact::SELF,
+        Contact::Unrelated => contact::NONE,
+    }
+}

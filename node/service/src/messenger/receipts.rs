@@ -1,0 +1,138 @@
+//! Read positions, read receipts and preferences.
+
+use super::Chat;
+use crate::error::Error;
+use crate::principal::Principal;
+use crate::service::Service;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use tim_core::conversation::{MemberState, MemberStateChange};
+use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
+use tim_core::inbox::shares_receipts;
+use tim_store::{MemberStateId, MemberStateOutcome};
+use tim_wire::extension::{TimReceipt, TimResponse};
+
+/// Maximum receipts in a page.
+pub const PAGE_MAX: u32 = 1_000;
+/// The JSON size of a receipt whose account ID is fully escaped. The rest of a response is smaller.
+const RECEIPT_BYTES_MAX: usize = 6 * MAX_NAME_BYTES + 48;
+
+/// Lowers a page size so that the response has at most `bytes_max` bytes.
+pub(super) fn limit_within(limit: u32, bytes_max: usize) -> u32 {
+    let fitting = (bytes_max / RECEIPT_BYTES_MAX).saturating_sub(1);
+    limit.min(fitting.try_into().unwrap_or(u32::MAX))
+}
+
+impl Service {
+    /// Advances the account's read position. An earlier `mid` changes nothing.
+    pub async fn mark_read(&self, principal: &Principal, chat: &Chat, mid: Mid) -> Result<(), Error> {
+        let change = MemberStateChange {
+            read: Some(mid),
+            ..MemberStateChange::default()
+        };
+        if let Some(state) = self.change_member_state(principal, chat, change).await? {
+            self.notify_read(&principal.account, chat, state.read);
+        }
+        Ok(())
+    }
+
+    /// Sets the given preferences and keeps the other.
+    pub async fn set_preferences(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        pinned: Option<bool>,
+        muted: Option<bool>,
+    ) -> Result<(), Error> {
+        if pinned.is_none() && muted.is_none() {
+            return Err(Error::Invalid(
+                "pinned: missing; set pinned, muted or both".to_owned(),
+            ));
+        }
+        let change = MemberStateChange {
+            read: None,
+            pinned,
+            muted,
+        };
+        if self.change_member_state(principal, chat, change).await?.is_some() {
+            self.notify_own_change(&principal.account, chat);
+        }
+        Ok(())
+    }
+
+    /// Returns a page of the members' read positions, including the caller's. A block hides the peer's.
+    pub async fn receipts(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        token: Option<&str>,
+        limit: u32,
+    ) -> Result<TimResponse, Error> {
+        let after = token.filter(|token| !token.is_empty());
+        let after = after.map(|token| self.last_receipt(token)).transpose()?;
+        self.require_administered(principal).await?;
+        self.readable(&principal.account, chat).await?;
+        let (conversation, limit) = (chat.conversation(&principal.account), limit.clamp(1, PAGE_MAX));
+        let databases = &self.runtime.databases;
+        let page = match chat {
+            Chat::Peer(_)
+                if !shares_receipts(databases.conversation_state(&conversation).await?.relations) =>
+            {
+                let mut page = databases.receipts(&conversation, None, 2).await?;
+                page.receipts.retain(|(account, _)| *account == principal.account);
+                page
+            }
+            _ => databases.receipts(&conversation, after.as_ref(), limit).await?,
+        };
+        let last = page.receipts.last().filter(|_| page.more);
+        let receipt = |(account, mid): &(AccountId, Mid)| TimReceipt {
+            account: account.to_string(),
+            mid: mid.0.cast_signed(),
+        };
+        Ok(TimResponse {
+            more: Some(page.more),
+            token: last.map(|(account, _)| BASE64.encode(account.as_bytes())),
+            receipts: Some(page.receipts.iter().map(receipt).collect()),
+            ..TimResponse::default()
+        })
+    }
+
+    /// Decodes a token, which names the last account of the previous page.
+    fn last_receipt(&self, token: &str) -> Result<AccountId, Error> {
+        let id = BASE64
+            .decode(token)
+            .ok()
+            .and_then(|id| String::from_utf8(id).ok());
+        let id = id.filter(|id| self.runtime.ids.is_valid(id));
+        id.and_then(|id| AccountId::new(id).ok()).ok_or_else(|| {
+            Error::Invalid(
+                "token: not from a page of receipts; omit it to start at the first page".to_owned(),
+            )
+        })
+    }
+
+    /// Returns the new state if it differs.
+    async fn change_member_state(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        change: MemberStateChange,
+    ) -> Result<Option<MemberState>, Error> {
+        self.require_administered(principal).await?;
+        self.readable(&principal.account, chat).await?;
+        let id = MemberStateId {
+            conversation: chat.conversation(&principal.account),
+            account: principal.account.clone(),
+        };
+        let problem = match self.runtime.databases.change_member_state(id, change).await? {
+            MemberStateOutcome::Applied { before, after } => return Ok((before != after).then_some(after)),
+            MemberStateOutcome::NoConversation => {
+                "peer: no conversation with this account; send a message or a friend request first"
+            }
+            MemberStateOutcome::BeyondNewest => {
+                "read.mid: later than the conversation's newest entry; name a message that was received"
+            }
+        };
+        Err(Error::Invalid(problem.to_owned()))
+    }
+}

@@ -1,0 +1,403 @@
+//! The conversation list, read positions, receipts and preferences.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
+
+use crate::support::administered::Administered;
+use crate::support::messenger::{in_room, request, with_peer};
+use crate::support::people::to_room;
+use crate::support::raw::Raw;
+use crate::support::repartition::{await_control_group, await_feature_level, start, until};
+use crate::support::{Cluster, operator};
+use serde_json::{Value, json};
+use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+use tim_wire::extension::{TimConversation, TimRequest, TimResponse, contact, message, op};
+use tim_wire::structs::{business, operation};
+use tim_wire::{Command, Encoding, TimMessage, TimReq};
+
+/// An account, its session and its latest sync token.
+struct User {
+    id: String,
+    session: Raw,
+    token: Option<String>,
+}
+
+impl User {
+    async fn new(site: &Administered, name: &str, encoding: Encoding) -> Self {
+        let id = site.register(name).await;
+        let mut session = Raw::messenger(site.cluster.nodes[0].client_port, name, None, encoding).await;
+        session.offline().await;
+        Self {
+            id,
+            session,
+            token: None,
+        }
+    }
+
+    async fn page(&mut self, limit: i32) -> TimResponse {
+        let page = TimRequest {
+            token: self.token.clone(),
+            limit: Some(limit),
+            ..request(op::CONVERSATIONS)
+        };
+        let page = self.session.call(page).await;
+        self.token.clone_from(&page.token);
+        page
+    }
+
+    /// Returns the changed conversations and the removed keys.
+    async fn sync(&mut self) -> (Vec<TimConversation>, Vec<String>) {
+        let page = self.page(100).await;
+        assert_eq!(page.more, Some(false));
+        (
+            page.conversations.unwrap_or_default(),
+            page.removed.unwrap_or_default(),
+        )
+    }
+
+    /// Returns the only conversation that has changed.
+    async fn change(&mut self) -> TimConversation {
+        let (mut changed, removed) = self.sync().await;
+        assert_eq!((changed.len(), removed.len()), (1, 0), "{changed:?}");
+        changed.remove(0)
+    }
+
+    /// Sends a message and returns the `mid` of its echo.
+    async fn send(&mut self, message: TimMessage) -> i64 {
+        let id = Some(tim_node_runtime::clock::wall_ns());
+        self.session
+            .send_struct(Command::Message, &TimMessage { id, ..message })
+            .await;
+        loop {
+            let echo = self.session.message().await;
+            if echo.id == id {
+                return echo.mid.unwrap();
+            }
+        }
+    }
+
+    async fn error(&mut self, request: TimRequest) -> String {
+        let error = self.session.try_call(request).await.error.unwrap();
+        format!("{} {}", error.code.unwrap(), error.info.unwrap())
+    }
+
+    /// Returns the `mid`s of all receipts, read one per page.
+    async fn receipts(&mut self, first: TimRequest) -> Vec<i64> {
+        let (mut mids, mut next) = (
+            Vec::new(),
+            TimRequest {
+                limit: Some(1),
+                ..first
+            },
+        );
+        loop {
+            let page = self.session.call(next.clone()).await;
+            mids.extend(page.receipts.iter().flatten().map(|receipt| receipt.mid));
+            if page.more != Some(true) {
+                mids.sort_unstable();
+                return mids;
+            }
+            next.token = page.token;
+        }
+    }
+}
+
+fn direct(to: &User, od_type: i8, text: &str, mid: Option<i64>) -> TimMessage {
+    TimMessage {
+        data_string: Some(text.to_owned()),
+        mid,
+        ..TimMessage::direct(&to.id, od_type)
+    }
+}
+
+fn read(request: TimRequest, mid: i64) -> TimRequest {
+    TimRequest {
+        mid: Some(mid),
+        ..request
+    }
+}
+
+fn shown(conversation: &TimConversation) -> (Option<&str>, i32) {
+    let preview = conversation.preview.as_ref();
+    (
+        preview.and_then(|preview| preview.data_string.as_deref()),
+        conversation.unread,
+    )
+}
+
+async fn administer(site: &Administered, method: &str, path: &str, body: Value) -> Value {
+    let (status, response) = site.call(0, &site.admin, (method, path), body).await;
+    assert!((200..300).contains(&status), "{method} {path}: {response}");
+    response
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn list_follows_contacts_messages_and_rooms() {
+    let cluster = Cluster::prepare(1, &["d0", "d1"]).steady();
+    let site = Administered::start_on(
+        cluster,
+        "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]",
+    )
+    .await;
+    await_feature_level(&site.cluster).await;
+    let mut alice = User::new(&site, "alice", Encoding::Json).await;
+    let mut bob = User::new(&site, "bob", Encoding::Thrift).await;
+    friend_requests(&site, &mut alice, &mut bob).await;
+    previews(&mut alice, &mut bob).await;
+    read_positions(&mut alice, &mut bob).await;
+    let room = rooms(&site, &mut alice, &mut bob).await;
+    paging_across_a_split(&site, &mut alice, &room).await;
+    admin_api(&site, &mut alice, &bob, &room).await;
+    block_hides_receipts(&site, &mut alice, &mut bob).await;
+}
+
+async fn friend_requests(site: &Administered, alice: &mut User, bob: &mut User) {
+    assert_eq!(alice.sync().await, (vec![], vec![]));
+    let roster = |from: &User, to: &User| format!("/accounts/{}/roster/{}", from.id, to.id);
+    administer(site, "PUT", &(roster(bob, alice) + "?text=hello"), Value::Null).await;
+    let incoming = alice.change().await;
+    assert_eq!(incoming.contact.as_deref(), Some(contact::INCOMING));
+    assert_eq!(
+        (incoming.peer.as_ref(), shown(&incoming)),
+        (Some(&bob.id), (Some("hello"), 0))
+    );
+    assert_eq!(bob.change().await.contact.as_deref(), Some(contact::OUTGOING));
+
+    administer(site, "DELETE", &roster(alice, bob), Value::Null).await;
+    assert_eq!(alice.sync().await, (vec![], vec![incoming.key]));
+    alice.token = None;
+    assert_eq!(alice.sync().await, (vec![], vec![]));
+
+    for path in [roster(bob, alice), roster(alice, bob)] {
+        administer(site, "PUT", &path, Value::Null).await;
+    }
+    let friend = alice.change().await;
+    assert_eq!(
+        (friend.contact.as_deref(), friend.preview),
+        (Some(contact::FRIEND), None)
+    );
+    assert_eq!(alice.sync().await, (vec![], vec![]));
+}
+
+async fn previews(alice: &mut User, bob: &mut User) {
+    let first = bob.send(direct(alice, operation::NORMAL, "first", None)).await;
+    let reply_to = (message::REPLY_TO.to_owned(), first.to_string());
+    let picture = TimMessage {
+        data_binary: Some(vec![7; 100_000].into()),
+        extend: Some([reply_to.clone(), ("own".to_owned(), "key".to_owned())].into()),
+        ..direct(alice, operation::NORMAL, &"€".repeat(100), None)
+    };
+    let second = bob.send(picture).await;
+    let large = alice.change().await;
+    assert_eq!(shown(&large), (Some(&*"€".repeat(85)), 2));
+    assert_eq!(large.preview.unwrap().data_binary, None);
+
+    bob.send(direct(alice, message::EDIT, "edited", Some(second)))
+        .await;
+    let edited = alice.change().await;
+    assert_eq!(shown(&edited), (Some("edited"), 2));
+    let preview = edited.preview.unwrap();
+    assert_eq!(
+        (preview.mid, preview.extend),
+        (Some(second), Some([reply_to].into()))
+    );
+
+    bob.send(direct(alice, operation::REVOKE, "", Some(second))).await;
+    assert_eq!(shown(&alice.change().await), (Some("first"), 1));
+    assert_eq!(shown(&bob.change().await), (Some("first"), 0));
+}
+
+async fn read_positions(alice: &mut User, bob: &mut User) {
+    let seen = bob.send(direct(alice, operation::NORMAL, "seen", None)).await;
+    bob.send(direct(alice, operation::NORMAL, "new", None)).await;
+    bob.change().await;
+    for mid in [seen, 1] {
+        alice.session.call(read(with_peer(op::READ, &bob.id), mid)).await;
+    }
+    let own = alice.change().await;
+    assert_eq!((shown(&own), own.read_mid), ((Some("new"), 1), Some(seen)));
+    assert_eq!(bob.change().await.peer_read_mid, Some(seen));
+    assert_eq!(bob.receipts(with_peer(op::RECEIPTS, &alice.id)).await, [seen]);
+
+    let bad_token = |request| TimRequest {
+        token: Some("not a token".to_owned()),
+        ..request
+    };
+    for (request, field) in [
+        (read(with_peer(op::READ, &bob.id), seen + 2), "mid: "),
+        (read(with_peer(op::READ, &alice.id), 1), "peer: "),
+        (with_peer(op::PREFERENCES, &bob.id), "pinned: "),
+        (bad_token(request(op::CONVERSATIONS)), "token: "),
+        (bad_token(with_peer(op::RECEIPTS, &bob.id)), "token: "),
+    ] {
+        let error = alice.error(request).await;
+        assert!(error.starts_with("4104 TIM-") && error.contains(field), "{error}");
+    }
+}
+
+/// Returns a room whose only member is alice.
+async fn rooms(site: &Administered, alice: &mut User, bob: &mut User) -> String {
+    let create = TimReq {
+        rtype: Some(business::NEW_ROOM),
+        node: Some("topic".to_owned()),
+        req_int: Some(crate::support::people::OPEN),
+        ..TimReq::default()
+    };
+    alice.session.send_struct(Command::Business, &create).await;
+    let room = alice.session.ack(Command::Business).await.n.unwrap();
+    let earlier = alice.send(to_room(&room, operation::NORMAL, "earlier")).await;
+    let membership = format!("/accounts/{}/rooms/{room}", bob.id);
+    administer(site, "PUT", &membership, Value::Null).await;
+    let joined = bob.change().await;
+    assert_eq!(
+        (joined.room.as_ref(), shown(&joined)),
+        (Some(&room), (Some("earlier"), 1))
+    );
+    assert_eq!(
+        (joined.topic.as_deref(), joined.members, joined.moderator),
+        (Some("topic"), Some(2), Some(false))
+    );
+
+    let hide = TimRequest {
+        history_hidden: Some(true),
+        ..in_room(op::CONFIGURE_ROOM, &room)
+    };
+    alice.session.call(hide).await;
+    let hidden = bob.change().await;
+    assert_eq!((hidden.history_hidden, shown(&hidden)), (Some(true), (None, 0)));
+    let later = alice.send(to_room(&room, operation::NORMAL, "later")).await;
+    assert_eq!(shown(&bob.change().await), (Some("later"), 1));
+
+    alice.session.call(read(in_room(op::READ, &room), earlier)).await;
+    bob.session.call(read(in_room(op::READ, &room), later)).await;
+    assert_eq!(
+        alice.receipts(in_room(op::RECEIPTS, &room)).await,
+        [earlier, later]
+    );
+
+    administer(site, "DELETE", &membership, Value::Null).await;
+    assert_eq!(bob.sync().await, (vec![], vec![joined.key]));
+    for request in [
+        in_room(op::RECEIPTS, &room),
+        read(in_room(op::READ, &room), later),
+    ] {
+        assert!(bob.error(request).await.contains("not in the room"));
+    }
+    room
+}
+
+async fn paging_across_a_split(site: &Administered, alice: &mut User, room: &str) {
+    alice.send(direct(alice, operation::NORMAL, "note", None)).await;
+    let pin = TimRequest {
+        pinned: Some(true),
+        muted: Some(true),
+        ..in_room(op::PREFERENCES, room)
+    };
+    alice.session.call(pin).await;
+    alice.token = None;
+    let page = alice.page(1).await;
+    let top = &page.conversations.unwrap()[0];
+    assert_eq!(
+        (top.room.as_deref(), top.pinned, top.muted, page.more),
+        (Some(room), true, true, Some(true))
+    );
+
+    await_control_group(&site.cluster).await;
+    let mut control = operator::connect(&site.cluster, 0).await;
+    let split = StartRepartitionRequest {
+        operation_id: "split".to_owned(),
+        operation: RepartitionOperation::Split.into(),
+        at: 1,
+        target_database: "d1".to_owned(),
+        write_pause_max_ms: 60_000,
+        ..Default::default()
+    };
+    assert_eq!(start(&mut control, split).await, None);
+    until(&mut control, "split", |split| {
+        split.phase() == RepartitionPhase::Succeeded
+    })
+    .await;
+
+    let (rest, _) = alice.sync().await;
+    let rest: Vec<_> = rest
+        .iter()
+        .map(|one| (one.contact.as_deref(), shown(one)))
+        .collect();
+    let expected = [
+        (Some(contact::SELF), (Some("note"), 0)),
+        (Some(contact::FRIEND), (Some("new"), 1)),
+    ];
+    assert_eq!(rest, expected);
+}
+
+async fn admin_api(site: &Administered, alice: &mut User, bob: &User, room: &str) {
+    let list = format!("/accounts/{}/conversations", alice.id);
+    let in_room = format!("/accounts/{}/rooms/{room}", alice.id);
+    let page = administer(site, "POST", &list, json!({})).await;
+    let friend = &page["conversations"][2];
+    assert_eq!(
+        (&friend["peer"], &friend["preview"]["text"], &friend["unread"]),
+        (&json!(bob.id), &json!("new"), &json!(1))
+    );
+    assert_eq!(
+        site.call(0, &site.operate, ("POST", &list), json!({})).await.0,
+        403
+    );
+
+    let (number, with_bob) = (&friend["preview"]["number"], format!("{list}/{}", bob.id));
+    administer(
+        site,
+        "PATCH",
+        &with_bob,
+        json!({"readNumber": number, "pinned": true}),
+    )
+    .await;
+    administer(
+        site,
+        "PATCH",
+        &format!("{in_room}/conversation"),
+        json!({"pinned": false}),
+    )
+    .await;
+    let (changed, _) = alice.sync().await;
+    let changed: Vec<_> = changed
+        .iter()
+        .map(|one| (one.pinned, one.muted, one.unread))
+        .collect();
+    assert_eq!(changed, [(true, false, 0), (false, true, 0)]);
+    let receipts = administer(site, "GET", &format!("{with_bob}/receipts"), Value::Null).await;
+    assert_eq!(
+        receipts,
+        json!({"receipts": [{"account": alice.id, "readNumber": number}]})
+    );
+    let receipts = administer(site, "GET", &format!("{in_room}/receipts"), Value::Null).await;
+    assert_eq!(receipts["receipts"].as_array().unwrap().len(), 1);
+
+    let synced = administer(site, "POST", &list, json!({"token": page["token"], "limit": 1})).await;
+    assert_eq!(
+        (&synced["conversations"][0]["peer"], &synced["more"]),
+        (&json!(bob.id), &json!(true))
+    );
+    for (what, body, field) in [
+        (("POST", &*list), json!({"token": bob.token}), "token"),
+        (
+            ("PATCH", &*with_bob),
+            json!({"readNumber": u64::MAX}),
+            "readNumber",
+        ),
+    ] {
+        let (status, problem) = site.call(0, &site.admin, what, body).await;
+        assert_eq!((status, &problem["field"]), (400, &json!(field)), "{problem}");
+    }
+}
+
+async fn block_hides_receipts(site: &Administered, alice: &mut User, bob: &mut User) {
+    let block = format!("/accounts/{}/blocked-accounts/{}", alice.id, bob.id);
+    administer(site, "PUT", &block, Value::Null).await;
+    assert_eq!(alice.change().await.contact.as_deref(), Some(contact::BLOCKED));
+    let blocked = bob.change().await;
+    assert_eq!(
+        (blocked.contact.as_deref(), blocked.peer_read_mid),
+        (Some(contact::NONE), None)
+    );
+    assert!(bob.receipts(with_peer(op::RECEIPTS, &alice.id)).await.is_empty());
+}
