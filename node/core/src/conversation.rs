@@ -11,25 +11,27 @@
 //!    something to lock.
 //! 3. Load the [`ConversationState`] and, **under the lock**, every entry whose key is among the batch's
 //!    [`Submission::key`]s or whose (sender, client id, content hash) matches a submission that has a client id.
-//!    Those are the [`KnownEntry`]s. Load the entries in the places that operations erase
-//!    ([`Operation::target`]) as well: those are the targets.
+//!    Those are the [`KnownEntry`]s. Load the entries that operations refer to
+//!    ([`Operation::target`]) as well, with their [`Annotations`]: those are the targets.
 //! 4. Call [`decide`]. It compares the version, looks for ids, judges rights, numbers.
 //! 5. Write what it says:
 //!    * On a [`Decision::Conflict`]: nothing.
 //!    * [`Decision::Apply`] with `changed == false`: nothing (everything was known, or refused for free).
 //!    * [`Decision::Apply`] with `changed == true`: the row becomes `state` (head, version, timestamp, relations),
-//!      and for each [`Verdict::Store`] the entry is inserted; the one it erases becomes a tombstone: its body goes,
+//!      and for each [`Verdict::Store`] the entry is inserted; those it erases become tombstones: the body goes,
 //!      what a retry is recognised by stays. When the verdict's `becomes_friends` is set, both
 //!      accounts' lists of conversations must already be durable in their own partitions (see [`Operation`]). A room
-//!      that differs and the rows of its `members` are written, too.
+//!      that differs, the rows of its `members` and the changed `annotations` are written, too.
 //! 6. Read the member rows of the conversation's accounts, for [`ConversationOutcome::Done`]'s cursors; where an account
 //!    and class stand is said by [`starting_cursor`]. None for a room, which may have any number of them.
 //! 7. Commit. When the commit's fate is not known, say [`BatchResult::Unknown`] and nothing else.
 
+mod annotations;
 mod batch;
 mod entry;
 mod erasure;
 mod judge;
+mod member_state;
 mod refusal;
 mod relation;
 pub mod replica;
@@ -43,20 +45,23 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{AccountId, DeviceClass, Seq, Version};
 
+pub use annotations::{Annotations, MAX_EDITS, MAX_REACTIONS, Reaction};
 pub use batch::{BatchResult, ConversationBatch, ConversationOutcome, FenceRefusal, Verdict};
 pub use entry::{Entry, EntryKind, KnownEntry};
 pub use erasure::SentMessages;
 pub use judge::{Decision, Found, decide, may_send, may_send_as_vouched, may_send_between};
+pub use member_state::{Flag, MemberState, MemberStateChange};
 pub use refusal::Refusal;
 pub use relation::{Relation, Relations, Side};
 pub use replica::{
     Baseline, Creation, CursorPosition, CursorWalk, EventHeader, EventRecord, EventRef, Floor, KnownEvent,
-    Leaders, MalformedEvent, MemberRegisters, Part, Registers, Replica, Replicated, Replication, Write,
+    Leaders, MalformedEvent, MemberRegisters, Part, Registers, Replica, Replicated, Replication,
+    SettingRegisters, Write,
 };
 pub use room::{
     Applied, MAX_MANAGERS, MAX_QUIET_RUNS, MAX_WINDOWS, QuietRun, QuietRuns, Rank, Room, RoomBody,
-    RoomChange, RoomCreation, RoomMember, RoomMove, RoomOperation, RoomProfile, Shown, Standing, Window,
-    Windows, concerned,
+    RoomChange, RoomConfiguration, RoomCreation, RoomMember, RoomMove, RoomMute, RoomOperation, RoomProfile,
+    RoomSettings, Shown, Standing, Window, Windows, concerned,
 };
 pub use settled::SettledNotices;
 pub use submission::{Operation, Submission};

@@ -33,7 +33,7 @@ pub struct Envelope {
 impl Envelope {
     /// Of a message from a client: its sender is the session, whatever it says itself. The hash stands for what the
     /// client wrote, so that its own retry is recognised from whichever device state it comes. `target` is the message
-    /// that is erased, whose number clients are told in place of the entry's own.
+    /// that is erased, edited or reacted to, whose number clients are told in place of the entry's own.
     pub fn seal(
         message: TimMessage,
         from: &Tid,
@@ -95,7 +95,7 @@ impl Envelope {
 
     /// The `mid` of the message that an entry takes back or burns; nothing for another entry.
     #[must_use]
-    pub fn target_of(entry: &Entry) -> Option<Mid> {
+    pub fn erased_by(entry: &Entry) -> Option<Mid> {
         if !matches!(
             entry.kind,
             EntryKind::Revoke | EntryKind::Burn | EntryKind::RoomRevoke
@@ -104,6 +104,14 @@ impl Envelope {
         }
         let mid = Self::open(&entry.body).ok()?.stamp.mid?;
         u64::try_from(mid).ok().map(Mid)
+    }
+
+    /// Decodes the message as its sender wrote it, with the stored addresses.
+    ///
+    /// # Errors
+    /// When the body is damaged.
+    pub fn message(self) -> Result<TimMessage, EnvelopeError> {
+        Ok(self.body.message(self.stamp)?)
     }
 
     /// Whether an entry is a private message within a room, for which its sender and receiver needed not be friends.

@@ -75,6 +75,9 @@ fn to_operation(operation: Operation) -> peer::Operation {
         Operation::Revoke(_) => peer::Operation::Revoke,
         Operation::Burn(_) => peer::Operation::Burn,
         Operation::System => peer::Operation::System,
+        Operation::Edit(_) => peer::Operation::Edit,
+        Operation::React(_) => peer::Operation::React,
+        Operation::Delete(_) => peer::Operation::Delete,
         Operation::Room(operation) => match operation {
             RoomOperation::Message => peer::Operation::RoomMessage,
             RoomOperation::Revoke(_) => peer::Operation::RoomRevoke,
@@ -91,6 +94,12 @@ fn to_operation(operation: Operation) -> peer::Operation {
             RoomOperation::Admit => peer::Operation::RoomAdmit,
             RoomOperation::Dismiss => peer::Operation::RoomDismiss,
             RoomOperation::Restate => peer::Operation::RoomRestate,
+            RoomOperation::Edit(_) => peer::Operation::RoomEdit,
+            RoomOperation::React(_) => peer::Operation::RoomReact,
+            RoomOperation::Delete(_) => peer::Operation::RoomDelete,
+            RoomOperation::Application => peer::Operation::RoomApplication,
+            RoomOperation::Mute => peer::Operation::RoomMute,
+            RoomOperation::Configure => peer::Operation::RoomConfigure,
         },
     }
 }
@@ -107,6 +116,9 @@ fn operation(operation: peer::Operation, target: u64) -> Option<Operation> {
         peer::Operation::Revoke => Some(Operation::Revoke(Mid(target))),
         peer::Operation::Burn => Some(Operation::Burn(Mid(target))),
         peer::Operation::System => Some(Operation::System),
+        peer::Operation::Edit => Some(Operation::Edit(Mid(target))),
+        peer::Operation::React => Some(Operation::React(Mid(target))),
+        peer::Operation::Delete => Some(Operation::Delete(Mid(target))),
         peer::Operation::RoomMessage => room(RoomOperation::Message),
         peer::Operation::RoomRevoke => room(RoomOperation::Revoke(Mid(target))),
         peer::Operation::RoomCreate => room(RoomOperation::Create),
@@ -122,6 +134,12 @@ fn operation(operation: peer::Operation, target: u64) -> Option<Operation> {
         peer::Operation::RoomAdmit => room(RoomOperation::Admit),
         peer::Operation::RoomDismiss => room(RoomOperation::Dismiss),
         peer::Operation::RoomRestate => room(RoomOperation::Restate),
+        peer::Operation::RoomEdit => room(RoomOperation::Edit(Mid(target))),
+        peer::Operation::RoomReact => room(RoomOperation::React(Mid(target))),
+        peer::Operation::RoomDelete => room(RoomOperation::Delete(Mid(target))),
+        peer::Operation::RoomApplication => room(RoomOperation::Application),
+        peer::Operation::RoomMute => room(RoomOperation::Mute),
+        peer::Operation::RoomConfigure => room(RoomOperation::Configure),
     }
 }
 

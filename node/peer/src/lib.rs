@@ -78,6 +78,11 @@ fn to_kind(kind: EntryKind) -> peer::EntryKind {
         EntryKind::RoomKicked => peer::EntryKind::RoomKicked,
         EntryKind::FriendRepeated => peer::EntryKind::FriendRepeated,
         EntryKind::System => peer::EntryKind::System,
+        EntryKind::Edit => peer::EntryKind::Edit,
+        EntryKind::Reaction => peer::EntryKind::Reaction,
+        EntryKind::RoomEdit => peer::EntryKind::RoomEdit,
+        EntryKind::RoomReaction => peer::EntryKind::RoomReaction,
+        EntryKind::RoomApplication => peer::EntryKind::RoomApplication,
     }
 }
 
@@ -105,6 +110,11 @@ fn kind(code: i32) -> Option<EntryKind> {
         peer::EntryKind::RoomKicked => EntryKind::RoomKicked,
         peer::EntryKind::FriendRepeated => EntryKind::FriendRepeated,
         peer::EntryKind::System => EntryKind::System,
+        peer::EntryKind::Edit => EntryKind::Edit,
+        peer::EntryKind::Reaction => EntryKind::Reaction,
+        peer::EntryKind::RoomEdit => EntryKind::RoomEdit,
+        peer::EntryKind::RoomReaction => EntryKind::RoomReaction,
+        peer::EntryKind::RoomApplication => EntryKind::RoomApplication,
     })
 }
 
@@ -131,6 +141,9 @@ fn to_refusal(refusal: Option<Refusal>) -> peer::Refusal {
         Some(Refusal::AlreadyApplied) => peer::Refusal::AlreadyApplied,
         Some(Refusal::MissingDependency) => peer::Refusal::MissingDependency,
         Some(Refusal::AlreadyReplicated) => peer::Refusal::AlreadyReplicated,
+        Some(Refusal::Muted) => peer::Refusal::Muted,
+        Some(Refusal::RoomClosed) => peer::Refusal::RoomClosed,
+        Some(Refusal::TooManyAnnotations) => peer::Refusal::TooManyAnnotations,
     }
 }
 
@@ -157,5 +170,8 @@ fn refusal(refusal: peer::Refusal) -> Option<Refusal> {
         peer::Refusal::AlreadyApplied => Refusal::AlreadyApplied,
         peer::Refusal::MissingDependency => Refusal::MissingDependency,
         peer::Refusal::AlreadyReplicated => Refusal::AlreadyReplicated,
+        peer::Refusal::Muted => Refusal::Muted,
+        peer::Refusal::RoomClosed => Refusal::RoomClosed,
+        peer::Refusal::TooManyAnnotations => Refusal::TooManyAnnotations,
     })
 }

@@ -88,11 +88,20 @@ fn every_operation_arrives() {
         Modify,
         Admit,
         Dismiss,
+        Edit(Mid(3)),
+        React(Mid(4)),
+        Delete(Mid(5)),
+        Application,
+        Mute,
+        Configure,
     ];
     let others = [
         Operation::Message,
         Operation::Revoke(Mid(8)),
         Operation::Burn(Mid(9)),
+        Operation::Edit(Mid(3)),
+        Operation::React(Mid(4)),
+        Operation::Delete(Mid(5)),
     ];
     for operation in in_rooms.map(Operation::Room).into_iter().chain(others) {
         let submission = Submission {
@@ -111,6 +120,13 @@ fn every_operation_arrives() {
             append_request(to_request(&sent, None).unwrap()),
             Some((sent, None))
         );
+    }
+}
+
+#[test]
+fn every_entry_kind_arrives() {
+    for sent in (0..100).filter_map(EntryKind::from_code) {
+        assert_eq!(kind(to_kind(sent).into()), Some(sent));
     }
 }
 
@@ -143,6 +159,9 @@ fn answers() {
         Refusal::BannedFromPrivate,
         Refusal::Malformed,
         Refusal::AlreadyApplied,
+        Refusal::Muted,
+        Refusal::RoomClosed,
+        Refusal::TooManyAnnotations,
     ];
     let mut all: Vec<Answer> = refused.into_iter().map(Answer::Refused).collect();
     all.extend([Answer::Conflict, Answer::Busy]);

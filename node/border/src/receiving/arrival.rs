@@ -142,7 +142,7 @@ mod tests {
             deps: Vec::new(),
             kind: EntryKind::Message,
             audience: Vec::new(),
-            erases: None,
+            target: None,
             writes: Vec::new(),
         };
         Submission {

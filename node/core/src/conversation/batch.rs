@@ -35,6 +35,8 @@ pub enum Verdict {
         becomes_friends: bool,
         /// The place of the message that becomes a tombstone with it.
         erases: Option<Seq>,
+        /// The places of that message's edits, which become tombstones too.
+        erases_edits: Vec<Seq>,
         /// Who came into a room with it, or went.
         moves: Option<RoomMove>,
     },

@@ -47,11 +47,21 @@ pub enum EntryKind {
     FriendRepeated,
     /// What the system tells one account; not in history.
     System,
+    /// New content for a message; see [`Annotations`](super::Annotations).
+    Edit,
+    /// An account's reaction to a message; see [`Annotations`](super::Annotations).
+    Reaction,
+    /// An edit in a room.
+    RoomEdit,
+    /// A reaction in a room.
+    RoomReaction,
+    /// Like a room message, but not in history.
+    RoomApplication,
 }
 
 impl EntryKind {
     /// Every kind with the number under which it is stored. A number is never reused.
-    const CODES: [(Self, i16); 19] = [
+    const CODES: [(Self, i16); 24] = [
         (Self::Message, 1),
         (Self::FriendRequest, 2),
         (Self::FriendAccepted, 3),
@@ -70,6 +80,11 @@ impl EntryKind {
         (Self::RoomPulled, 16),
         (Self::RoomKicked, 17),
         (Self::FriendRepeated, 18),
+        (Self::Edit, 19),
+        (Self::Reaction, 20),
+        (Self::RoomEdit, 21),
+        (Self::RoomReaction, 22),
+        (Self::RoomApplication, 23),
         (Self::System, 40),
     ];
 
@@ -94,7 +109,12 @@ impl EntryKind {
             | Self::Burn
             | Self::RoomMessage
             | Self::RoomRevoke
-            | Self::System => None,
+            | Self::System
+            | Self::Edit
+            | Self::Reaction
+            | Self::RoomEdit
+            | Self::RoomReaction
+            | Self::RoomApplication => None,
         }
     }
 
@@ -108,6 +128,15 @@ impl EntryKind {
     #[must_use]
     pub fn is_message(self) -> bool {
         matches!(self, Self::Message | Self::RoomMessage)
+    }
+
+    /// Whether only sessions that have opted in to the protocol extensions receive it.
+    #[must_use]
+    pub fn is_extension(self) -> bool {
+        matches!(
+            self,
+            Self::Edit | Self::Reaction | Self::RoomEdit | Self::RoomReaction
+        )
     }
 
     /// Whether nobody in a room is shown it but the account that came or went with it, or those who lead, who are told of
@@ -135,7 +164,10 @@ impl EntryKind {
             | Self::RoomPassed
             | Self::RoomRefused
             | Self::RoomPulled
-            | Self::RoomKicked => true,
+            | Self::RoomKicked
+            | Self::RoomEdit
+            | Self::RoomReaction
+            | Self::RoomApplication => true,
             Self::Message
             | Self::FriendRequest
             | Self::FriendAccepted
@@ -147,7 +179,9 @@ impl EntryKind {
             | Self::Unannounced
             | Self::Revoke
             | Self::Burn
-            | Self::System => false,
+            | Self::System
+            | Self::Edit
+            | Self::Reaction => false,
         }
     }
 
@@ -230,7 +264,12 @@ impl Entry {
             | EntryKind::RoomMessage
             | EntryKind::RoomRevoke
             | EntryKind::FriendAccepted
-            | EntryKind::System => true,
+            | EntryKind::System
+            | EntryKind::Edit
+            | EntryKind::Reaction
+            | EntryKind::RoomEdit
+            | EntryKind::RoomReaction
+            | EntryKind::RoomApplication => true,
             EntryKind::RoomApplied
             | EntryKind::RoomPassed
             | EntryKind::RoomRefused

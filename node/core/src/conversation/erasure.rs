@@ -2,7 +2,7 @@
 //!
 //! | in a conversation | becomes |
 //! |---|---|
-//! | what the account has sent | a tombstone that names nobody, unless its messages are to stay |
+//! | what the account has sent, including edits and reactions | a tombstone that names nobody, unless its messages are to stay |
 //! | what was for the account alone (notices, answers to its applications) | a tombstone that names nobody |
 //! | what was for the account and others | stays, for the others |
 //! | what others have sent | stays theirs |
@@ -74,7 +74,12 @@ impl EntryKind {
             | Self::RoomMessage
             | Self::Revoke
             | Self::Burn
-            | Self::RoomRevoke => true,
+            | Self::RoomRevoke
+            | Self::Edit
+            | Self::Reaction
+            | Self::RoomEdit
+            | Self::RoomReaction
+            | Self::RoomApplication => true,
             Self::FriendRequest
             | Self::FriendAccepted
             | Self::FriendRepeated
@@ -128,7 +133,7 @@ impl Room {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::conversation::{QuietRuns, RoomProfile};
+    use crate::conversation::{QuietRuns, RoomProfile, RoomSettings};
     use crate::fixture::account;
     use crate::id::{DeviceClass, MessageKey, RoomId};
 
@@ -207,6 +212,7 @@ mod tests {
             cancelled: false,
             created_ns: 0,
             profile: RoomProfile::default(),
+            settings: RoomSettings::default(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! The decision: ids first, then rights, then numbers.
 
 mod merge;
+mod target;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,10 +10,11 @@ use bytes::Bytes;
 
 use crate::conversation::room::{self, Step};
 use crate::conversation::{
-    ConversationBatch, ConversationState, Entry, EntryKind, EventRecord, EventRef, KnownEntry, Operation,
+    Annotations, ConversationBatch, ConversationState, Entry, EntryKind, EventRecord, KnownEntry, Operation,
     Refusal, Relation, Relations, Replication, RoomMember, RoomOperation, Side, Submission, Verdict,
 };
 use crate::id::{AccountId, Mid, Seq};
+use target::Target;
 
 /// What a transaction has to do for one conversation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +29,8 @@ pub enum Decision {
         members: Vec<RoomMember>,
         /// The events among the new entries, in order; none without replication.
         events: Vec<EventRecord>,
+        /// The annotations that have changed, by the place of their message. `None` deletes the row.
+        annotations: Vec<(Seq, Option<Annotations>)>,
         /// Whether anything is to be written. The version was raised exactly then.
         changed: bool,
     },
@@ -43,8 +47,10 @@ pub enum Decision {
 pub struct Found<'a> {
     /// The stored entries that any of the submissions might be.
     pub known: &'a [KnownEntry],
-    /// The entries in the places that submissions erase.
+    /// The entries that submissions erase, edit or react to.
     pub targets: &'a [KnownEntry],
+    /// The annotations of the targets; those without a row are left out.
+    pub annotations: &'a [(Seq, Annotations)],
     /// The rows of the accounts that submissions to a room concern; those without a row are left out.
     pub members: &'a [RoomMember],
     /// Set if the cluster replicates to other data centres.
@@ -84,6 +90,8 @@ pub fn decide(
         fresh: Vec::new(),
         targets: found.targets,
         erased: Vec::new(),
+        annotations: found.annotations,
+        changed_annotations: BTreeMap::new(),
         members: rows_by_account(found.members),
         changed_members: BTreeMap::new(),
         members_max: batch.room_members_max,
@@ -105,11 +113,12 @@ pub fn decide(
         state: judge.state,
         members: judge.changed_members.into_values().collect(),
         events: judge.events,
+        annotations: judge.changed_annotations.into_iter().collect(),
         changed: judge.changed,
     }
 }
 
-/// A message and its revocation can arrive together from another data centre.
+/// A revocation can share a batch with an edit of its message or, from another data centre, with the message itself.
 fn erase_within_batch(verdicts: &mut [Verdict], erased: &[Seq]) {
     for verdict in verdicts {
         if let Verdict::Store { entry, .. } = verdict
@@ -190,6 +199,8 @@ struct Judge<'a> {
     targets: &'a [KnownEntry],
     /// Erased by this very batch.
     erased: Vec<Seq>,
+    annotations: &'a [(Seq, Annotations)],
+    changed_annotations: BTreeMap<Seq, Option<Annotations>>,
     /// Rows of accounts of a room, as this batch has left them.
     members: BTreeMap<AccountId, RoomMember>,
     changed_members: BTreeMap<AccountId, RoomMember>,
@@ -207,8 +218,8 @@ struct Allowed {
     refusal: Option<Refusal>,
     /// What it changes in a room.
     step: Option<Step>,
-    /// The message that it erases, and the place of its content.
-    erases: Option<(EventRef, Seq)>,
+    /// The message that it erases, edits or reacts to.
+    target: Option<Target>,
 }
 
 impl Allowed {
@@ -218,7 +229,7 @@ impl Allowed {
             relations,
             refusal: None,
             step: None,
-            erases: None,
+            target: None,
         }
     }
 }
@@ -240,6 +251,7 @@ impl Judge<'_> {
                 Some(replication) => self.originate(replication.data_center, submission, allowed),
                 None => {
                     let entry = self.entry(submission, &allowed, None);
+                    self.annotate(allowed.target, &entry);
                     self.store(submission, allowed, entry)
                 }
             },
@@ -249,6 +261,13 @@ impl Judge<'_> {
     fn rights(&self, submission: &Submission) -> Result<Allowed, Refusal> {
         let (sender, peer) = (&submission.sender, &submission.peer);
         let relations = self.state.relations;
+        let on_target = |kind| {
+            Ok(Allowed {
+                target: self.target(submission)?,
+                ..Allowed::of(kind, relations)
+            })
+        };
+        let as_sender = |kind| self.may_send(submission).and_then(|()| on_target(kind));
         match submission.operation {
             Operation::Message | Operation::Application => {
                 self.may_send(submission)?;
@@ -263,21 +282,18 @@ impl Judge<'_> {
             Operation::AddFriend => add_friend(relations, sender, peer),
             Operation::RemoveFriend => remove_friend(relations, sender, peer),
             Operation::BlockAccount => block_account(relations, sender, peer),
-            Operation::Revoke(target) => Ok(Allowed {
-                erases: Some(self.erasable(submission, target, sender)?),
-                ..Allowed::of(EntryKind::Revoke, relations)
-            }),
-            Operation::Burn(target) => Ok(Allowed {
-                erases: Some(self.erasable(submission, target, peer)?),
-                ..Allowed::of(EntryKind::Burn, relations)
-            }),
+            Operation::Revoke(_) => as_sender(EntryKind::Revoke),
+            Operation::Burn(_) => as_sender(EntryKind::Burn),
+            Operation::Edit(_) => as_sender(EntryKind::Edit),
+            Operation::React(_) => as_sender(EntryKind::Reaction),
+            Operation::Delete(_) => on_target(EntryKind::Revoke),
             Operation::Room(operation) => self.in_room(operation, submission),
         }
     }
 
     fn may_send(&self, submission: &Submission) -> Result<(), Refusal> {
         let (sender, peer) = (&submission.sender, &submission.peer);
-        if submission.vouched && sender != peer {
+        if submission.vouched {
             return may_send_as_vouched(&self.state, sender, peer);
         }
         may_send(self.state.relations, sender, peer)
@@ -292,50 +308,11 @@ impl Judge<'_> {
             members_max: self.members_max,
         };
         let step = room::judge(&found, operation, submission)?;
-        let erases = match operation {
-            RoomOperation::Revoke(target) => {
-                Some(self.is_there(target, EntryKind::RoomMessage, &submission.sender)?)
-            }
-            _ => None,
-        };
         Ok(Allowed {
             step: Some(step),
-            erases,
+            target: self.target(submission)?,
             ..Allowed::of(EntryKind::Unannounced, self.state.relations)
         })
-    }
-
-    /// Whether a message may be erased: it is there, and of whom it has to be.
-    fn erasable(
-        &self,
-        submission: &Submission,
-        target: Mid,
-        sent_by: &AccountId,
-    ) -> Result<(EventRef, Seq), Refusal> {
-        self.may_send(submission)?;
-        self.is_there(target, EntryKind::Message, sent_by)
-    }
-
-    fn is_there(&self, mid: Mid, kind: EntryKind, sent_by: &AccountId) -> Result<(EventRef, Seq), Refusal> {
-        let mut events = self.known_events().filter(|known| known.event.mid == mid);
-        // A data centre that was restored from a backup may have used a `mid` twice.
-        let event = events.next().filter(|first| events.all(|other| other == *first));
-        let is_target = |entry: &&KnownEntry| match event {
-            Some(event) => entry.seq == event.content,
-            None => entry.mid.is_none() && Some(entry.seq) == mid.as_seq(),
-        };
-        let message = self
-            .targets
-            .iter()
-            .find(is_target)
-            .filter(|entry| entry.kind == kind && !self.erased.contains(&entry.seq))
-            .ok_or(Refusal::NoSuchMessage)?;
-        if message.sender == *sent_by {
-            let id = event.map_or(message.key, |known| known.event.id);
-            Ok((EventRef { mid, id }, message.seq))
-        } else {
-            Err(Refusal::NotTheirs)
-        }
     }
 
     /// Returns the next entry.
@@ -382,14 +359,16 @@ impl Judge<'_> {
         self.state.last_timestamp_ns = self.state.last_timestamp_ns.max(entry.timestamp_ns);
         self.state.relations = allowed.relations;
         self.changed = true;
-        let erases = allowed.erases.map(|(_, seq)| seq);
-        self.erased.extend(erases);
+        let erases = submission.operation.erases().and(allowed.target);
+        let erases = erases.map(|target| target.seq);
+        let erases_edits = erases.map(|seq| self.erase(seq)).unwrap_or_default();
         self.fresh.push(KnownEntry::of(&entry, submission.content_hash));
         Verdict::Store {
             entry: Arc::new(entry),
             refusal: allowed.refusal,
             becomes_friends,
             erases,
+            erases_edits,
             moves,
         }
     }

@@ -24,8 +24,8 @@ pub enum Refusal {
     /// There is no message in that place of the conversation, or not any more.
     #[error("there is no such message")]
     NoSuchMessage,
-    /// Only its sender may revoke a message, only its receiver may burn it.
-    #[error("the account is not allowed to erase this message")]
+    /// Only its sender may edit a message, only its sender or a room manager may revoke it, and only its receiver may burn it.
+    #[error("the account is not allowed to erase or edit this message")]
     NotTheirs,
     /// The account does not take part in the room.
     #[error("the account is not a member of the room")]
@@ -66,6 +66,15 @@ pub enum Refusal {
     /// An event from another data centre is already stored.
     #[error("the event is already stored")]
     AlreadyReplicated,
+    /// A manager or an administrator has muted the member.
+    #[error("the account is muted in the room")]
+    Muted,
+    /// The room takes no messages and no new members until it is reopened.
+    #[error("the room is closed")]
+    RoomClosed,
+    /// The message has [`MAX_EDITS`](super::MAX_EDITS) edits, or reactions from [`MAX_REACTIONS`](super::MAX_REACTIONS) accounts.
+    #[error("the message has reached its limit of edits or reactions")]
+    TooManyAnnotations,
 }
 
 impl Refusal {
@@ -76,13 +85,17 @@ impl Refusal {
             Self::AlreadyMember | Self::AlreadyApplied | Self::AlreadyReplicated => 4101,
             Self::OtherwiseRelated => 4103,
             Self::NotRelated | Self::NoSuchMessage | Self::Malformed | Self::MissingDependency => 4104,
-            Self::NotFriends | Self::OwnAccount | Self::NotTheirs | Self::NotAMember | Self::NotAllowed => {
-                4105
-            }
+            Self::NotFriends
+            | Self::OwnAccount
+            | Self::NotTheirs
+            | Self::NotAMember
+            | Self::NotAllowed
+            | Self::Muted
+            | Self::RoomClosed => 4105,
             Self::Cancelled => 4108,
             Self::NoSuchRoom | Self::NothingPending => 4109,
             Self::Blocked | Self::BannedFromPrivate => 4110,
-            Self::RoomFull => 4111,
+            Self::RoomFull | Self::TooManyAnnotations => 4111,
             Self::AlreadyFriends => 4117,
         }
     }

@@ -11,7 +11,7 @@
 //!
 //! 1. Load the conversation's [`Replica`] into the state, and the events that have one of the
 //!    [`Submission::event_lookups`](super::Submission::event_lookups) as [`KnownEvent`]s.
-//! 2. Load the erasure targets: by [`Mid::as_seq`](crate::id::Mid::as_seq), or else at [`KnownEvent::content`].
+//! 2. Load the targets: by [`Mid::as_seq`](crate::id::Mid::as_seq), or else at [`KnownEvent::content`].
 //! 3. Write each entry from its verdict, not from its submission, and then the replica and the [`EventRecord`]s.
 
 mod baseline;
@@ -34,7 +34,7 @@ pub use cursor::{CursorPosition, CursorWalk};
 pub use event::{EventHeader, EventRecord, EventRef, MAX_DEPENDENCIES, MalformedEvent, Replicated};
 pub use floor::Floor;
 pub(super) use registers::Shared;
-pub use registers::{Creation, Leaders, MemberRegisters, Part, Register, Registers, Write};
+pub use registers::{Creation, Leaders, MemberRegisters, Part, Register, Registers, SettingRegisters, Write};
 
 /// The replication state of one conversation. It is stored with postcard, so fields are only added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

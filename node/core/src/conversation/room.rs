@@ -4,6 +4,7 @@
 //! sees the entries of its [`Windows`]: those stored while it took part, and notices that are meant for it alone.
 
 mod judge;
+mod moderation;
 mod quiet;
 mod shown;
 #[cfg(test)]
@@ -19,6 +20,7 @@ use crate::conversation::{MemberRegisters, Operation, Relation, Submission, Writ
 use crate::id::{AccountId, ContentHash, Mid, RoomId, Seq};
 
 pub(crate) use judge::{Found, Step, judge};
+pub use moderation::{RoomConfiguration, RoomMute, RoomSettings};
 pub use quiet::{MAX_QUIET_RUNS, QuietRun, QuietRuns};
 pub use shown::Shown;
 pub use windows::{MAX_WINDOWS, Window, Windows};
@@ -31,7 +33,7 @@ pub const MAX_MANAGERS: usize = 256;
 pub enum RoomOperation {
     /// A message to everybody in it (tim msType 3, odType 1).
     Message,
-    /// The sender takes back the message with this `mid` (odType 2).
+    /// The sender revokes the message with this `mid` (odType 2): its own, or as a manager one of a lower rank.
     Revoke(Mid),
     /// A new room (tim rtype 8); the body is a [`RoomCreation`]. Of the system: a mirror without members, which a room
     /// that is there becomes, too.
@@ -60,6 +62,18 @@ pub enum RoomOperation {
     Dismiss,
     /// The system replicates the room's leaders and whether it has ended, after an account deletion changed them.
     Restate,
+    /// The sender replaces the content of its message with this `mid`.
+    Edit(Mid),
+    /// The sender sets its reaction to the message with this `mid`.
+    React(Mid),
+    /// An administrator revokes the message with this `mid`. The sender is the message's author.
+    Delete(Mid),
+    /// A message whose meaning applications agree on (odType 31 and above). It is not history.
+    Application,
+    /// A manager or the system mutes a member or lifts a mute; the body is a [`RoomMute`].
+    Mute,
+    /// A manager or the system changes the room's settings; the body is a [`RoomConfiguration`].
+    Configure,
 }
 
 /// What is told about a room. All of it is free for applications; `None` is "not said".
@@ -118,6 +132,9 @@ pub struct Room {
     pub created_ns: i64,
     /// What is told about it.
     pub profile: RoomProfile,
+    /// Its moderation settings. Older rows lack them, so the store appends them to the encoded room.
+    #[serde(skip)]
+    pub settings: RoomSettings,
 }
 
 /// What an account may do in a room.
@@ -256,6 +273,8 @@ pub struct RoomMember {
     pub applied: Option<Applied>,
     /// The registers that `standing` follows from, once an event has changed the row.
     pub registers: Option<MemberRegisters>,
+    /// When its mute ends, in Unix milliseconds; 0 for none. Leaving the room does not end it.
+    pub muted_until_ms: i64,
 }
 
 impl RoomMember {
@@ -268,6 +287,7 @@ impl RoomMember {
             windows: Windows::default(),
             applied: None,
             registers: None,
+            muted_until_ms: 0,
         }
     }
 }

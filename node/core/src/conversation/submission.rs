@@ -32,23 +32,43 @@ pub enum Operation {
     /// The system tells the peer something (tim msType 1), in the peer's system conversation. The sender is
     /// [`AccountId::system`]; only administrators' interfaces make such.
     System,
+    /// The sender replaces the content of its message with this `mid`. Needs friendship.
+    Edit(Mid),
+    /// The sender sets its reaction to the message with this `mid`. Needs friendship.
+    React(Mid),
+    /// An administrator revokes the message with this `mid`. The sender is the message's author.
+    Delete(Mid),
 }
 
 impl Operation {
-    /// The `mid` of the message that it erases.
+    /// Returns the `mid` of the message that it erases, edits or reacts to.
     #[must_use]
     pub fn target(self) -> Option<Mid> {
         match self {
-            Self::Revoke(target) | Self::Burn(target) | Self::Room(RoomOperation::Revoke(target)) => {
-                Some(target)
-            }
+            Self::Edit(target)
+            | Self::React(target)
+            | Self::Room(RoomOperation::Edit(target) | RoomOperation::React(target)) => Some(target),
+            _ => self.erases(),
+        }
+    }
+
+    /// Returns the `mid` of the message that it erases.
+    #[must_use]
+    pub fn erases(self) -> Option<Mid> {
+        match self {
+            Self::Revoke(target)
+            | Self::Burn(target)
+            | Self::Delete(target)
+            | Self::Room(RoomOperation::Revoke(target) | RoomOperation::Delete(target)) => Some(target),
             Self::Message
             | Self::Application
             | Self::AddFriend
             | Self::RemoveFriend
             | Self::BlockAccount
             | Self::Room(_)
-            | Self::System => None,
+            | Self::System
+            | Self::Edit(_)
+            | Self::React(_) => None,
         }
     }
 }
@@ -79,6 +99,7 @@ pub struct Submission {
     pub attempt: u32,
     /// The session's node has asked a room that both accounts are in, or whoever says it elsewhere, or has found that the
     /// message to be burnt was sent within a room: that stands in for friendship, and not against a block.
+    /// An account's conversation with itself always needs it.
     pub vouched: bool,
     /// What is stored; opaque here, unless it makes or changes a room.
     pub body: Bytes,
@@ -90,9 +111,9 @@ impl Submission {
     /// Whose sessions are shown what becomes of it. The system has none.
     #[must_use]
     pub fn recipients(&self) -> Vec<AccountId> {
-        match self.operation {
-            Operation::System => vec![self.peer.clone()],
-            _ => vec![self.sender.clone(), self.peer.clone()],
+        if self.operation == Operation::System || self.sender == self.peer {
+            return vec![self.peer.clone()];
         }
+        vec![self.sender.clone(), self.peer.clone()]
     }
 }

@@ -471,6 +471,7 @@ fn stored_in_room(seq: u64, moves: Option<RoomMove>, audience: &[&str]) -> Verdi
         refusal: None,
         becomes_friends: false,
         erases: None,
+        erases_edits: Vec::new(),
         moves,
     }
 }

@@ -114,9 +114,11 @@ impl Channel {
         self.wanted = self.wanted.max(position.head);
     }
 
-    /// Whether the client is shown an entry; one that it waits for (`is_owed`) whatever other devices were told.
-    pub(super) fn shows(&self, entry: &Entry, account: &AccountId, is_owed: bool) -> bool {
-        entry.shown_to(account) && (is_owed || !self.settled.covers(account, entry))
+    /// Whether the client is shown an entry; one that it waits for (`is_owed`) whatever other devices were told, and
+    /// even if it has not opted in to `extensions`.
+    pub(super) fn shows(&self, entry: &Entry, account: &AccountId, extensions: bool, is_owed: bool) -> bool {
+        let is_readable = extensions || !entry.kind.is_extension();
+        entry.shown_to(account) && (is_owed || (is_readable && !self.settled.covers(account, entry)))
     }
 
     /// The entry is the next one to hand on.

@@ -25,6 +25,8 @@ pub struct Session {
     /// Shared by all sessions of a node: there are very many.
     config: Arc<Config>,
     account: AccountId,
+    /// The client has opted in to edits and reactions.
+    extensions: bool,
     /// Boxed: a node of the tree has room for eleven, and most sessions have one or two.
     channels: BTreeMap<ConversationId, Box<Channel>>,
     unconfirmed: Unconfirmed,
@@ -60,6 +62,7 @@ impl Session {
         Self {
             config,
             account,
+            extensions: false,
             channels: BTreeMap::new(),
             unconfirmed: Unconfirmed::default(),
             offline: Offline::Waiting(offline_until),
@@ -74,6 +77,13 @@ impl Session {
             stopped: false,
             scan_at,
         }
+    }
+
+    /// Sets whether the client receives edits and reactions. Otherwise its cursor skips them, and it gets only the echoes
+    /// of its own.
+    #[must_use]
+    pub fn with_extensions(self, extensions: bool) -> Self {
+        Self { extensions, ..self }
     }
 
     /// Takes one event and appends what is to be done.

@@ -1,4 +1,5 @@
 mod echoes;
+mod extensions;
 mod lost_commits;
 mod outage;
 mod settled;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::conversation::{Entry, EntryKind, KnownEntry, Operation, Submission};
+use crate::conversation::{Entry, EntryKind, KnownEntry, Operation, RoomOperation, Submission};
 use crate::id::{NodeName, Seq, Tenure};
 use crate::submit::{Answer, Config, Effect, LaneId, LaneStamp, Outcome};
 use crate::time::Moment;
@@ -177,6 +177,14 @@ impl Lane {
 
 fn outcome(submission: &Submission, answer: &Answer) -> Option<Outcome> {
     match answer {
+        // An edit whose message was revoked in the same commit.
+        Answer::Stored { entry, cursor, .. }
+            if entry.kind == EntryKind::Tombstone && submission.replicated.is_none() =>
+        {
+            let known = KnownEntry::of(&own_entry(submission, entry), submission.content_hash);
+            let cursor = *cursor;
+            outcome(submission, &Answer::Known { known, cursor })
+        }
         Answer::Stored {
             entry,
             refusal,
@@ -199,14 +207,14 @@ fn outcome(submission: &Submission, answer: &Answer) -> Option<Outcome> {
     }
 }
 
-/// The entry as stored. Over the network come only its place, kind and time; the rest is the submission's.
+/// The entry as stored. Over the network come only its place, `mid`, kind and time; the rest is the submission's.
 fn own_entry(submission: &Submission, entry: &Arc<Entry>) -> Arc<Entry> {
     if entry.key == submission.key {
         return entry.clone();
     }
     Arc::new(Entry {
         seq: entry.seq,
-        mid: None,
+        mid: entry.mid,
         kind: entry.kind,
         key: submission.key,
         sender: submission.sender.clone(),
@@ -246,6 +254,10 @@ fn echo(submission: &Submission, known: &KnownEntry) -> Entry {
     let mut entry = rebuild(submission, known);
     if entry.kind == EntryKind::Tombstone {
         entry.kind = match submission.operation {
+            Operation::Edit(_) => EntryKind::Edit,
+            Operation::React(_) => EntryKind::Reaction,
+            Operation::Room(RoomOperation::Edit(_)) => EntryKind::RoomEdit,
+            Operation::Room(RoomOperation::React(_)) => EntryKind::RoomReaction,
             Operation::Room(_) => EntryKind::RoomMessage,
             _ => EntryKind::Message,
         };

@@ -3,7 +3,7 @@ use bytes::Bytes;
 use super::*;
 use crate::conversation::{EntryKind, Operation};
 use crate::fixture::{account, view};
-use crate::id::{ContentHash, DatabaseName, DeviceClass, MessageKey};
+use crate::id::{ContentHash, DatabaseName, DeviceClass, MessageKey, Mid};
 use crate::map::HomePlacement;
 use crate::placement::direct_conversation;
 use crate::time::Moment;
@@ -263,4 +263,48 @@ fn a_repetition_by_the_client_is_told_apart_from_one_of_ours() {
         }
         other => panic!("{other:?}"),
     }
+}
+
+/// Returns the echo of an edit that a remote home has stored as `kind`.
+fn echo_of_edit(kind: EntryKind) -> Arc<Entry> {
+    let mut rig = Rig::new(Config::default());
+    let (_, attempt) = opening(&rig.event(Event::Submit {
+        session: SESSION,
+        submission: Submission {
+            operation: Operation::Edit(Mid(1)),
+            body: Bytes::from_static(b"new"),
+            ..submission(2)
+        },
+    }));
+    rig.opened("n0", attempt);
+    let answer = Answer::Stored {
+        entry: Arc::new(Entry {
+            mid: Some(Mid::MAX),
+            kind,
+            key: MessageKey::default(),
+            ..Entry::clone(&entry(2))
+        }),
+        refusal: None,
+        cursor: None,
+    };
+    match &rig.answer(attempt, 0, answer)[..] {
+        [
+            Effect::Outcome {
+                outcome: Outcome::Stored { entry, .. },
+                ..
+            },
+        ] => entry.clone(),
+        other => panic!("no echo: {other:?}"),
+    }
+}
+
+#[test]
+fn echo_from_a_remote_home_keeps_the_events_mid() {
+    assert_eq!(echo_of_edit(EntryKind::Edit).mid(), Mid::MAX);
+}
+
+#[test]
+fn edit_that_is_erased_in_its_own_commit_is_echoed() {
+    let echo = echo_of_edit(EntryKind::Tombstone);
+    assert_eq!((echo.kind, &echo.body[..]), (EntryKind::Edit, &b"new"[..]));
 }

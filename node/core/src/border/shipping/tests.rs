@@ -68,7 +68,7 @@ impl Log {
             deps: Vec::new(),
             kind: EntryKind::Message,
             audience: Vec::new(),
-            erases: None,
+            target: None,
             writes: Vec::new(),
         };
         let submission = Submission {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Allowed, Judge, find};
+use super::{Allowed, Judge, Target, find};
 use crate::conversation::replica::Shared;
 use crate::conversation::room::Step;
 use crate::conversation::{
@@ -47,14 +47,14 @@ impl Judge<'_> {
                 member.registers = merged.registers;
             }
         }
-        let erases = allowed.erases;
         let entry = self.entry(submission, &allowed, Some(mid));
+        self.annotate(allowed.target, &entry);
         let header = EventHeader {
             mid,
             deps: replica.dependencies(),
             kind: entry.kind,
             audience: entry.audience.clone(),
-            erases: erases.map(|(event, _)| event),
+            target: allowed.target.map(|target| target.event),
             writes,
         };
         self.record(replica, submission, header, entry.seq);
@@ -89,8 +89,8 @@ impl Judge<'_> {
             }
             (_, Some(step)) if step.room.is_some() || step.member.is_some() => {
                 let member = step.member.as_ref();
-                let member = member.map(|after| (self.row(&after.account), after.standing));
-                let member = member.as_ref().map(|(row, standing)| (row, *standing));
+                let member = member.map(|after| (self.row(&after.account), after));
+                let member = member.as_ref().map(|(row, after)| (row, *after));
                 let after = step.room.as_ref().or(before);
                 after.map_or_else(Vec::new, |after| registers.writes_for_room(before, after, member))
             }
@@ -148,13 +148,31 @@ impl Judge<'_> {
             return Err(Refusal::MissingDependency);
         }
         let twin_of = same.map(|entry| entry.seq);
-        let kind = twin_of.map_or(header.kind, |_| EntryKind::Unannounced);
+        let is_erased =
+            same.is_some_and(|entry| !entry.kind.has_content() || self.erased.contains(&entry.seq));
+        let target = header.target.and_then(|event| {
+            let seq = self.message_of(known, event)?;
+            Some(Target { event, seq })
+        });
+        let kind = match twin_of {
+            Some(_) => EntryKind::Unannounced,
+            None if header.kind.is_extension() && target.is_none() => EntryKind::Tombstone,
+            None => header.kind,
+        };
         let mut replica = self.take_replica();
         let mut allowed = self.apply_writes(&mut replica, submission, &writes, (kind, &header.audience));
-        allowed.erases = header
-            .erases
-            .and_then(|target| Some((target, self.message_of(known, target)?)));
+        allowed.target = target;
         let mut entry = self.entry(submission, &allowed, Some(header.mid));
+        if header.kind.is_extension() && !is_erased {
+            // A twin counts under its own `mid` too, so that every data centre finds the same latest edit or reaction.
+            let annotation = Entry {
+                seq: twin_of.unwrap_or(entry.seq),
+                kind: header.kind,
+                body: submission.body.clone(),
+                ..entry.clone()
+            };
+            self.annotate(target, &annotation);
+        }
         // An entry that is silent only here keeps its body, for relaying.
         entry.body = match kind.has_content() {
             true => submission.body.clone(),

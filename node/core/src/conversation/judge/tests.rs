@@ -1,3 +1,5 @@
+mod annotations;
+
 use bytes::Bytes;
 use proptest::prelude::*;
 
@@ -53,8 +55,7 @@ fn apply(
     let found = Found {
         known,
         targets: known,
-        members: &[],
-        replication: None,
+        ..Found::default()
     };
     match decide(state, found, batch, now) {
         Decision::Apply {
@@ -311,6 +312,17 @@ fn the_blocked_and_oneself_are_refused() {
     assert_eq!(verdicts, [Verdict::Refuse(Refusal::OwnAccount)]);
     let (verdicts, _, _) = apply(&friends(), &[], &batch(0, vec![message("a", "a", 2)]), 1);
     assert_eq!(verdicts, [Verdict::Refuse(Refusal::NotFriends)]);
+}
+
+#[test]
+fn pre_authorised_message_to_oneself_has_one_recipient() {
+    let note = Submission {
+        vouched: true,
+        ..message("a", "a", 1)
+    };
+    assert_eq!(note.recipients(), [account("a")]);
+    let (verdicts, _, _) = apply(&ConversationState::default(), &[], &batch(0, vec![note]), 1);
+    assert_eq!(stored(&verdicts[0]).kind, EntryKind::Message);
 }
 
 fn with(one: Relation, other: Relation) -> ConversationState {

@@ -37,8 +37,8 @@ pub struct EventHeader {
     pub kind: EntryKind,
     /// See [`Entry::audience`].
     pub audience: Vec<AccountId>,
-    /// The message that it revokes or burns.
-    pub erases: Option<EventRef>,
+    /// The message that it erases, edits or reacts to.
+    pub target: Option<EventRef>,
     /// The registers that it changes. They concern at most one room member.
     pub writes: Vec<Write>,
 }
@@ -93,8 +93,10 @@ impl Replicated {
                 require(header.audience.len() <= MAX_MANAGERS + 1, "audience too large")?;
                 let fits = !header.kind.has_content() || header.kind.is_of_room() == is_room;
                 require(fits, "entry kind does not fit the conversation")?;
-                let target = header.erases.map(|target| target.mid);
-                require(target == operation.target(), "target does not fit the operation")?;
+                let target = header.target.map(|target| target.mid);
+                let annotates = target.is_some() && operation.erases().is_none();
+                let fits = target == operation.target() && (annotates || !header.kind.is_extension());
+                require(fits, "target does not fit the operation")?;
             }
             Self::Baseline(baseline) => {
                 let stamps = baseline.writes.iter().map(|(stamp, _)| stamp.mid);

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::EventRef;
 use crate::conversation::{
-    ConversationState, MAX_MANAGERS, QuietRuns, Relation, Relations, Room, RoomMember, RoomProfile, Side,
-    Standing,
+    ConversationState, MAX_MANAGERS, QuietRuns, Relation, Relations, Room, RoomMember, RoomProfile,
+    RoomSettings, Side, Standing,
 };
 use crate::id::{AccountId, RoomId, Seq};
 
@@ -113,6 +113,12 @@ pub enum Write {
     Profile(Box<RoomProfile>),
     /// Whether the room has ended.
     Cancelled(bool),
+    /// See [`RoomSettings::closed`].
+    Closed(bool),
+    /// See [`RoomSettings::history_hidden`].
+    HistoryHidden(bool),
+    /// See [`RoomMember::muted_until_ms`].
+    Muted(AccountId, i64),
 }
 
 impl Write {
@@ -120,7 +126,10 @@ impl Write {
     #[must_use]
     pub fn member(&self) -> Option<&AccountId> {
         match self {
-            Self::Part(account, _) | Self::Banned(account, _) | Self::BlocksRoom(account, _) => Some(account),
+            Self::Part(account, _)
+            | Self::Banned(account, _)
+            | Self::BlocksRoom(account, _)
+            | Self::Muted(account, _) => Some(account),
             _ => None,
         }
     }
@@ -140,14 +149,18 @@ pub struct MemberRegisters {
     part: Register<Part>,
     banned: Register<bool>,
     blocked: Register<bool>,
+    /// See [`RoomMember::muted_until_ms`]. Older rows lack it, so the store appends it to the member's row.
+    #[serde(skip)]
+    pub muted: Register<i64>,
 }
 
 impl MemberRegisters {
     fn of(member: &RoomMember) -> Self {
-        member.registers.unwrap_or_else(|| Self::initial(member.standing))
+        member.registers.unwrap_or_else(|| Self::initial(member))
     }
 
-    fn initial(standing: Standing) -> Self {
+    fn initial(member: &RoomMember) -> Self {
+        let standing = member.standing;
         let part = match standing {
             Standing::MEMBER => Part::Member,
             Standing::APPLIED => Part::Applied,
@@ -157,6 +170,7 @@ impl MemberRegisters {
             part: Register::initial(part),
             banned: Register::initial(standing.is_banned()),
             blocked: Register::initial(standing.has_blocked()),
+            muted: Register::initial(member.muted_until_ms),
         }
     }
 
@@ -173,12 +187,13 @@ impl MemberRegisters {
         }
     }
 
-    pub(super) fn stamped(self, account: &AccountId) -> [(EventRef, Write); 3] {
-        let (part, banned, blocked) = (self.part, self.banned, self.blocked);
+    pub(super) fn stamped(self, account: &AccountId) -> [(EventRef, Write); 4] {
+        let (part, banned, blocked, muted) = (self.part, self.banned, self.blocked, self.muted);
         [
             (part.stamp, Write::Part(account.clone(), part.value)),
             (banned.stamp, Write::Banned(account.clone(), banned.value)),
             (blocked.stamp, Write::BlocksRoom(account.clone(), blocked.value)),
+            (muted.stamp, Write::Muted(account.clone(), muted.value)),
         ]
     }
 }
@@ -195,6 +210,16 @@ pub struct Registers {
     pub(super) leaders: Register<Leaders>,
     /// The accounts in `leaders` that are not members, and so have no rank.
     pub(super) absent: BTreeSet<AccountId>,
+    /// Older rows lack them, so the store appends them to the encoded replica.
+    #[serde(skip)]
+    pub settings: SettingRegisters,
+}
+
+/// The stamps of a room's [`RoomSettings`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettingRegisters {
+    closed: Register<()>,
+    history_hidden: Register<()>,
 }
 
 /// The room and the one member row that a set of writes applies to.
@@ -216,6 +241,7 @@ impl Registers {
             cancelled: Register::initial(ended.is_some()),
             leaders: Register::initial(Leaders::of(state.room.as_deref())),
             absent: ended.and_then(Room::founder).into_iter().cloned().collect(),
+            settings: SettingRegisters::default(),
         }
     }
 
@@ -265,11 +291,17 @@ impl Registers {
 
     /// Returns the room's registers.
     pub(super) fn of_room(&self, room: &Room) -> Vec<(EventRef, Write)> {
+        let (stamps, settings) = (self.settings, room.settings);
         vec![
             (self.creation.stamp, Write::Creation(creation(room))),
             (self.profile.stamp, Write::Profile(Box::new(room.profile.clone()))),
             (self.cancelled.stamp, Write::Cancelled(self.cancelled.value)),
             (self.leaders.stamp, Write::Leaders(self.leaders.value.clone())),
+            (stamps.closed.stamp, Write::Closed(settings.closed)),
+            (
+                stamps.history_hidden.stamp,
+                Write::HistoryHidden(settings.history_hidden),
+            ),
         ]
     }
 
@@ -289,12 +321,12 @@ impl Registers {
         writes
     }
 
-    /// Returns the writes that turn the room `before` into `after`, and give a member's row a new standing.
+    /// Returns the writes that turn the room `before` into `after`, and the first row of `member` into the second.
     pub(in crate::conversation) fn writes_for_room(
         &self,
         before: Option<&Room>,
         after: &Room,
-        member: Option<(&RoomMember, Standing)>,
+        member: Option<(&RoomMember, &RoomMember)>,
     ) -> Vec<Write> {
         let mut writes = Vec::new();
         if before.is_none() {
@@ -306,15 +338,22 @@ impl Registers {
         if before.is_some_and(|before| before.cancelled != after.cancelled) {
             writes.push(Write::Cancelled(after.cancelled));
         }
+        let settings = before.map(|before| before.settings).unwrap_or_default();
+        if settings.closed != after.settings.closed {
+            writes.push(Write::Closed(after.settings.closed));
+        }
+        if settings.history_hidden != after.settings.history_hidden {
+            writes.push(Write::HistoryHidden(after.settings.history_hidden));
+        }
         // The register may still list former leaders. They must not regain their rank by joining, or when a stand-in leaves.
         let leaders = Leaders::of(Some(after));
         let moves = |(row, _): (&RoomMember, _)| self.is_absent(&row.account) || row.account == after.founder;
         if leaders != self.leaders.value && (leaders != Leaders::of(before) || member.is_some_and(moves)) {
             writes.push(Write::Leaders(leaders));
         }
-        if let Some((row, standing)) = member {
+        if let Some((row, changed)) = member {
             let old = MemberRegisters::of(row).stamped(&row.account);
-            let new = MemberRegisters::initial(standing).stamped(&row.account);
+            let new = MemberRegisters::initial(changed).stamped(&row.account);
             let pairs = old.into_iter().zip(new);
             writes.extend(pairs.filter_map(|((_, old), (_, new))| (old != new).then_some(new)));
         }
@@ -349,6 +388,7 @@ impl Registers {
                 Write::Part(_, part) => _ = member.part.set(stamp, *part),
                 Write::Banned(_, value) => _ = member.banned.set(stamp, *value),
                 Write::BlocksRoom(_, value) => _ = member.blocked.set(stamp, *value),
+                Write::Muted(_, until_ms) => _ = member.muted.set(stamp, *until_ms),
                 Write::Leaders(leaders) => {
                     if self.leaders.set(stamp, leaders.clone()) {
                         let is_absent = |one: &&AccountId| !one.is_reserved() && !is_member(one);
@@ -362,6 +402,7 @@ impl Registers {
         if let Some(row) = &mut shared.member {
             if member != MemberRegisters::of(row) {
                 (row.registers, row.standing) = (Some(member), member.standing());
+                row.muted_until_ms = member.muted.value;
             }
             self.absent.remove(&row.account);
             if !row.standing.is_member() && self.leaders.value.accounts().any(|one| *one == row.account) {
@@ -385,6 +426,12 @@ impl Registers {
             }
             (Write::Profile(profile), Some(room)) if self.profile.set(stamp, ()) => {
                 room.profile = RoomProfile::clone(profile);
+            }
+            (Write::Closed(value), Some(room)) if self.settings.closed.set(stamp, ()) => {
+                room.settings.closed = *value
+            }
+            (Write::HistoryHidden(value), Some(room)) if self.settings.history_hidden.set(stamp, ()) => {
+                room.settings.history_hidden = *value;
             }
             _ => {}
         }
@@ -411,5 +458,6 @@ fn empty_room(made: &Creation) -> Room {
         cancelled: false,
         created_ns: made.created_ns,
         profile: RoomProfile::default(),
+        settings: RoomSettings::default(),
     }
 }

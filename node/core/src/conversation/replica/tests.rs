@@ -1,5 +1,8 @@
 //! Rules of the replication model that the simulator does not show.
 
+mod messenger;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -7,9 +10,9 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::conversation::{
-    ConversationBatch, Decision, Entry, EntryKind, Found, KnownEntry, Operation, Refusal, Relations,
-    RoomBody, RoomChange, RoomCreation, RoomMember, RoomOperation, RoomProfile, SentMessages, Side,
-    Submission, Verdict, decide,
+    Annotations, ConversationBatch, Decision, Entry, EntryKind, Found, KnownEntry, Operation, Refusal,
+    Relations, RoomBody, RoomChange, RoomCreation, RoomMember, RoomOperation, RoomProfile, SentMessages,
+    Side, Submission, Verdict, decide,
 };
 use crate::fixture::account;
 use crate::id::{ContentHash, ConversationId, DeviceClass, Epoch, MessageKey, Mid, RoomId};
@@ -25,6 +28,7 @@ struct Site {
     entries: Vec<(Entry, ContentHash)>,
     records: Vec<EventRecord>,
     members: Vec<RoomMember>,
+    annotations: BTreeMap<Seq, Annotations>,
 }
 
 impl Site {
@@ -41,19 +45,23 @@ impl Site {
         }
     }
 
-    /// Loads only the events and targets that the store loads.
-    fn commit(&mut self, submissions: Vec<Submission>) -> Vec<Verdict> {
+    fn known_events(&self, submissions: &[Submission]) -> Vec<KnownEvent> {
         let mids: Vec<Mid> = submissions.iter().flat_map(Submission::event_lookups).collect();
         let records = self
             .records
             .iter()
             .filter(|record| mids.contains(&record.header.mid));
-        let events: Vec<_> = records
+        records
             .map(|record| KnownEvent {
                 event: record.event(),
                 content: record.content,
             })
-            .collect();
+            .collect()
+    }
+
+    /// Loads only the events and targets that the store loads.
+    fn commit(&mut self, submissions: Vec<Submission>) -> Vec<Verdict> {
+        let events = self.known_events(&submissions);
         let known: Vec<_> = self
             .entries
             .iter()
@@ -72,7 +80,9 @@ impl Site {
             .filter(|entry| is_target(entry.seq))
             .cloned()
             .collect();
+        let annotations: Vec<_> = self.annotations.clone().into_iter().collect();
         let found = Found {
+            annotations: &annotations,
             known: &known,
             targets: &targets,
             members: &self.members,
@@ -93,27 +103,39 @@ impl Site {
             state,
             members,
             events,
+            annotations,
             ..
         } = decide(&self.state, found, &batch, NOW_NS)
         else {
             panic!("conflict");
         };
         for (verdict, submission) in verdicts.iter().zip(&batch.submissions) {
-            if let Verdict::Store { entry, erases, .. } = verdict {
-                self.entries.push((Entry::clone(entry), submission.content_hash));
-                for (target, _) in self
-                    .entries
-                    .iter_mut()
-                    .filter(|(one, _)| Some(one.seq) == *erases)
-                {
-                    *target = target.erased();
-                }
-            }
+            self.write(verdict, submission.content_hash);
+        }
+        for (seq, row) in annotations {
+            self.annotations.remove(&seq);
+            self.annotations.extend(row.map(|row| (seq, row)));
         }
         self.state = state;
         self.members.extend(members);
         self.records.extend(events);
         verdicts
+    }
+
+    fn write(&mut self, verdict: &Verdict, hash: ContentHash) {
+        if let Verdict::Store {
+            entry,
+            erases,
+            erases_edits,
+            ..
+        } = verdict
+        {
+            self.entries.push((Entry::clone(entry), hash));
+            for seq in erases.iter().chain(erases_edits) {
+                let (target, _) = &mut self.entries[seq.0 as usize - 1];
+                *target = target.erased();
+            }
+        }
     }
 
     /// Stores a local operation and returns its `mid`.
@@ -257,7 +279,7 @@ fn malformed_events_are_refused() {
         EventRef { mid, id }
     }
     type Damage = fn(&mut EventHeader);
-    let damages: [(Damage, &str); 11] = [
+    let damages: [(Damage, &str); 12] = [
         (|header| header.mid = Mid(5), "invalid mid"),
         (|header| header.mid = Mid(u64::MAX), "invalid mid"),
         (|header| header.mid = Mid::FIRST_EVENT, "invalid mid"),
@@ -275,7 +297,11 @@ fn malformed_events_are_refused() {
             "entry kind does not fit the conversation",
         ),
         (
-            |header| header.erases = Some(later(header)),
+            |header| header.target = Some(later(header)),
+            "target does not fit the operation",
+        ),
+        (
+            |header| header.kind = EntryKind::RoomEdit,
             "target does not fit the operation",
         ),
         (

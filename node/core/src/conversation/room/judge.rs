@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{
-    Applied, MAX_MANAGERS, QuietRuns, Rank, Room, RoomBody, RoomChange, RoomCreation, RoomMember, RoomMove,
-    RoomOperation, Standing,
+    Applied, MAX_MANAGERS, QuietRuns, Rank, Room, RoomBody, RoomChange, RoomConfiguration, RoomCreation,
+    RoomMember, RoomMove, RoomMute, RoomOperation, RoomSettings, Standing,
 };
 use crate::conversation::{EntryKind, Refusal, Relation, Submission};
 use crate::id::{AccountId, ContentHash, Seq};
@@ -52,7 +52,7 @@ impl Step {
     }
 }
 
-/// Judges everything but what a revoke needs to know of its target.
+/// Judges everything but what an operation needs to know of its target message.
 pub(crate) fn judge(
     found: &Found<'_>,
     operation: RoomOperation,
@@ -70,7 +70,13 @@ pub(crate) fn judge(
     };
     match operation {
         RoomOperation::Message => of.speak(EntryKind::RoomMessage),
-        RoomOperation::Revoke(_) => of.speak(EntryKind::RoomRevoke),
+        RoomOperation::Application => of.speak(EntryKind::RoomApplication),
+        RoomOperation::Edit(_) => of.speak(EntryKind::RoomEdit),
+        RoomOperation::React(_) => of.speak(EntryKind::RoomReaction),
+        RoomOperation::Revoke(_) if !of.is_member(of.sender) => Err(Refusal::NotAMember),
+        RoomOperation::Revoke(_) | RoomOperation::Delete(_) => Ok(Step::of(EntryKind::RoomRevoke)),
+        RoomOperation::Mute => of.mute(submission),
+        RoomOperation::Configure => of.configure(submission),
         RoomOperation::Admit => of.admit_as_said(),
         RoomOperation::Dismiss => of.dismiss(),
         RoomOperation::Restate if *of.sender == AccountId::system() => Ok(Step::of(EntryKind::Unannounced)),
@@ -125,6 +131,7 @@ fn empty(found: &Found<'_>, made: RoomCreation, founder: AccountId) -> Room {
         cancelled: false,
         created_ns: found.now_ns,
         profile: made.profile,
+        settings: RoomSettings::default(),
     }
 }
 
@@ -170,10 +177,16 @@ impl Operation<'_> {
     }
 
     fn speak(&self, kind: EntryKind) -> Result<Step, Refusal> {
-        if self.is_member(self.sender) {
-            Ok(Step::of(kind))
+        let row = self.found.members.get(self.sender).ok_or(Refusal::NotAMember)?;
+        self.room.may_speak(row, self.found.now_ns / 1_000_000)?;
+        Ok(Step::of(kind))
+    }
+
+    fn not_closed(&self) -> Result<(), Refusal> {
+        if self.room.settings.closed {
+            Err(Refusal::RoomClosed)
         } else {
-            Err(Refusal::NotAMember)
+            Ok(())
         }
     }
 
@@ -299,6 +312,7 @@ impl Operation<'_> {
                 Refusal::Blocked
             });
         }
+        self.not_closed()?;
         if !self.room.private {
             return self.admit(row, EntryKind::RoomPassed);
         }
@@ -351,6 +365,7 @@ impl Operation<'_> {
         if row.standing.has_blocked() || (row.standing.is_banned() && !is_manager) {
             return Err(Refusal::Blocked);
         }
+        self.not_closed()?;
         let kind = if row.standing == Standing::APPLIED {
             EntryKind::RoomPassed
         } else {
@@ -449,6 +464,39 @@ impl Operation<'_> {
         }
         Ok(Step {
             room: Some(room),
+            ..Step::of(EntryKind::Unannounced)
+        })
+    }
+
+    fn mute(&self, submission: &Submission) -> Result<Step, Refusal> {
+        let mute = RoomMute::from_body(&submission.body).ok_or(Refusal::Malformed)?;
+        self.not_cancelled()?;
+        if *self.sender != AccountId::system() {
+            self.above_target()?;
+        }
+        let mut row = self.row(self.target);
+        // The mute of an account that has left can still be changed.
+        if !row.standing.is_member() && row.muted_until_ms == 0 {
+            return Err(Refusal::NothingPending);
+        }
+        row.muted_until_ms = mute.until_ms.max(0);
+        Ok(Step {
+            member: Some(row),
+            ..Step::of(EntryKind::Unannounced)
+        })
+    }
+
+    fn configure(&self, submission: &Submission) -> Result<Step, Refusal> {
+        let change = RoomConfiguration::from_body(&submission.body).ok_or(Refusal::Malformed)?;
+        self.not_cancelled()?;
+        if *self.sender != AccountId::system() {
+            self.by_manager()?;
+        }
+        Ok(Step {
+            room: Some(Room {
+                settings: self.room.settings.changed_by(change),
+                ..self.room.clone()
+            }),
             ..Step::of(EntryKind::Unannounced)
         })
     }

@@ -1,4 +1,5 @@
 mod mirror;
+mod moderation;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -103,7 +104,7 @@ impl World {
             known: &known,
             targets: &known,
             members: &members,
-            replication: None,
+            ..Found::default()
         };
         let batch = ConversationBatch {
             conversation: submission.conversation,
@@ -417,11 +418,11 @@ fn managers_change_what_is_told_and_the_founder_who_manages() {
 }
 
 #[test]
-fn a_message_is_taken_back_by_its_sender_alone() {
+fn a_message_is_revoked_once_and_not_by_another_plain_member() {
     let mut world = World::with_members(false);
     let said = world.done("p", "p", RoomOperation::Message);
     assert_eq!(
-        world.ask("f", "f", RoomOperation::Revoke(said.mid())),
+        world.ask("q", "q", RoomOperation::Revoke(said.mid())),
         Err(Refusal::NotTheirs)
     );
     let revoke = world.done("p", "p", RoomOperation::Revoke(said.mid()));

@@ -75,6 +75,13 @@ impl Windows {
         self.0.push(window);
     }
 
+    /// Returns whether the entry at `seq` lies inside a window.
+    #[must_use]
+    pub fn contains(&self, seq: Seq) -> bool {
+        let mut windows = self.0.iter();
+        windows.any(|window| window.after < seq && window.reaches(seq))
+    }
+
     /// Where a device begins that has confirmed nothing yet.
     #[must_use]
     pub fn floor(&self) -> Seq {
@@ -111,13 +118,7 @@ mod tests {
     use super::*;
 
     fn shown(windows: &Windows, head: u64) -> Vec<u64> {
-        let inside = |seq: &u64| {
-            windows
-                .as_slice()
-                .iter()
-                .any(|window| window.after.0 < *seq && window.reaches(Seq(*seq)))
-        };
-        (1..=head).filter(inside).collect()
+        (1..=head).filter(|seq| windows.contains(Seq(*seq))).collect()
     }
 
     #[test]

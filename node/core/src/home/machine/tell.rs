@@ -75,6 +75,7 @@ fn answer_all(
                 entry,
                 refusal,
                 erases,
+                erases_edits,
                 moves,
                 ..
             } => {
@@ -83,7 +84,7 @@ fn answer_all(
                     session,
                     moves,
                 });
-                erased.extend(erases);
+                erased.extend(erases.into_iter().chain(erases_edits));
                 Answer::Stored {
                     entry,
                     refusal,

@@ -164,7 +164,7 @@ impl Session {
             && self.channels.get(&conversation).is_some_and(|channel| {
                 channel.has_backlog()
                     && entry.seq > channel.backlog_until
-                    && channel.shows(entry, &self.account, false)
+                    && channel.shows(entry, &self.account, self.extensions, false)
             })
     }
 
@@ -191,7 +191,7 @@ impl Session {
         if !channel.is_next(entry) || blocked || self.stopped {
             return false;
         }
-        if !channel.shows(entry, &self.account, is_owed) {
+        if !channel.shows(entry, &self.account, self.extensions, is_owed) {
             channel.hand_on(entry, true);
             if entry.sender == self.account {
                 self.owed.passed_over(conversation, entry.seq);

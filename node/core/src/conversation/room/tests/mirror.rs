@@ -2,11 +2,11 @@
 
 use super::*;
 
-const SYSTEM: &str = "|system";
+pub(super) const SYSTEM: &str = "|system";
 
 impl World {
     /// A room with these members, as the system has made it.
-    fn mirror(members: &[&str]) -> Self {
+    pub(super) fn mirror(members: &[&str]) -> Self {
         let mut world = Self::default();
         world.become_mirror().unwrap();
         for member in members {

@@ -1,0 +1,118 @@
+//! Operations on a stored message: finding it, checking who may change it, and updating its annotations.
+
+use super::Judge;
+use crate::conversation::{
+    Annotations, Entry, EntryKind, EventRef, KnownEntry, MAX_EDITS, MAX_REACTIONS, Operation, Refusal,
+    RoomOperation, Submission,
+};
+use crate::id::{AccountId, Mid, Seq};
+
+/// The message that an operation erases, edits or reacts to.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Target {
+    /// Its identity in every data centre.
+    pub(super) event: EventRef,
+    /// The place of its content.
+    pub(super) seq: Seq,
+}
+
+impl Judge<'_> {
+    /// Returns the target of a local operation, if it has one. Fails unless the sender may do this to that message.
+    pub(super) fn target(&self, submission: &Submission) -> Result<Option<Target>, Refusal> {
+        let (operation, sender) = (submission.operation, &submission.sender);
+        let Some(mid) = operation.target() else {
+            return Ok(None);
+        };
+        let (event, message) = self.find_message(operation, mid).ok_or(Refusal::NoSuchMessage)?;
+        let (author, seq) = (&message.sender, message.seq);
+        let require = |holds: bool, refusal| holds.then_some(()).ok_or(refusal);
+        match operation {
+            Operation::React(_) | Operation::Room(RoomOperation::React(_)) => {
+                require(self.is_visible(sender, seq), Refusal::NoSuchMessage)?;
+                let is_full = self.annotations_of(seq).is_some_and(|known| {
+                    known.reactions.len() >= MAX_REACTIONS && !known.reactions.contains_key(sender)
+                });
+                require(!is_full, Refusal::TooManyAnnotations)?;
+            }
+            Operation::Edit(_) | Operation::Room(RoomOperation::Edit(_)) => {
+                require(author == sender, Refusal::NotTheirs)?;
+                let edits = self.annotations_of(seq).map_or(0, |known| known.edits.len());
+                require(edits < MAX_EDITS, Refusal::TooManyAnnotations)?;
+            }
+            Operation::Room(RoomOperation::Revoke(_)) => {
+                let room = self.state.room.as_ref();
+                let outranks = room.is_some_and(|room| room.rank(sender) > room.rank(author));
+                require(author == sender || outranks, Refusal::NotTheirs)?;
+            }
+            Operation::Burn(_) => require(*author == submission.peer, Refusal::NotTheirs)?,
+            _ => require(author == sender, Refusal::NotTheirs)?,
+        }
+        Ok(Some(Target { event, seq }))
+    }
+
+    fn find_message(&self, operation: Operation, mid: Mid) -> Option<(EventRef, &KnownEntry)> {
+        let kind = match operation {
+            Operation::Room(_) => EntryKind::RoomMessage,
+            _ => EntryKind::Message,
+        };
+        let mut events = self.known_events().filter(|known| known.event.mid == mid);
+        // A data centre that was restored from a backup may have used a `mid` twice.
+        let event = events.next().filter(|first| events.all(|other| other == *first));
+        let is_target = |entry: &&KnownEntry| match event {
+            Some(event) => entry.seq == event.content,
+            None => entry.mid.is_none() && Some(entry.seq) == mid.as_seq(),
+        };
+        // A local message is not erased before its sender has been acknowledged.
+        let fresh = self.fresh.iter().filter(|_| operation.erases().is_none());
+        let message = self.targets.iter().chain(fresh).find(is_target)?;
+        let id = event.map_or(message.key, |known| known.event.id);
+        (message.kind == kind && !self.erased.contains(&message.seq))
+            .then_some((EventRef { mid, id }, message))
+    }
+
+    fn is_visible(&self, account: &AccountId, seq: Seq) -> bool {
+        let room = self.state.room.as_ref();
+        room.is_none_or(|room| self.members.get(account).is_some_and(|row| room.shows(row, seq)))
+    }
+
+    /// Returns a message's annotations as this batch has left them.
+    fn annotations_of(&self, seq: Seq) -> Option<&Annotations> {
+        match self.changed_annotations.get(&seq) {
+            Some(changed) => changed.as_ref(),
+            None => self.stored_annotations(seq),
+        }
+    }
+
+    fn stored_annotations(&self, seq: Seq) -> Option<&Annotations> {
+        let mut rows = self.annotations.iter();
+        rows.find(|(place, _)| *place == seq).map(|(_, row)| row)
+    }
+
+    /// Records `entry` in its target's annotations, if it is an edit or a reaction.
+    pub(super) fn annotate(&mut self, target: Option<Target>, entry: &Entry) {
+        let Some(Target { seq, .. }) = target.filter(|_| entry.kind.is_extension()) else {
+            return;
+        };
+        let changed = self.changed_annotations.remove(&seq).flatten();
+        let known = changed.or_else(|| self.stored_annotations(seq).cloned());
+        let mut annotations = known.unwrap_or_default();
+        match entry.kind {
+            EntryKind::Edit | EntryKind::RoomEdit => annotations.edit(entry),
+            _ => annotations.react(entry),
+        }
+        self.changed_annotations.insert(seq, Some(annotations));
+    }
+
+    /// Erases a message with its annotations, and returns the places of its edits.
+    pub(super) fn erase(&mut self, seq: Seq) -> Vec<Seq> {
+        let edits = self.annotations_of(seq).map(Annotations::edit_places);
+        let edits = edits.unwrap_or_default();
+        self.changed_annotations.remove(&seq);
+        if self.stored_annotations(seq).is_some() {
+            self.changed_annotations.insert(seq, None);
+        }
+        self.erased.push(seq);
+        self.erased.extend(&edits);
+        edits
+    }
+}

@@ -1,0 +1,68 @@
+//! Moderation of a room: mutes, closing it, and hiding earlier history from new members.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Room, RoomBody, RoomMember};
+use crate::conversation::Refusal;
+use crate::id::Seq;
+
+/// A room's moderation settings.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoomSettings {
+    /// The room takes no messages and no new members. A mirror still follows its external member list.
+    pub closed: bool,
+    /// Members read only the entries that were stored while they were in the room.
+    pub history_hidden: bool,
+}
+
+/// The body of [`RoomOperation::Configure`](super::RoomOperation::Configure). `None` keeps a setting.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoomConfiguration {
+    /// See [`RoomSettings::closed`].
+    pub closed: Option<bool>,
+    /// See [`RoomSettings::history_hidden`].
+    pub history_hidden: Option<bool>,
+}
+
+/// The body of [`RoomOperation::Mute`](super::RoomOperation::Mute).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoomMute {
+    /// When the mute ends, in Unix milliseconds. 0 lifts it.
+    pub until_ms: i64,
+}
+
+impl RoomBody for RoomConfiguration {}
+impl RoomBody for RoomMute {}
+
+impl RoomSettings {
+    pub(super) fn changed_by(self, change: RoomConfiguration) -> Self {
+        Self {
+            closed: change.closed.unwrap_or(self.closed),
+            history_hidden: change.history_hidden.unwrap_or(self.history_hidden),
+        }
+    }
+}
+
+impl Room {
+    /// Checks that an account may send, edit, react, type or relay in the room at `now_ms` (Unix milliseconds).
+    ///
+    /// # Errors
+    /// [`Refusal::NotAMember`], [`Refusal::RoomClosed`] or [`Refusal::Muted`], in that order.
+    pub fn may_speak(&self, member: &RoomMember, now_ms: i64) -> Result<(), Refusal> {
+        if !member.standing.is_member() {
+            Err(Refusal::NotAMember)
+        } else if self.settings.closed {
+            Err(Refusal::RoomClosed)
+        } else if member.muted_until_ms > now_ms.max(0) {
+            Err(Refusal::Muted)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns whether a member's history includes the entry at `seq`.
+    #[must_use]
+    pub fn shows(&self, member: &RoomMember, seq: Seq) -> bool {
+        !self.settings.history_hidden || member.windows.contains(seq)
+    }
+}

@@ -1,0 +1,150 @@
+//! Deleting messages, mutes, closed rooms and hidden history.
+
+use super::mirror::SYSTEM;
+use super::*;
+use RoomOperation::{Application, Delete, Edit, Join, Kick, Leave, Message, Pull, React, Revoke};
+
+impl World {
+    fn mute(&mut self, by: &str, member: &str, until_ms: i64) -> Option<Refusal> {
+        let body = RoomMute { until_ms }.to_body();
+        self.run(by, member, RoomOperation::Mute, body).err()
+    }
+
+    fn configure(&mut self, by: &str, closed: Option<bool>, history_hidden: Option<bool>) -> Option<Refusal> {
+        let change = RoomConfiguration {
+            closed,
+            history_hidden,
+        };
+        self.run(by, by, RoomOperation::Configure, change.to_body()).err()
+    }
+
+    fn refusal(&self, by: &str, operation: RoomOperation) -> Option<Refusal> {
+        self.clone().ask(by, by, operation).err()
+    }
+
+    /// Returns the refusals of all that a member can say; `own` is a message of that member.
+    fn speech(&self, by: &str, own: Mid) -> [Option<Refusal>; 4] {
+        [Message, Application, Edit(own), React(own)].map(|operation| self.refusal(by, operation))
+    }
+}
+
+#[test]
+fn managers_revoke_but_do_not_edit_messages_of_lower_ranks() {
+    let mut world = World::with_members(false);
+    world.modify("f", managers(&["m", "q"])).unwrap();
+    let said = ["f", "m", "q", "p"].map(|name| world.done(name, name, Message).mid());
+    let may_revoke = |by| said.map(|mid| world.refusal(by, Revoke(mid)).is_none());
+    assert_eq!(may_revoke("f"), [true; 4]);
+    assert_eq!(may_revoke("m"), [false, true, false, true]);
+    assert_eq!(may_revoke("p"), [false, false, false, true]);
+    assert_eq!(world.refusal("f", Edit(said[3])), Some(Refusal::NotTheirs));
+}
+
+#[test]
+fn administrator_deletes_a_message_of_a_former_member() {
+    let mut world = World::with_members(false);
+    let said = world.done("p", "p", Message);
+    world.done("p", "p", Leave);
+    assert_eq!(world.refusal("p", Revoke(said.mid())), Some(Refusal::NotAMember));
+    assert_eq!(
+        world.done("p", "p", Delete(said.mid())).kind,
+        EntryKind::RoomRevoke
+    );
+    assert_eq!(world.entries[said.seq.0 as usize - 1].0, said.erased());
+}
+
+#[test]
+fn edits_reactions_and_application_messages_reach_all_members() {
+    let mut world = World::with_members(false);
+    let said = world.done("p", "p", Message).mid();
+    let entries = [Edit(said), React(said), Application].map(|operation| world.done("p", "p", operation));
+    assert_eq!(
+        entries.each_ref().map(|entry| entry.kind),
+        [
+            EntryKind::RoomEdit,
+            EntryKind::RoomReaction,
+            EntryKind::RoomApplication
+        ]
+    );
+    assert!(world.shown("q").ends_with(&entries.map(|entry| entry.seq.0)));
+    assert_eq!(world.speech("s", said), [Some(Refusal::NotAMember); 4]);
+}
+
+#[test]
+fn mute_lasts_until_its_end_and_survives_rejoining() {
+    let mut world = World::with_members(false);
+    let said = world.done("p", "p", Message).mid();
+    assert_eq!(world.mute("m", "p", 10), None);
+    world.done("p", "p", Leave);
+    world.done("p", "p", Join);
+    world.now_ns = 9_999_999;
+    assert_eq!(world.speech("p", said), [Some(Refusal::Muted); 4]);
+    assert_eq!(world.refusal("p", Revoke(said)), None);
+    assert_eq!(world.refusal("q", Message), None);
+    world.now_ns += 1;
+    assert_eq!(world.speech("p", said), [None; 4]);
+    assert_eq!(world.mute("m", "p", i64::MAX), None);
+    world.done("p", "p", Leave);
+    assert_eq!(world.mute("m", "p", 0), None);
+    world.done("p", "p", Join);
+    assert_eq!(world.refusal("p", Message), None);
+}
+
+#[test]
+fn managers_and_the_system_moderate() {
+    let mut world = World::with_members(false);
+    for (by, member, refusal) in [
+        ("p", "q", Some(Refusal::NotAllowed)),
+        ("m", "f", Some(Refusal::NotAllowed)),
+        ("m", "m", Some(Refusal::OwnAccount)),
+        ("m", "s", Some(Refusal::NothingPending)),
+        ("f", "m", None),
+        (SYSTEM, "f", None),
+    ] {
+        assert_eq!(world.mute(by, member, 10), refusal, "{by} mutes {member}");
+    }
+    assert_eq!(world.configure("p", Some(true), None), Some(Refusal::NotAllowed));
+    for operation in [RoomOperation::Mute, RoomOperation::Configure] {
+        assert_eq!(
+            world.run("f", "p", operation, Bytes::new()),
+            Err(Refusal::Malformed)
+        );
+    }
+    let mut mirror = World::mirror(&["p"]);
+    assert_eq!(mirror.mute(SYSTEM, "p", 10), None);
+    assert_eq!(mirror.configure(SYSTEM, Some(true), None), None);
+    mirror.done(SYSTEM, "q", RoomOperation::Admit);
+    assert_eq!(mirror.refusal("q", Message), Some(Refusal::RoomClosed));
+}
+
+#[test]
+fn closed_room_takes_no_messages_or_members_until_it_is_reopened() {
+    for private in [false, true] {
+        let mut world = World::with_members(private);
+        let said = world.done("f", "f", Message).mid();
+        assert_eq!(world.configure("m", Some(true), None), None);
+        assert_eq!(world.configure("m", None, Some(true)), None);
+        assert_eq!(world.speech("f", said), [Some(Refusal::RoomClosed); 4]);
+        assert_eq!(world.refusal("s", Join), Some(Refusal::RoomClosed));
+        assert_eq!(world.ask("f", "s", Pull), Err(Refusal::RoomClosed));
+        assert_eq!(world.refusal("f", Revoke(said)), None);
+        world.done("p", "p", Leave);
+        world.done("f", "q", Kick);
+        assert_eq!(world.configure("m", Some(false), None), None);
+        assert_eq!(world.speech("f", said), [None; 4]);
+        assert!(world.room().settings.history_hidden);
+    }
+}
+
+#[test]
+fn hidden_history_takes_no_reactions() {
+    let mut world = World::with_members(false);
+    let before = world.done("p", "p", Message).mid();
+    world.done("s", "s", Join);
+    let after = world.done("p", "p", Message).mid();
+    assert_eq!(world.refusal("s", React(before)), None);
+    assert_eq!(world.configure("m", None, Some(true)), None);
+    assert_eq!(world.refusal("s", React(before)), Some(Refusal::NoSuchMessage));
+    assert_eq!(world.refusal("s", React(after)), None);
+    assert_eq!(world.refusal("q", React(before)), None);
+}
