@@ -2,7 +2,7 @@
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use tim_core::conversation::{QuietRuns, Relations, Room, RoomMember, RoomProfile, Standing};
+use tim_core::conversation::{QuietRuns, Relations, Room, RoomMember, RoomProfile, RoomSettings, Standing};
 use tim_core::engine::Input;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, NodeName, RoomId, Seq};
 use tim_core::map::{HomePlacement, PartitionMap};
@@ -225,6 +225,7 @@ impl World {
                 cancelled: false,
                 created_ns: 0,
                 profile: RoomProfile::default(),
+                settings: RoomSettings::default(),
             };
             let database = self.database_of(&conversation.0);
             let row = self.databases[database].row(conversation);

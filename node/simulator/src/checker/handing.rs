@@ -28,7 +28,7 @@ impl Conversation {
             None => false,
         };
         Some(match stored.kind {
-            EntryKind::RoomMessage | EntryKind::RoomRevoke => members.clone(),
+            EntryKind::RoomMessage | EntryKind::RoomRevoke | EntryKind::RoomApplication => members.clone(),
             _ => stored.audience.iter().copied().collect(),
         })
     }
@@ -40,6 +40,7 @@ impl Conversation {
             .is_some_and(|entry| match entry.kind {
                 EntryKind::RoomMessage
                 | EntryKind::RoomRevoke
+                | EntryKind::RoomApplication
                 | EntryKind::RoomApplied
                 | EntryKind::RoomPassed
                 | EntryKind::RoomRefused
@@ -58,7 +59,13 @@ impl Conversation {
                 | EntryKind::FriendRepeated
                 | EntryKind::FriendRemoved
                 | EntryKind::AccountBlocked => entry.sender != account,
-                EntryKind::Tombstone | EntryKind::Unannounced => false,
+                // The simulated sessions do not opt in to edits and reactions.
+                EntryKind::Tombstone
+                | EntryKind::Unannounced
+                | EntryKind::Edit
+                | EntryKind::Reaction
+                | EntryKind::RoomEdit
+                | EntryKind::RoomReaction => false,
             })
     }
 

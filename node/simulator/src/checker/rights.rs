@@ -56,7 +56,12 @@ impl Conversation {
                 let is_blocked = blocked.iter().any(|blocker| *blocker != sender);
                 return is_blocked.then_some("its sender is blocked");
             }
-            Operation::Message | Operation::Application | Operation::Revoke(_) | Operation::Burn(_) => {
+            Operation::Message
+            | Operation::Application
+            | Operation::Revoke(_)
+            | Operation::Burn(_)
+            | Operation::Edit(_)
+            | Operation::React(_) => {
                 return (added.len() < 2).then_some("the two are no friends");
             }
             Operation::Room(RoomOperation::Message | RoomOperation::Revoke(_)) => {
@@ -66,7 +71,7 @@ impl Conversation {
                     .is_some_and(|members| members.contains(&sender));
                 return (!is_member).then_some("its sender is not in the room");
             }
-            Operation::Room(_) | Operation::System => {}
+            Operation::Room(_) | Operation::System | Operation::Delete(_) => {}
         }
         None
     }

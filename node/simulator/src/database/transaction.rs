@@ -127,7 +127,7 @@ impl World {
                 known: &known,
                 targets: &targets,
                 members: &members,
-                replication: None,
+                ..Found::default()
             };
             match decide(&row.state, found, batch, now_ns) {
                 Decision::Conflict { known } => outcomes.push(ConversationOutcome::Conflict { known }),

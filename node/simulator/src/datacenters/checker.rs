@@ -5,7 +5,7 @@
 //! | D1 | A client's submission is decided locally, and an acknowledgement names that submission | |
 //! | D2 | An event is stored after everything that its origin had stored | *expired* events |
 //! | D3 | An event is stored once, stays owed until the peer has it, and reaches all survivors | expired events |
-//! | D4 | Histories, friendships and rooms agree, and follow from the events | see [`end`] |
+//! | D4 | Histories, edits, reactions, friendships and rooms agree, and follow from the events | see [`end`] |
 //! | D5 | A foreign cursor passes only confirmed messages | messages that some data centre did not show to the account |
 //!
 //! An event has *expired* once retention has deleted it in any data centre. A data centre that loses commits *forks*: its
@@ -49,8 +49,8 @@ struct Fact {
     operation: Operation,
     sender: AccountId,
     peer: AccountId,
-    /// The message that it erases.
-    erases: Option<Tag>,
+    /// The message that it erases, edits or reacts to.
+    target: Option<Tag>,
     /// What the origin had stored before it.
     past: BTreeSet<FactIndex>,
     /// The accounts that the origin shows it to, if it is a room message.
@@ -66,8 +66,19 @@ impl Fact {
         )
     }
 
+    fn erases(&self) -> Option<Tag> {
+        self.operation.erases().and(self.target)
+    }
+
     fn changes_membership_of(&self, account: &AccountId) -> bool {
-        matches!(self.operation, Operation::Room(_)) && !self.is_message() && self.peer == *account
+        use RoomOperation::{Configure, Delete, Edit, Message, Mute, React};
+        let Operation::Room(operation) = self.operation else {
+            return false;
+        };
+        !matches!(
+            operation,
+            Message | Edit(_) | React(_) | Delete(_) | Mute | Configure
+        ) && self.peer == *account
     }
 }
 
@@ -99,7 +110,7 @@ impl Story {
     }
 
     fn is_erased(&self, tag: Tag) -> bool {
-        self.facts.iter().any(|fact| fact.erases == Some(tag))
+        self.facts.iter().any(|fact| fact.erases() == Some(tag))
     }
 }
 
@@ -200,7 +211,7 @@ impl Checker {
             operation: submission.operation,
             sender: submission.sender.clone(),
             peer: submission.peer.clone(),
-            erases: targets
+            target: targets
                 .rfind(|fact| Some(fact.event.mid) == target)
                 .map(|fact| fact.tag),
             audience: audience(log, entry.seq),

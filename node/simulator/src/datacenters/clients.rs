@@ -6,7 +6,8 @@ use bytes::Bytes;
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use tim_core::conversation::{
-    Operation, RoomBody, RoomChange, RoomCreation, RoomOperation, RoomProfile, Submission, Verdict,
+    Operation, RoomBody, RoomChange, RoomConfiguration, RoomCreation, RoomMute, RoomOperation, RoomProfile,
+    Submission, Verdict,
 };
 use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass, MessageKey, Mid, RoomId, Seq};
 use tim_core::placement::{direct_conversation, room_conversation};
@@ -160,6 +161,8 @@ impl World {
                 return self.submit(site, submission);
             }
             _ if self.random.random_bool(0.15) => return self.read_some(site, conversation),
+            Chat::Room(_) if self.random.random_bool(0.06) => self.moderation(site, conversation),
+            chat if self.random.random_bool(0.15) => self.annotation(site, conversation, chat),
             Chat::Direct(one, other) => self.direct_operation(site, conversation, one, other),
             Chat::Room(room) => self.room_operation(site, room),
         };
@@ -218,6 +221,52 @@ impl World {
             _ => Operation::Message,
         };
         self.submission(conversation, (&sender, &peer), operation)
+    }
+
+    /// Returns an edit of a recent message, a reaction to it, or its deletion by an administrator.
+    fn annotation(&mut self, site: SiteIndex, conversation: ConversationId, chat: Chat) -> Submission {
+        let (mid, author) = self.recent_message(site, conversation);
+        let (author, (direct, in_room)) = match self.random.random_range(0..10) {
+            0 => (author, (Operation::Delete(mid), RoomOperation::Delete(mid))),
+            1..=4 => (author, (Operation::Edit(mid), RoomOperation::Edit(mid))),
+            _ => (None, (Operation::React(mid), RoomOperation::React(mid))),
+        };
+        let sender = author.unwrap_or_else(|| self.any_account());
+        match chat {
+            Chat::Direct(one, other) if sender == one => {
+                self.submission(conversation, (&one, &other), direct)
+            }
+            Chat::Direct(one, other) => self.submission(conversation, (&other, &one), direct),
+            Chat::Room(_) => self.submission(conversation, (&sender, &sender), Operation::Room(in_room)),
+        }
+    }
+
+    /// Returns a mute or a change of settings. Most lift a restriction, so that the room stays busy.
+    fn moderation(&mut self, site: SiteIndex, conversation: ConversationId) -> Submission {
+        let log = self.sites[site].database.logs.get(&conversation);
+        let room = log.and_then(|log| log.state.room.as_deref());
+        let leaders = room.map(|room| room.leaders()).unwrap_or_default();
+        let leader = leaders.choose(&mut self.random).cloned();
+        let sender = leader.unwrap_or_else(AccountId::system);
+        let restricts = self.random.random_bool(0.3);
+        let (peer, operation, body) = if self.random.random() {
+            let until_ms = if restricts { i64::MAX } else { 0 };
+            (
+                self.any_account(),
+                RoomOperation::Mute,
+                RoomMute { until_ms }.to_body(),
+            )
+        } else {
+            let change = RoomConfiguration {
+                closed: Some(restricts),
+                history_hidden: Some(self.random.random()),
+            };
+            (sender.clone(), RoomOperation::Configure, change.to_body())
+        };
+        Submission {
+            body,
+            ..self.submission(conversation, (&sender, &peer), Operation::Room(operation))
+        }
     }
 
     /// Returns the `mid` and the sender of one of the last messages in the history.

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tim_core::conversation::{
-    Baseline, ConversationBatch, ConversationState, CursorPosition, CursorWalk, Decision, Entry, EventRecord,
-    EventRef, Found, KnownEntry, KnownEvent, Rank, Relation, Relations, Replica, Replication, RoomMember,
-    SentMessages, Side, Submission, Verdict, Write, concerned, decide,
+    Annotations, Baseline, ConversationBatch, ConversationState, CursorPosition, CursorWalk, Decision, Entry,
+    EventRecord, EventRef, Found, KnownEntry, KnownEvent, Rank, Relation, Relations, Replica, Replication,
+    RoomMember, SentMessages, Side, Submission, Verdict, Write, concerned, decide,
 };
 use tim_core::id::{AccountId, ContentHash, ConversationId, DataCenterNumber, Epoch, Mid, Seq};
 
@@ -31,6 +31,7 @@ pub(super) struct Log {
     pub(super) entries: BTreeMap<Seq, (Entry, ContentHash)>,
     pub(super) records: BTreeMap<Seq, EventRecord>,
     pub(super) members: BTreeMap<AccountId, RoomMember>,
+    pub(super) annotations: BTreeMap<Seq, Annotations>,
     pub(super) cursors: BTreeMap<AccountId, Seq>,
     /// Belongs to the checker. It is here so that backups and copies include it.
     pub(super) witness: Witness,
@@ -56,9 +57,14 @@ impl Log {
         let members: Vec<_> = accounts
             .filter_map(|one| self.members.get(&one).cloned())
             .collect();
+        let (known, targets) = (self.known(submissions), self.targets(submissions, &events));
+        let annotations: Vec<_> = (targets.iter().chain(&known))
+            .filter_map(|entry| Some((entry.seq, self.annotations.get(&entry.seq)?.clone())))
+            .collect();
         let found = Found {
-            known: &self.known(submissions),
-            targets: &self.targets(submissions, &events),
+            known: &known,
+            targets: &targets,
+            annotations: &annotations,
             members: &members,
             replication: context.data_center.map(|data_center| Replication {
                 data_center,
@@ -70,6 +76,7 @@ impl Log {
             state,
             members,
             events,
+            annotations,
             ..
         } = decide(&self.state, found, &batch, context.now_ns)
         else {
@@ -81,6 +88,10 @@ impl Log {
         }
         self.members
             .extend(members.into_iter().map(|row| (row.account.clone(), row)));
+        for (seq, row) in annotations {
+            self.annotations.remove(&seq);
+            self.annotations.extend(row.map(|row| (seq, row)));
+        }
         let mut events = events;
         if context.mutation == Some(Mutation::FriendshipAsOneRegister) {
             self.replace_friendship(before, &mut events, first.replicated.is_none());
@@ -91,10 +102,18 @@ impl Log {
     }
 
     fn write(&mut self, verdict: &Verdict, hash: ContentHash) {
-        if let Verdict::Store { entry, erases, .. } = verdict {
+        if let Verdict::Store {
+            entry,
+            erases,
+            erases_edits,
+            ..
+        } = verdict
+        {
             self.entries.insert(entry.seq, (Entry::clone(entry), hash));
-            if let Some((target, _)) = erases.and_then(|seq| self.entries.get_mut(&seq)) {
-                *target = target.erased();
+            for seq in erases.iter().chain(erases_edits) {
+                if let Some((target, _)) = self.entries.get_mut(seq) {
+                    *target = target.erased();
+                }
             }
         }
     }
@@ -284,6 +303,7 @@ impl Log {
         let mut deleted = Vec::new();
         while let Some(first) = self.entries.first_entry().filter(|first| *first.key() <= up_to) {
             let (entry, _) = first.remove();
+            self.annotations.remove(&entry.seq);
             let record = self.records.remove(&entry.seq);
             if let (Some(record), Some(replica)) = (&record, &mut self.state.replica) {
                 Arc::make_mut(replica).floor.raise(record.header.mid);
@@ -316,6 +336,14 @@ impl Log {
                 *entry = left;
             }
         }
+        self.annotations.retain(|seq, row| {
+            if let Some(left) = row.without_account(account, sent) {
+                *row = left;
+            }
+            self.entries
+                .get(seq)
+                .is_some_and(|(entry, _)| entry.kind.is_message())
+        });
         for record in self.records.values_mut() {
             if let Some(left) = record.without_account(account) {
                 *record = left;

@@ -44,6 +44,8 @@ pub struct Coverage {
     pub merged: u64,
     /// Foreign events that repeated a stored message.
     pub twins: u64,
+    /// Foreign edits and reactions stored with their content.
+    pub annotations: u64,
     /// Shipments answered with `Missing`.
     pub missing: u64,
     /// Baseline parts that changed the receiver.
@@ -65,12 +67,13 @@ pub struct Coverage {
 impl Coverage {
     /// Returns the counts with their names.
     #[must_use]
-    pub fn counts(self) -> [(&'static str, u64); 12] {
+    pub fn counts(self) -> [(&'static str, u64); 13] {
         [
             ("events created", self.created),
             ("created during a cut", self.created_while_cut),
             ("merged", self.merged),
             ("twins", self.twins),
+            ("edits and reactions merged", self.annotations),
             ("missing dependencies", self.missing),
             ("baseline parts", self.baselines),
             ("cursors moved", self.cursors),

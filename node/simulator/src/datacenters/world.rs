@@ -293,6 +293,7 @@ impl World {
             if let (Verdict::Store { entry, .. }, Some(_)) = (verdict, &submission.replicated) {
                 let record = log.records.get(&entry.seq);
                 self.coverage.merged += u64::from(record.is_some());
+                self.coverage.annotations += u64::from(entry.kind.is_extension());
                 self.coverage.baselines += u64::from(record.is_none());
                 self.coverage.twins += u64::from(record.is_some_and(|record| record.content != record.seq));
             }

@@ -11,7 +11,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tim_core::conversation::{
-    Operation, Relation, Relations, RoomOperation, RoomProfile, SentMessages, Side, Standing,
+    EntryKind, Operation, Relation, Relations, RoomOperation, RoomProfile, RoomSettings, SentMessages, Side,
+    Standing,
 };
 use tim_core::id::{AccountId, ConversationId, Mid};
 
@@ -28,6 +29,8 @@ struct Shared {
     relations: Relations,
     room: Option<(Vec<AccountId>, bool, u32, i64, RoomProfile)>,
     standings: Vec<(AccountId, Standing)>,
+    settings: Option<RoomSettings>,
+    mutes: Vec<(AccountId, i64)>,
 }
 
 impl Shared {
@@ -37,7 +40,12 @@ impl Shared {
             .members
             .values()
             .filter(|row| row.standing != Standing::default());
+        let muted = log.members.values().filter(|row| row.muted_until_ms != 0);
         Self {
+            settings: room.map(|room| room.settings),
+            mutes: muted
+                .map(|row| (row.account.clone(), row.muted_until_ms))
+                .collect(),
             relations: log.state.relations,
             room: room.map(|room| {
                 let leaders = std::iter::once(&room.founder)
@@ -167,6 +175,7 @@ impl Ending<'_> {
             }
             self.check_room(log)
                 .and_then(|()| self.check_deletion(log))
+                .and_then(|()| self.check_annotations(log, &uncertain))
                 .map_err(|what| ("D4", format!("{site}: {what}")))?;
             if is_overtaken || is_unfinished {
                 continue;
@@ -197,7 +206,7 @@ impl Ending<'_> {
                 is_twin(tag) && self.story.facts.iter().any(is_deleted)
             };
             let is_lost = has_expired || !self.survived.contains(&index);
-            uncertain.extend(fact.erases.filter(|tag| is_lost || is_unrecognised(*tag)));
+            uncertain.extend(fact.erases().filter(|tag| is_lost || is_unrecognised(*tag)));
         }
         for (_, fact) in self.survivors().filter(|(_, fact)| fact.is_message()) {
             let is_erased = self.story.is_erased(fact.tag)
@@ -210,6 +219,54 @@ impl Ending<'_> {
         let mut history: Vec<_> = listed.into_iter().map(|(tag, mid)| (mid, tag)).collect();
         history.sort_unstable();
         (history, uncertain)
+    }
+
+    /// Each message has the latest of its edits and of each account's reactions, and an erased one leaves no edit behind.
+    fn check_annotations(&self, log: &Log, uncertain: &BTreeSet<Tag>) -> Result<(), String> {
+        for (_, message) in log.history() {
+            if uncertain.contains(&tag(message)) {
+                continue;
+            }
+            let row = log.annotations.get(&message.seq).cloned().unwrap_or_default();
+            let edit = row.latest_edit().and_then(|seq| log.entries.get(&seq));
+            let reactions = row.reactions.iter().map(|(account, one)| (account, one.mid));
+            let found = (
+                edit.map(|(entry, _)| tag(entry)),
+                reactions.collect::<BTreeMap<_, _>>(),
+            );
+            let expected = self.expected_annotations(tag(message));
+            if found != expected {
+                return Err(format!("{message:?} has {found:?} instead of {expected:?}"));
+            }
+        }
+        let live = log.history().into_iter();
+        let rows = live.filter_map(|(_, message)| log.annotations.get(&message.seq));
+        let edits: BTreeSet<_> = rows.flat_map(|row| row.edits.values()).collect();
+        let mut entries = log.entries.values().map(|(entry, _)| entry);
+        let orphan = entries.find(|entry| {
+            matches!(entry.kind, EntryKind::Edit | EntryKind::RoomEdit) && !edits.contains(&entry.seq)
+        });
+        // Retention deletes a message before its edits.
+        match orphan.filter(|_| !self.story.facts.iter().any(|fact| fact.is_trimmed)) {
+            Some(edit) => Err(format!("{edit:?} has outlived its message")),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the latest edit of a message, and the `mid` of each account's latest reaction.
+    fn expected_annotations(&self, message: Tag) -> (Option<Tag>, BTreeMap<&AccountId, Mid>) {
+        let is_kept = |fact: &Fact| self.checker.deleted.get(&fact.sender) != Some(&SentMessages::Erased);
+        let mut facts: Vec<_> = self.survivors().map(|(_, fact)| fact).collect();
+        facts.retain(|fact| fact.target == Some(message) && is_kept(fact));
+        facts.sort_by_key(|fact| fact.event);
+        let (mut edit, mut reactions) = (None, BTreeMap::new());
+        for fact in facts {
+            match fact.operation {
+                Operation::Edit(_) | Operation::Room(RoomOperation::Edit(_)) => edit = Some(fact.tag),
+                _ => _ = reactions.insert(&fact.sender, fact.event.mid),
+            }
+        }
+        (edit, reactions)
     }
 
     /// A block or a ban holds unless something that may lift it came later or concurrently.
