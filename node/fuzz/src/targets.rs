@@ -6,6 +6,7 @@ mod big_data;
 mod client_frame;
 mod control_group;
 mod envelope;
+mod extension;
 mod forwarded;
 mod gossip_datagram;
 mod http_call;
@@ -19,6 +20,7 @@ mod room_bodies;
 mod server_api;
 mod server_frame;
 mod shared;
+mod sync_token;
 mod thrift_structs;
 mod websocket_frames;
 
@@ -33,6 +35,7 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("client_frame", client_frame::check),
     ("control_group", control_group::check),
     ("envelope", envelope::check),
+    ("extension", extension::check),
     ("forwarded", forwarded::check),
     ("gossip_datagram", gossip_datagram::check),
     ("http_call", http_call::check),
@@ -45,6 +48,7 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("room_bodies", room_bodies::check),
     ("server_api", server_api::check),
     ("server_frame", server_frame::check),
+    ("sync_token", sync_token::check),
     ("thrift_structs", thrift_structs::check),
     ("websocket_frames", websocket_frames::check),
 ];

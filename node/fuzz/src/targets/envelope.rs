@@ -34,10 +34,11 @@ pub(super) fn check(input: &[u8]) {
         audience: vec![account("alice")],
         body: Bytes::copy_from_slice(sealed),
     };
-    let _ = Envelope::target_of(&entry);
+    let _ = Envelope::erased_by(&entry);
     let Ok(envelope) = Envelope::open(&entry.body) else {
         return;
     };
+    let _ = envelope.clone().message();
     for encoding in Encoding::ALL {
         if let Ok(payload) = envelope.clone().payload(&entry, &account("bob"), encoding)
             && encoding == Encoding::Json

@@ -1,7 +1,7 @@
 //! What makes or changes a room, chosen by the first byte: what can be read comes back when it is written.
 
 use bytes::Bytes;
-use tim_core::conversation::{RoomBody, RoomChange, RoomCreation};
+use tim_core::conversation::{RoomBody, RoomChange, RoomConfiguration, RoomCreation, RoomMute};
 
 pub(super) fn check(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else {
@@ -9,10 +9,16 @@ pub(super) fn check(bytes: &[u8]) {
     };
     let body = Bytes::copy_from_slice(bytes);
     if kind % 2 == 0 {
-        if let Some(made) = RoomCreation::from_body(&body) {
-            assert_eq!(RoomCreation::from_body(&made.to_body()), Some(made));
-        }
-    } else if let Some(change) = RoomChange::from_body(&body) {
-        assert_eq!(RoomChange::from_body(&change.to_body()), Some(change));
+        round_trip::<RoomCreation>(&body);
+        round_trip::<RoomMute>(&body);
+    } else {
+        round_trip::<RoomChange>(&body);
+        round_trip::<RoomConfiguration>(&body);
+    }
+}
+
+fn round_trip<T: RoomBody + PartialEq + std::fmt::Debug>(body: &Bytes) {
+    if let Some(read) = T::from_body(body) {
+        assert_eq!(T::from_body(&read.to_body()), Some(read));
     }
 }

@@ -7,7 +7,7 @@ use tim_wire::{
 };
 
 /// Reads a payload as one struct. What can be read must come back from both encodings.
-fn read_and_compare<T: WireStruct + PartialEq>(payload: &Bytes, encoding: Encoding) {
+pub(super) fn read_and_compare<T: WireStruct + PartialEq>(payload: &Bytes, encoding: Encoding) {
     let Ok(value) = T::decode_payload(payload, encoding) else {
         return;
     };
