@@ -34,7 +34,8 @@ pub struct Sessions {
     /// Maximum sessions per account across the cluster. At the limit, the oldest session is evicted and its client is
     /// instructed not to reconnect.
     pub per_account_max: u32,
-    /// Maximum sessions per account and device class (`termtyp`). Enforced like `per_account_max`.
+    /// Maximum sessions per account and device class (`termtyp`). Enforced like `per_account_max`. A named device
+    /// counts as a class of its own.
     pub per_device_class_max: u32,
     /// Period after an account's previous login during which sessions that respond to a ping cannot be evicted, in
     /// seconds. A login over the session limits then fails with 4111. 0 always allows eviction.
@@ -43,13 +44,15 @@ pub struct Sessions {
     /// disconnected, in milliseconds. The login waits 1.5 s, so with longer values it gets 4111 and has to retry.
     /// The session's node gets half this time to respond, and at least 500 ms.
     pub login_probe_timeout_millis: u32,
-    /// Scope of delivery cursors. With `per_device_class`, each device class (`termtyp`) receives every message. With
-    /// `per_account`, a message confirmed by one device is not redelivered to any other, as in upstream tim.
+    /// Scope of delivery cursors. With `per_device_class`, each device class (`termtyp`) and each named device
+    /// receives every message. With `per_device`, clients that do not name their device are told apart by `termtyp`
+    /// and `resource` (from feature level 2). With `per_account`, a message confirmed by one device is not redelivered
+    /// to any other, as in upstream tim.
     pub cursors: Cursors,
     /// Groups of device classes that share a cursor, such as `[[1, 2], [3, 4]]`. Unlisted classes each have their
     /// own. Must be identical on all nodes.
     pub shared_cursors: Vec<Vec<i8>>,
-    /// Command numbers to disable, from 14, 15, 17, 19, 21, 22, 41, 42 and 90 to 97. Disabled commands fail with
+    /// Command numbers to disable, from 14, 15, 17, 19, 21, 22, 41, 42 and 90 to 98. Disabled commands fail with
     /// 4107.
     pub commands_off: Vec<u8>,
     /// Notifies an account's friends when its last session ends (the inverse of `presence_offline_block` in upstream
@@ -69,10 +72,13 @@ pub enum Cursors {
     PerDeviceClass,
     /// The account as a whole.
     PerAccount,
+    /// Each device, identified by its `termtyp` and `resource` unless it names itself.
+    PerDevice,
 }
 
 /// All but those without which there is no session: confirmation, ping and login.
-const COMMANDS_THAT_MAY_BE_OFF: [u8; 16] = [14, 15, 17, 19, 21, 22, 41, 42, 90, 91, 92, 93, 94, 95, 96, 97];
+const COMMANDS_THAT_MAY_BE_OFF: [u8; 17] =
+    [14, 15, 17, 19, 21, 22, 41, 42, 90, 91, 92, 93, 94, 95, 96, 97, 98];
 
 impl Default for Sessions {
     fn default() -> Self {
@@ -109,6 +115,9 @@ impl Sessions {
         };
         if self.cursors == Cursors::PerAccount && !self.shared_cursors.is_empty() {
             return invalid("[] while sessions.cursors is \"per_account\"");
+        }
+        if self.cursors == Cursors::PerDevice && !self.shared_cursors.is_empty() {
+            return invalid("[] while sessions.cursors is \"per_device\"");
         }
         let mut classes: Vec<i8> = self.shared_cursors.iter().flatten().copied().collect();
         let count = classes.len();
@@ -223,7 +232,7 @@ impl Sessions {
             Some(number) => Err(LoadError::invalid(
                 "sessions.commands_off",
                 &number.to_string(),
-                "14, 15, 17, 19, 21, 22, 41, 42, 90 to 97",
+                "14, 15, 17, 19, 21, 22, 41, 42, 90 to 98",
             )),
         }
     }

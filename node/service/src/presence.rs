@@ -1,5 +1,6 @@
 //! Presence updates, which go to open sessions and are not stored.
 
+use crate::accounts::named_devices;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
@@ -69,6 +70,8 @@ impl Service {
     /// Tells an account's friends that its last session has ended. Returns whether that succeeded. Each data centre detects this
     /// itself and notifies its own sessions.
     pub(crate) async fn send_offline_notice(&self, account: &AccountId, class: Option<DeviceClass>) -> bool {
+        let classes = Vec::from_iter(class.map(|class| (account, class)));
+        let class = named_devices::termtyps(&self.runtime, &classes).await.pop();
         let presence = TimPresence {
             id: Some(id()),
             offline: Some(true),

@@ -10,8 +10,8 @@ use axum::Json;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tim_node_service::accounts::online;
 use tim_node_service::accounts::online::Devices;
+use tim_node_service::accounts::{named_devices, online};
 use utoipa::ToSchema;
 
 /// An account's online status.
@@ -98,14 +98,17 @@ pub(super) async fn of_account(
     // Two gateways may have registered the same session.
     let mut seen = std::collections::HashSet::new();
     found.retain(|entry| seen.insert(entry.origin_id()));
+    let classes: Vec<_> = found.iter().map(|entry| (&account, entry.class)).collect();
+    let termtyps = named_devices::termtyps(&caller.service.runtime, &classes).await;
     let data_centers = caller.service.runtime.data_centers.as_deref();
     let sessions: Vec<Session> = found
         .into_iter()
-        .map(|entry| Session {
+        .zip(termtyps)
+        .map(|(entry, termtyp)| Session {
             data_center: Option::zip(data_centers, entry.foreign.as_deref())
                 .map(|(data_centers, foreign)| data_centers.name_of(foreign.data_center)),
             node: entry.foreign.map_or(entry.node, |foreign| foreign.node).into(),
-            device_class: entry.class.0,
+            device_class: termtyp.0,
             logged_in_unix_millis: entry.logged_in_ms,
         })
         .collect();

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::conversation::SentMessages;
+use crate::device::DeviceList;
 use crate::id::{AccountId, DataCenterNumber, DeviceClass};
 
 /// The end of the block on a name that was created twice: the last millisecond of the year 9999. Administrators' blocks end at
@@ -176,6 +177,8 @@ pub struct LiveAccount {
     pub profile: Vec<u8>,
     /// The device classes that have logged in anywhere.
     pub classes: BTreeSet<DeviceClass>,
+    /// The named devices.
+    pub devices: DeviceList,
 }
 
 impl std::fmt::Debug for LiveAccount {
@@ -235,6 +238,7 @@ impl LiveAccount {
             password_hash: password_hash.clone(),
             profile: profile.clone(),
             classes: &self.classes | &other.classes,
+            devices: self.devices.merge(&other.devices),
         }
     }
 }
@@ -271,6 +275,7 @@ impl AccountRecord {
             password_hash,
             profile,
             classes: BTreeSet::new(),
+            devices: DeviceList::default(),
         });
         Self { id, state }
     }
@@ -325,6 +330,9 @@ impl AccountRecord {
                 && (1..=stamps.creations.len()).contains(&stamps.credential.creations))
         {
             return Err(MalformedRecord("invalid creations"));
+        }
+        if record.live().is_some_and(|account| !account.devices.is_valid()) {
+            return Err(MalformedRecord("invalid devices"));
         }
         Ok(record)
     }

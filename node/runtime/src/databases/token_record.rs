@@ -38,6 +38,12 @@ pub struct Holder {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeviceDigest([u8; 32]);
 
+/// Returns the device ID that a login gives.
+pub fn named_device(auth: &TimAuth) -> Option<&str> {
+    let extend = auth.extend.as_ref()?;
+    extend.get(tim_wire::extension::login::DEVICE).map(String::as_str)
+}
+
 impl DeviceDigest {
     pub fn of(auth: &TimAuth) -> Self {
         let mut digest = Sha256::new_with_prefix(auth.termtyp.unwrap_or(0).to_be_bytes());
@@ -45,6 +51,9 @@ impl DeviceDigest {
             let text = field.as_deref().unwrap_or_default();
             digest.update((text.len() as u64).to_be_bytes());
             digest.update(text);
+        }
+        if let Some(device) = named_device(auth) {
+            digest.update(device);
         }
         Self(digest.finalize().into())
     }

@@ -5,6 +5,7 @@
 //! a client that comes back at once is given a moment for its old session to end. Who has changed networks leaves a
 //! session behind that nobody knows to be dead: its client is asked for a sign of life.
 
+use super::named_devices::LoginDevice;
 use crate::error::{Error, Limit};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -36,13 +37,28 @@ pub fn limits(config: &tim_config::Sessions) -> DeviceLimits {
 }
 
 /// When the login counts from, in the account's own reckoning; waits for what is ending.
-pub(super) async fn admit(runtime: &Runtime, account: &AccountId, class: DeviceClass) -> Result<u64, Error> {
-    let limits = limits(&runtime.config.sessions);
+pub(super) async fn admit(
+    runtime: &Runtime,
+    account: &AccountId,
+    device: &LoginDevice,
+) -> Result<u64, Error> {
+    let mut limits = limits(&runtime.config.sessions);
+    let class = device.known_class().unwrap_or_else(|| {
+        // A new device gets a class that has no session.
+        limits.per_class = usize::MAX;
+        DeviceClass(0)
+    });
+    let replaced = device.known_class().filter(|_| device.is_explicit());
     let until = clock::now().plus_ms(ENDING_LIMIT_MS);
     let mut has_asked = false;
     loop {
         let now_ms = u64::try_from(clock::wall_ms()).unwrap_or(0);
         let mut known = known(runtime, account).await;
+        // A device that takes the place of its own session evicts no other.
+        if known.iter().any(|entry| Some(entry.class) == replaced) {
+            let newest = known.iter().map(|entry| entry.logged_in_ms).max();
+            return Ok(now_ms.max(newest.unwrap_or_default().saturating_add(1)));
+        }
         if limits.reached(&known, class).is_some() {
             // Nobody yields to a session that is no more.
             let gone = gone(runtime, account, &known, 0).await;
@@ -70,6 +86,26 @@ pub(super) async fn admit(runtime: &Runtime, account: &AccountId, class: DeviceC
     }
 }
 
+/// Logs out an account's sessions of the given classes in this data centre.
+pub(super) async fn log_out_classes(runtime: &Runtime, account: &AccountId, classes: &[DeviceClass]) {
+    if classes.is_empty() {
+        return;
+    }
+    let mut ended = Vec::new();
+    for entry in Box::pin(known(runtime, account)).await {
+        if classes.contains(&entry.class) {
+            runtime.log_out_session(&entry);
+            let account = account.clone();
+            ended.push(Registration { account, entry });
+        }
+    }
+    if !ended.is_empty() {
+        // Otherwise they could still count when the next session registers, and another device would be evicted.
+        let forget = Box::pin(runtime.forget_sessions(account, ended));
+        let _ = tokio::time::timeout(peer_timeout(runtime), forget).await;
+    }
+}
+
 fn is_over(until: Moment) -> bool {
     clock::now() >= until
 }
@@ -94,7 +130,7 @@ fn refusal(runtime: &Runtime, too_many: TooManyDevices) -> Error {
 }
 
 /// The account's sessions in this data centre, according to the registry.
-async fn known(runtime: &Runtime, account: &AccountId) -> Vec<SessionEntry> {
+pub(super) async fn known(runtime: &Runtime, account: &AccountId) -> Vec<SessionEntry> {
     let found = tokio::time::timeout(peer_timeout(runtime), runtime.look_up(account)).await;
     found
         .into_iter()

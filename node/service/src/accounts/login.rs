@@ -1,6 +1,7 @@
 //! Logins of sessions.
 
 use super::grants::Grant;
+use super::named_devices::LoginDevice;
 use super::token_sessions::Presented;
 use super::{Asker, Verified, devices, revocation};
 use crate::accounts::Accounts;
@@ -11,6 +12,7 @@ use std::time::Instant;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_store::SecurityStamp;
 use tim_wire::TimAuth;
+use tim_wire::extension::login;
 
 /// Who logs in, once that is proved, and what others are told of it.
 #[derive(Debug)]
@@ -50,6 +52,8 @@ pub struct LoggedIn {
     pub account: AccountId,
     pub domain: Option<String>,
     pub extend: Option<BTreeMap<String, String>>,
+    /// The `termtyp`, or the class of a named device.
+    pub class: DeviceClass,
     /// When, by the account's own reckoning.
     pub logged_in_ms: u64,
     pub grant: Grant,
@@ -92,6 +96,13 @@ pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result
     Box::pin(admit(accounts, auth, Authenticated::verified(verified, auth))).await
 }
 
+/// The rest of a login's `extend` is shown to other accounts.
+fn without_login_options(mut extend: BTreeMap<String, String>) -> Option<BTreeMap<String, String>> {
+    let count = extend.len();
+    extend.retain(|key, _| ![login::DEVICE, login::EXTENSIONS].contains(&key.as_str()));
+    (count == 0 || !extend.is_empty()).then_some(extend)
+}
+
 /// Whose name and password these are; missing ones are nobody's.
 async fn by_password(accounts: &Accounts, auth: &TimAuth, asker: Asker) -> Result<Option<Verified>, Error> {
     match Box::pin(accounts.verify(auth, asker)).await {
@@ -120,19 +131,24 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
             .await?
             .ok_or(Error::WrongPassword)?,
     };
+    let device = Box::pin(LoginDevice::of(&accounts.runtime, &account, auth)).await?;
     if let Some(token) = &token {
-        Box::pin(token.check(accounts)).await?;
+        Box::pin(token.check(accounts, &device)).await?;
     }
-    let class = DeviceClass(auth.termtyp.unwrap_or(0));
-    let logged_in_ms = Box::pin(devices::admit(&accounts.runtime, &account, class)).await?;
+    let logged_in_ms = Box::pin(devices::admit(&accounts.runtime, &account, &device)).await?;
+    let class = Box::pin(device.register(&accounts.runtime, &account)).await?;
     let grant = accounts.grants.grant(account.clone(), stamp);
     if let Some(token) = &token {
         Box::pin(token.claim(&accounts.runtime, auth, &grant, stamp)).await?;
     }
+    if device.is_explicit() {
+        devices::log_out_classes(&accounts.runtime, &account, &[class]).await;
+    }
     Ok(LoggedIn {
         account,
         domain,
-        extend,
+        extend: extend.and_then(without_login_options),
+        class,
         logged_in_ms,
         grant,
         stamp_read,

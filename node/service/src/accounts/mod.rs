@@ -11,6 +11,7 @@ pub mod imported;
 mod jwt;
 pub mod login;
 mod login_tokens;
+pub mod named_devices;
 pub mod online;
 pub mod password_change;
 mod passwords;

@@ -1,6 +1,6 @@
 //! Changes to accounts that come from other data centres.
 
-use super::{Accounts, blocks, online};
+use super::{Accounts, blocks, devices, online};
 use tim_catalogue::{Report, node as causes};
 use tim_core::border::account::{AccountRecord, AccountState, DUPLICATE_BLOCKED_UNTIL_MS, LiveAccount};
 use tim_core::id::{AccountId, DataCenterNumber};
@@ -64,7 +64,12 @@ async fn end_sessions(accounts: &Accounts, id: &AccountId, before: &LiveAccount,
             online::log_out(accounts, id, None).await;
         }
     };
-    tokio::join!(block, revoke);
+    let released = after.devices.released_since(&before.devices);
+    tokio::join!(
+        block,
+        revoke,
+        devices::log_out_classes(&accounts.runtime, id, &released)
+    );
 }
 
 fn report_duplicate() {

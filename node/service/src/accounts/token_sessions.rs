@@ -5,6 +5,7 @@
 //! device can take the token over from a holder that is gone. A logout ends the lease.
 
 use super::grants::{Grant, TokenUse};
+use super::named_devices::LoginDevice;
 use super::{Accounts, Asker};
 use crate::error::Error;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a login waits for the holder's connection to end, and how often it checks.
 const HOLDER_WAIT: Duration = Duration::from_millis(1_500);
 const HOLDER_POLL: Duration = Duration::from_millis(100);
-/// A younger holder is not probed: a second login so soon is a replay, not a change of network.
+/// A younger holder is not probed unless its device is named: a second login so soon is a replay, not a change of network.
 const PROBE_AGE_MIN_MS: i64 = 10_000;
 /// Renewals per lease period.
 const RENEWALS_PER_LEASE: u32 = 3;
@@ -73,9 +74,9 @@ impl Accounts {
 }
 
 impl Presented {
-    /// Fails if the token is revoked or another session still uses it.
-    pub(super) async fn check(&self, accounts: &Accounts) -> Result<(), Error> {
-        if self.is_revoked {
+    /// Fails if the token is revoked, its device was removed, or another session still uses it.
+    pub(super) async fn check(&self, accounts: &Accounts, device: &LoginDevice) -> Result<(), Error> {
+        if self.is_revoked || (self.previous.is_some() && device.was_removed()) {
             return Err(Error::WrongToken);
         }
         let Some(holder) = &self.previous else {
@@ -83,7 +84,7 @@ impl Presented {
         };
         // After a change of network the old connection looks open until its client fails to respond to a ping.
         let mut probe_ms = match clock::wall_ms() - holder.since_ms {
-            ..PROBE_AGE_MIN_MS => 0,
+            ..PROBE_AGE_MIN_MS if !device.is_explicit() => 0,
             _ => accounts.runtime.config.sessions.login_probe_timeout_millis,
         };
         let deadline = Instant::now() + HOLDER_WAIT;

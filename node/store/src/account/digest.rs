@@ -7,11 +7,12 @@ use tim_core::border::account::Stamps;
 use tim_core::id::{AccountId, Slot};
 use tim_core::placement;
 
+use super::devices::place;
 use super::record::sent_of;
 use crate::error::StoreError;
 use crate::keys::RowKey;
 use crate::read;
-use crate::roster::DEVICE_CLASS;
+use crate::roster::{DEVICE_CLASS, DEVICES};
 use crate::schema::{ACCOUNT, ACCOUNT_CONVERSATION};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -41,14 +42,20 @@ impl Transaction {
         let range = || -> Vec<Value> { vec![(from.0 as i32).into(), (to.0 as i32).into()] };
         let error = |error| self.database.error(error);
         let text = format!(
-            "SELECT account, conversation FROM tim_account_conversation \
-             WHERE slot >= ? AND slot < ? AND listed = {DEVICE_CLASS} ORDER BY slot, account, conversation"
+            "SELECT account, conversation, CASE WHEN listed = {DEVICES} THEN sealed ELSE NULL END \
+             FROM tim_account_conversation WHERE slot >= ? AND slot < ? AND listed IN ({DEVICE_CLASS}, {DEVICES}) \
+             ORDER BY slot, account, conversation"
         );
         let listed = summary("SELECT", ACCOUNT_CONVERSATION.name);
         let mut classes: HashMap<RowKey, Vec<u8>> = HashMap::new();
         for row in self.rows(listed, &text, range()).await? {
-            let keys = classes.entry(read::key(&row, 0).map_err(error)?).or_default();
-            keys.extend(read::key(&row, 1).map_err(error)?);
+            let owner = read::key(&row, 0).map_err(error)?;
+            let key = read::key(&row, 1).map_err(error)?;
+            let summary = classes.entry(owner).or_default();
+            summary.extend(key);
+            if let Some(sealed) = row.try_get_by_index::<Option<Vec<u8>>>(2).map_err(error)? {
+                summary.extend_from_slice(&self.database.open_sealed(place(&[&owner, &key]), sealed)?);
+            }
         }
         let text = "SELECT slot, account, credential, \
                     CASE WHEN LENGTH(credential) = 0 THEN profile ELSE NULL END FROM tim_account \

@@ -1,6 +1,6 @@
 //! Accounts in a cluster that replicates: stamping local changes, and reading and merging [`AccountRecord`]s.
 //!
-//! A record is spread over the account's row, its block row and the device classes in its list. Writers lock the account's
+//! A record is spread over the account's row, its block row and the devices in its list. Writers lock the account's
 //! row first. The row of a deleted account holds an encrypted tombstone in place of the profile.
 
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -347,6 +347,7 @@ impl Transaction {
             password_hash: stored.account.password_hash.clone(),
             profile: stored.account.profile.clone(),
             classes: self.classes_of(&id).await?,
+            devices: self.device_list(&id).await?.0,
         });
         Ok(Some((AccountRecord { id, state }, Some(stored))))
     }
@@ -423,6 +424,10 @@ impl Transaction {
             }
         }
         self.insert_absent(&ACCOUNT_CONVERSATION, rows).await?;
+        if after.devices != before.map(|before| before.devices.clone()).unwrap_or_default() {
+            let (_, version) = self.device_list(id).await?;
+            self.write_devices(id, &after.devices, version + 1).await?;
+        }
         Ok(())
     }
 }

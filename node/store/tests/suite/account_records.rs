@@ -1,8 +1,13 @@
 //! Accounts in several data centres: stamps, owed rows and merges.
 
+use std::collections::BTreeSet;
+
 use tim_core::border::account::{AccountRecord, AccountState, CredentialChange, DUPLICATE_BLOCKED_UNTIL_MS};
+use tim_core::border::sweep::Kind;
 use tim_core::conversation::SentMessages;
-use tim_core::id::{AccountId, DataCenterNumber, DeviceClass};
+use tim_core::device::{Constraints, DeviceList, Identity};
+use tim_core::id::{AccountId, DataCenterNumber, DeviceClass, Slot};
+use tim_core::placement;
 use tim_store::replication::{OwedKind, OwedOrder, OwedQuery, Subject, Topology};
 use tim_store::{Account, Block, ClassEntry, Created, Database, DeletedId, Deletion, Store};
 
@@ -12,6 +17,7 @@ on_every_engine!(
     concurrent_changes_to_an_older_account_merge_and_are_relayed,
     name_created_twice_is_blocked_until_a_new_password,
     deletion_is_final_and_starts_a_foreign_task,
+    devices_are_registered_atomically_merged_and_deleted,
 );
 
 const NOW_MS: i64 = 1_800_000_000_000;
@@ -290,4 +296,70 @@ async fn deletion_is_final_and_starts_a_foreign_task(engine: Engine) {
         let state = AccountState::Deleted(SentMessages::Erased);
         assert_eq!(site.take_owed(3).await, [AccountRecord { id: alice(), state }]);
     }
+}
+
+impl Site {
+    async fn register(&self, id: &str) -> Option<DeviceClass> {
+        let (identity, none) = (
+            Identity::explicit(id, DeviceClass(1), None).unwrap(),
+            BTreeSet::new(),
+        );
+        let register = |list: &mut DeviceList, used: &BTreeSet<DeviceClass>| {
+            let constraints = Constraints {
+                used,
+                reserved: &none,
+                online: &none,
+            };
+            list.register(&identity, constraints, NOW_MS).unwrap().class
+        };
+        self.database
+            .change_devices(EPOCH, &alice(), &register)
+            .await
+            .unwrap()
+    }
+
+    async fn n_devices(&self) -> usize {
+        let lists = self.database.device_lists(&[(alice(), EPOCH)]).await;
+        lists.unwrap().remove(0).unwrap().devices().len()
+    }
+
+    async fn digest(&self) -> u64 {
+        let slot = placement::slot(alice().as_bytes());
+        let page = self
+            .database
+            .digests(EPOCH, Kind::Accounts, (slot, Slot(slot.0 + 1)), 10);
+        page.await.unwrap().digests[0].hash
+    }
+}
+
+async fn devices_are_registered_atomically_merged_and_deleted(engine: Engine) {
+    let (east, west) = Site::pair(engine).await;
+    east.create(42, "hash").await;
+    let classes = tokio::join!(
+        east.register("phone"),
+        east.register("laptop"),
+        east.register("phone")
+    );
+    assert!(classes.0 == classes.2 && classes.0 != classes.1, "{classes:?}");
+    east.send_to(&west).await;
+    assert_eq!(west.n_devices().await, 2);
+    west.register("tablet").await;
+    assert_ne!(east.digest().await, west.digest().await);
+    assert_eq!(west.send_to(&east).await, 1);
+    assert_eq!(east.digest().await, west.digest().await);
+    assert_eq!(east.n_devices().await, 3);
+
+    let deletion = Deletion {
+        account: alice(),
+        begun_ms: 7,
+        sent: SentMessages::Erased,
+        foreign: false,
+    };
+    let database = &east.database;
+    database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
+    database
+        .finish_deletion(EPOCH, &alice(), DeletedId::Taken)
+        .await
+        .unwrap();
+    assert_eq!((east.register("late").await, east.n_devices().await), (None, 0));
 }

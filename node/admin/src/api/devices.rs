@@ -1,0 +1,96 @@
+//! An account's named devices.
+
+use super::OrProblem;
+use super::body::Path;
+use crate::access::{Caller, Operate, Read};
+use crate::operations;
+use crate::problem::Problem;
+use axum::Json;
+use axum::http::StatusCode;
+use serde::Serialize;
+use std::sync::Arc;
+use tim_catalogue::protocol;
+use utoipa::ToSchema;
+
+/// An account's named devices.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct Devices {
+    /// Most recent login first.
+    devices: Vec<Device>,
+}
+
+/// A device with its own delivery cursors.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Device {
+    /// Device ID.
+    id: String,
+    /// Device class (`termtyp`) of its latest login.
+    device_class: i8,
+    /// `resource` of its latest login.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    resource: Option<String>,
+    /// Time of its latest login, in Unix milliseconds. Updated at most once a day.
+    last_login_unix_millis: i64,
+    /// Whether it has a session.
+    online: bool,
+}
+
+/// Lists an account's named devices.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/devices", tag = "sessions", security(("token" = ["read"])),
+    operation_id = "listDevices", params(("account" = String, Path, description = "Account ID.")),
+    responses((status = 200, description = "The account's devices.", body = Devices), OrProblem))]
+pub(super) async fn list(
+    caller: Caller<Read>,
+    Path(account): Path<String>,
+) -> Result<Json<Devices>, Problem> {
+    let (account, service) = (operations::account("account", &account)?, &caller.service);
+    let work = async {
+        service.require_messenger()?;
+        service.accounts.require(&account).await?;
+        let list = service.runtime.databases.device_list(&account).await;
+        Ok((
+            list.map_err(Problem::database)?,
+            service.runtime.look_up(&account).await,
+        ))
+    };
+    let (list, sessions) = caller.read("list_devices", work).await?;
+    let devices = list.devices().into_iter().map(|(class, device)| Device {
+        id: device.identity.id.clone(),
+        device_class: device.identity.termtyp.0,
+        resource: device.identity.resource.clone(),
+        last_login_unix_millis: device.changed_ms,
+        online: sessions.iter().any(|session| session.class == class),
+    });
+    Ok(Json(Devices {
+        devices: devices.collect(),
+    }))
+}
+
+/// Removes a named device and logs it out.
+///
+/// Its login token no longer resumes a session. It can log in again with the account's password, as a new device.
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/devices/{device}", tag = "sessions",
+    security(("token" = ["operate"])), operation_id = "removeDevice",
+    params(("account" = String, Path, description = "Account ID."), ("device" = String, Path, description = "Device ID.")),
+    responses((status = 204, description = "The device is removed."), OrProblem))]
+pub(super) async fn remove(
+    caller: Caller<Operate>,
+    Path((account, device)): Path<(String, String)>,
+) -> Result<StatusCode, Problem> {
+    let account = operations::account("account", &account)?;
+    let (service, owner) = (Arc::clone(&caller.service), account.clone());
+    let work = async move {
+        service.require_messenger()?;
+        if service.accounts.remove_device(&owner, &device).await? {
+            return Ok(StatusCode::NO_CONTENT);
+        }
+        let observed = "the account has no device with this ID";
+        Err(Problem::new(
+            StatusCode::NOT_FOUND,
+            &protocol::NO_SUCH_OBJECT,
+            observed,
+        ))
+    };
+    caller.change("remove_device", Some(&account), work).await
+}

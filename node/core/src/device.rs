@@ -1,0 +1,263 @@
+//! Named devices: gives each device of an account its own [`DeviceClass`], and with it its own delivery cursors.
+//!
+//! Each class is a last-writer-wins register. Two data centres rarely choose the same class for different devices, because
+//! the search starts at a hash of the device ID. If they do, one device loses it and registers again at its next login.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use serde::{Deserialize, Serialize};
+
+use crate::id::DeviceClass;
+use crate::placement;
+
+/// The maximum length of a device ID in bytes.
+pub const ID_BYTES_MAX: usize = 64;
+/// The maximum number of devices per account. Half of the classes stay free, so a removed device's class is rarely reused soon.
+pub const DEVICES_MAX: usize = 32;
+const RESOURCE_BYTES_MAX: usize = 128;
+const CLASSES: RangeInclusive<i8> = 64..=127;
+/// How stale the stored login time may be, so that most logins write nothing.
+const REFRESH_MS: i64 = 24 * 60 * 60 * 1_000;
+
+/// Returns whether a class may stand for a named device.
+#[must_use]
+pub fn may_be_named(class: DeviceClass) -> bool {
+    CLASSES.contains(&class.0)
+}
+
+/// What a device reports when it logs in.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Identity {
+    /// Unique within the account.
+    pub id: String,
+    /// The class that other clients see.
+    pub termtyp: DeviceClass,
+    /// A description for the user.
+    pub resource: Option<String>,
+}
+
+impl Identity {
+    /// A device that names itself. Returns `None` if the ID is empty, too long or has control characters.
+    #[must_use]
+    pub fn explicit(id: &str, termtyp: DeviceClass, resource: Option<&str>) -> Option<Self> {
+        let is_valid = (1..=ID_BYTES_MAX).contains(&id.len()) && !id.contains(char::is_control);
+        is_valid.then(|| Self::new(id.to_owned(), termtyp, resource))
+    }
+
+    /// A device that is identified by its `termtyp` and `resource`.
+    #[must_use]
+    pub fn implicit(termtyp: DeviceClass, resource: Option<&str>) -> Self {
+        let hash = placement::hash(resource.unwrap_or_default().as_bytes());
+        Self::new(format!("{}-{hash:016x}", termtyp.0), termtyp, resource)
+    }
+
+    fn new(id: String, termtyp: DeviceClass, resource: Option<&str>) -> Self {
+        let bounded = |text: &str| text[..text.floor_char_boundary(RESOURCE_BYTES_MAX)].to_owned();
+        Self {
+            id,
+            termtyp,
+            resource: resource.map(bounded),
+        }
+    }
+}
+
+/// The latest device of one class. The order of the fields is their precedence in a merge.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Device {
+    /// When it last logged in or was removed, in Unix milliseconds. It rises with every change.
+    pub changed_ms: i64,
+    is_removed: bool,
+    /// What it reported.
+    pub identity: Identity,
+}
+
+/// What a registration must take into account besides the list.
+#[derive(Debug, Clone, Copy)]
+pub struct Constraints<'a> {
+    /// Classes that have cursors. Those that were never assigned belong to clients with that `termtyp`.
+    pub used: &'a BTreeSet<DeviceClass>,
+    /// Classes that the configuration gives another meaning.
+    pub reserved: &'a BTreeSet<DeviceClass>,
+    /// Classes with a session. Their devices are evicted last.
+    pub online: &'a BTreeSet<DeviceClass>,
+}
+
+/// The result of a registration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Assignment {
+    /// The device's class.
+    pub class: DeviceClass,
+    /// Whether the class still has the cursors of an earlier device.
+    pub is_reused: bool,
+    /// The classes whose devices were removed to make room.
+    pub evicted: Vec<DeviceClass>,
+}
+
+/// An account's named devices. It is stored with postcard, so its fields are fixed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeviceList(BTreeMap<DeviceClass, Device>);
+
+impl DeviceList {
+    /// Returns the devices, most recent login first.
+    #[must_use]
+    pub fn devices(&self) -> Vec<(DeviceClass, &Device)> {
+        let mut devices: Vec<_> = self.live().collect();
+        devices.retain(|(class, device)| self.class_of(&device.identity.id) == Some(*class));
+        devices.sort_by_key(|(_, device)| std::cmp::Reverse(device.changed_ms));
+        devices
+    }
+
+    /// Returns a device's class. After a merge it may have two, of which the lower counts.
+    #[must_use]
+    pub fn class_of(&self, id: &str) -> Option<DeviceClass> {
+        let found = self.live().find(|(_, device)| device.identity.id == id);
+        found.map(|(class, _)| class)
+    }
+
+    /// Returns the device that a class was last assigned to, even if it has been removed.
+    #[must_use]
+    pub fn identity_of(&self, class: DeviceClass) -> Option<&Identity> {
+        self.0.get(&class).map(|device| &device.identity)
+    }
+
+    /// Returns the `termtyp` that a class stands for.
+    #[must_use]
+    pub fn termtyp_of(&self, class: DeviceClass) -> DeviceClass {
+        self.identity_of(class).map_or(class, |identity| identity.termtyp)
+    }
+
+    /// Returns whether a device was removed and has not registered since.
+    #[must_use]
+    pub fn was_removed(&self, id: &str) -> bool {
+        self.class_of(id).is_none() && self.0.values().any(|device| device.identity.id == id)
+    }
+
+    /// Returns the device's class if a login needs no [`Self::register`].
+    #[must_use]
+    pub fn up_to_date(&self, identity: &Identity, now_ms: i64) -> Option<DeviceClass> {
+        let class = self.class_of(&identity.id)?;
+        let device = self.0.get(&class)?;
+        let is_fresh = now_ms.saturating_sub(device.changed_ms) < REFRESH_MS;
+        (is_fresh && device.identity == *identity).then_some(class)
+    }
+
+    /// Records a login, and assigns a class to a new device. Returns `None`, with nothing changed, if no class is available.
+    pub fn register(
+        &mut self,
+        identity: &Identity,
+        constraints: Constraints<'_>,
+        now_ms: i64,
+    ) -> Option<Assignment> {
+        let (mut evicted, mut is_reused) = (Vec::new(), false);
+        let class = match self.class_of(&identity.id) {
+            Some(class) => class,
+            None => {
+                let free = self.free_class(&identity.id, constraints);
+                let kept = match free {
+                    Some(_) => DEVICES_MAX - 1,
+                    None => self.live().count().min(DEVICES_MAX).checked_sub(1)?,
+                };
+                evicted = self.evict(kept, constraints.online, now_ms);
+                let class = free.or(evicted.first().copied())?;
+                is_reused = self.0.contains_key(&class);
+                class
+            }
+        };
+        self.write(class, identity.clone(), false, now_ms);
+        Some(Assignment {
+            class,
+            is_reused,
+            evicted,
+        })
+    }
+
+    /// Removes a device, and returns the classes that it had.
+    pub fn remove(&mut self, id: &str, now_ms: i64) -> Vec<DeviceClass> {
+        let found = self.live().filter(|(_, device)| device.identity.id == id);
+        let classes: Vec<DeviceClass> = found.map(|(class, _)| class).collect();
+        self.release(&classes, now_ms);
+        classes
+    }
+
+    /// Combines the lists of two data centres. The order does not matter.
+    #[must_use]
+    pub fn merge(&self, other: &Self) -> Self {
+        let mut merged = self.clone();
+        for (class, theirs) in &other.0 {
+            if merged.0.get(class).is_none_or(|ours| ours < theirs) {
+                merged.0.insert(*class, theirs.clone());
+            }
+        }
+        merged
+    }
+
+    /// Returns the classes whose devices in `before` no longer have them.
+    #[must_use]
+    pub fn released_since(&self, before: &Self) -> Vec<DeviceClass> {
+        let is_kept = |class: &DeviceClass, was: &Device| {
+            let device = self.0.get(class);
+            device.is_some_and(|device| !device.is_removed && device.identity.id == was.identity.id)
+        };
+        let released = before.live().filter(|(class, was)| !is_kept(class, was));
+        released.map(|(class, _)| class).collect()
+    }
+
+    /// Returns whether [`Self::register`] can have produced the list.
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
+        self.0.iter().all(|(class, Device { identity, .. })| {
+            let resource = identity.resource.as_deref().unwrap_or_default();
+            may_be_named(*class) && identity.id.len() <= ID_BYTES_MAX && resource.len() <= RESOURCE_BYTES_MAX
+        })
+    }
+
+    fn live(&self) -> impl Iterator<Item = (DeviceClass, &Device)> {
+        let live = self.0.iter().filter(|(_, device)| !device.is_removed);
+        live.map(|(class, device)| (*class, device))
+    }
+
+    fn free_class(&self, id: &str, constraints: Constraints<'_>) -> Option<DeviceClass> {
+        let count = CLASSES.count();
+        let start = (placement::hash(id.as_bytes()) % count as u64) as usize;
+        let mut probed = CLASSES.cycle().skip(start).take(count).map(DeviceClass);
+        probed.find(|class| {
+            let is_free = match self.0.get(class) {
+                Some(device) => device.is_removed,
+                None => !constraints.used.contains(class),
+            };
+            is_free && !constraints.reserved.contains(class) && !constraints.online.contains(class)
+        })
+    }
+
+    /// Removes the least recently used devices until `kept` remain.
+    fn evict(&mut self, kept: usize, online: &BTreeSet<DeviceClass>, now_ms: i64) -> Vec<DeviceClass> {
+        let mut live: Vec<_> = self.live().collect();
+        live.sort_by_key(|(class, device)| (online.contains(class), device.changed_ms));
+        live.truncate(live.len().saturating_sub(kept));
+        let evicted: Vec<DeviceClass> = live.into_iter().map(|(class, _)| class).collect();
+        self.release(&evicted, now_ms);
+        evicted
+    }
+
+    fn release(&mut self, classes: &[DeviceClass], now_ms: i64) {
+        for class in classes {
+            if let Some(identity) = self.identity_of(*class).cloned() {
+                self.write(*class, identity, true, now_ms);
+            }
+        }
+    }
+
+    fn write(&mut self, class: DeviceClass, identity: Identity, is_removed: bool, now_ms: i64) {
+        let earliest = self.0.get(&class).map(|old| old.changed_ms.saturating_add(1));
+        let device = Device {
+            changed_ms: now_ms.max(earliest.unwrap_or_default()),
+            is_removed,
+            identity,
+        };
+        self.0.insert(class, device);
+    }
+}

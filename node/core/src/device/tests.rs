@@ -1,0 +1,122 @@
+use proptest::prelude::*;
+
+use super::*;
+
+static NONE: BTreeSet<DeviceClass> = BTreeSet::new();
+
+fn unconstrained() -> Constraints<'static> {
+    Constraints {
+        used: &NONE,
+        reserved: &NONE,
+        online: &NONE,
+    }
+}
+
+fn named(id: &str) -> Identity {
+    Identity::explicit(id, DeviceClass(1), None).unwrap()
+}
+
+fn register(list: &mut DeviceList, id: &str, now_ms: i64) -> Assignment {
+    list.register(&named(id), unconstrained(), now_ms).unwrap()
+}
+
+#[test]
+fn device_keeps_its_class_and_is_rewritten_once_a_day() {
+    let mut list = DeviceList::default();
+    let class = register(&mut list, "phone", 10).class;
+    assert_ne!(register(&mut list, "laptop", 11).class, class);
+    assert_eq!(list.up_to_date(&named("phone"), REFRESH_MS), Some(class));
+    assert_eq!(list.up_to_date(&named("phone"), REFRESH_MS + 10), None);
+    assert_eq!(register(&mut list, "phone", REFRESH_MS + 10).class, class);
+    assert_eq!(list.devices()[0].0, class);
+    assert_eq!(list.termtyp_of(class), DeviceClass(1));
+    assert_eq!(list.termtyp_of(DeviceClass(3)), DeviceClass(3));
+}
+
+#[test]
+fn identity_is_bounded() {
+    for id in ["", "a\nb", &"x".repeat(ID_BYTES_MAX + 1)] {
+        assert_eq!(Identity::explicit(id, DeviceClass(0), None), None);
+    }
+    let long = Identity::implicit(DeviceClass(-128), Some(&"語".repeat(100)));
+    assert_eq!(long.resource.unwrap().len(), 126);
+    assert_ne!(
+        long.id,
+        Identity::implicit(DeviceClass(-128), Some(&"語".repeat(99))).id
+    );
+}
+
+#[test]
+fn least_recently_used_offline_device_is_evicted() {
+    let mut list = DeviceList::default();
+    let classes: Vec<DeviceClass> = (0..DEVICES_MAX)
+        .map(|index| register(&mut list, &format!("d{index}"), index as i64).class)
+        .collect();
+    let constraints = Constraints {
+        online: &BTreeSet::from([classes[0]]),
+        ..unconstrained()
+    };
+    let assigned = list.register(&named("new"), constraints, 100).unwrap();
+    assert_eq!(assigned.evicted, [classes[1]]);
+    assert!(!classes.contains(&assigned.class));
+    assert!(list.was_removed("d1") && !list.was_removed("d0") && !list.was_removed("unknown"));
+    assert_eq!(list.devices().len(), DEVICES_MAX);
+}
+
+#[test]
+fn classes_of_unnamed_clients_and_shared_cursors_are_skipped() {
+    let constraints = Constraints {
+        used: &(64..=100).map(DeviceClass).collect(),
+        reserved: &(102..=127).map(DeviceClass).collect(),
+        online: &NONE,
+    };
+    let mut list = DeviceList::default();
+    let first = list.register(&named("a"), constraints, 1).unwrap();
+    assert_eq!((first.class, first.is_reused), (DeviceClass(101), false));
+    let second = list.register(&named("b"), constraints, 2).unwrap();
+    assert_eq!((second.class, second.is_reused), (first.class, true));
+    assert_eq!(second.evicted, [first.class]);
+    let full = Constraints {
+        used: &CLASSES.map(DeviceClass).collect(),
+        ..unconstrained()
+    };
+    assert_eq!(DeviceList::default().register(&named("a"), full, 1), None);
+}
+
+#[test]
+fn removal_wins_a_merge_even_if_the_clock_went_back() {
+    let mut here = DeviceList::default();
+    let class = register(&mut here, "phone", 1_000).class;
+    let mut there = here.clone();
+    assert_eq!(there.remove("phone", 5), [class]);
+    let merged = here.merge(&there);
+    assert_eq!(merged.released_since(&here), [class]);
+    assert!(merged.was_removed("phone"));
+}
+
+fn lists() -> impl Strategy<Value = DeviceList> {
+    proptest::collection::vec((0..80_u8, any::<bool>(), 0..20_i64), 0..60).prop_map(|steps| {
+        let mut list = DeviceList::default();
+        for (id, removes, now_ms) in steps {
+            match removes {
+                true => drop(list.remove(&id.to_string(), now_ms)),
+                false => drop(register(&mut list, &id.to_string(), now_ms)),
+            }
+        }
+        list
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    #[test]
+    fn merges_converge_and_the_next_new_device_restores_the_limit(a in lists(), b in lists(), c in lists()) {
+        prop_assert_eq!(a.merge(&b), b.merge(&a));
+        prop_assert_eq!(a.merge(&a), a.clone());
+        let mut merged = a.merge(&b).merge(&c);
+        prop_assert_eq!(&merged, &a.merge(&b.merge(&c)));
+        register(&mut merged, "new", 30);
+        prop_assert!(merged.is_valid() && merged.devices().len() <= DEVICES_MAX);
+    }
+}

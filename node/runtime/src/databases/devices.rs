@@ -1,0 +1,91 @@
+//! Named devices, and the cursors of a class that passes to another device.
+
+use super::Databases;
+use tim_catalogue::Report;
+use tim_core::device::DeviceList;
+use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq};
+use tim_core::placement;
+use tim_store::{Admitted, CursorAdvance, Database, DeviceChange, PositionQuery, StoreError};
+
+impl Databases {
+    /// Returns the named devices of each account.
+    pub async fn device_lists(&self, accounts: &[AccountId]) -> Result<Vec<DeviceList>, Report> {
+        self.of_each(accounts, AccountId::as_bytes, |database, asked| async move {
+            database.device_lists(&asked).await
+        })
+        .await
+    }
+
+    pub async fn device_list(&self, account: &AccountId) -> Result<DeviceList, Report> {
+        let mut lists = self.device_lists(std::slice::from_ref(account)).await?;
+        Ok(lists.pop().unwrap_or_default())
+    }
+
+    /// Changes an account's named devices atomically. Returns `None` if the account does not exist.
+    pub async fn change_devices<T: Send>(
+        &self,
+        account: &AccountId,
+        change: DeviceChange<'_, T>,
+    ) -> Result<Option<T>, Report> {
+        self.at(account.as_bytes(), true, |database, epoch| async move {
+            database.change_devices(epoch, account, change).await
+        })
+        .await
+    }
+
+    /// Moves a class's cursors to where a new class would start. They only advance, so other data centres can merge them.
+    pub async fn reset_cursors(&self, account: &AccountId, class: DeviceClass) -> Result<(), Report> {
+        let listed = self.listed(account).await?.into_iter();
+        let mut conversations: Vec<ConversationId> = listed.map(|listed| listed.conversation).collect();
+        conversations.push(placement::system_conversation(account));
+        self.of_each(
+            &conversations,
+            |conversation| &conversation.0[..],
+            |database, asked| async move { reset_in(&database, account, class, asked).await },
+        )
+        .await?;
+        Ok(())
+    }
+}
+
+async fn reset_in(
+    database: &Database,
+    account: &AccountId,
+    class: DeviceClass,
+    conversations: Vec<(ConversationId, Epoch)>,
+) -> Result<Vec<Admitted<()>>, StoreError> {
+    let query = |(conversation, epoch)| PositionQuery {
+        conversation,
+        epoch,
+        account: account.clone(),
+    };
+    let queries: Vec<PositionQuery> = conversations.into_iter().map(query).collect();
+    let (mut results, mut indexes, mut advances) = (Vec::new(), Vec::new(), Vec::new());
+    let positions = database.positions(&queries).await?;
+    for (query, position) in queries.into_iter().zip(positions) {
+        if let Ok(position) = &position {
+            let from = position.cursor(account, class);
+            let furthest = position.cursors.iter().map(|cursor| cursor.cursor).max();
+            let to = furthest.unwrap_or(Seq(0));
+            if to > from {
+                indexes.push(results.len());
+                advances.push(CursorAdvance {
+                    conversation: query.conversation,
+                    epoch: query.epoch,
+                    account: query.account,
+                    class,
+                    from,
+                    to,
+                });
+            }
+        }
+        results.push(position.map(drop));
+    }
+    if !advances.is_empty() {
+        let advanced = database.advance_cursors(&advances).await?;
+        for (index, advanced) in indexes.into_iter().zip(advanced) {
+            results[index] = advanced.map(drop);
+        }
+    }
+    Ok(results)
+}

@@ -1,0 +1,163 @@
+//! Maps a login to its device's class, and removes devices. The rules are in [`tim_core::device`].
+
+use super::{Accounts, devices};
+use crate::error::Error;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tim_config::Cursors;
+use tim_core::device::{self, Constraints, DeviceList, Identity};
+use tim_core::feature::Feature;
+use tim_core::id::{AccountId, DeviceClass};
+use tim_node_runtime::databases::token_record::named_device;
+use tim_node_runtime::{Runtime, clock};
+use tim_wire::TimAuth;
+
+/// How long a login waits for the cursors of a reused class to be reset.
+const RESET_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a notification waits for the `termtyp` behind a class.
+const TERMTYP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The device of a login that is not decided yet. Nothing has been written for it.
+#[derive(Debug)]
+pub(super) enum LoginDevice {
+    /// Its `termtyp` is its class.
+    Unnamed(DeviceClass),
+    Named {
+        identity: Identity,
+        list: DeviceList,
+        /// The client chose the ID, so another session with it is certainly of the same device.
+        is_explicit: bool,
+    },
+}
+
+impl LoginDevice {
+    pub(super) async fn of(runtime: &Runtime, account: &AccountId, auth: &TimAuth) -> Result<Self, Error> {
+        let (termtyp, resource) = (DeviceClass(auth.termtyp.unwrap_or(0)), auth.resource.as_deref());
+        let is_enabled = runtime.databases.store().features().enables(Feature::Messenger);
+        let is_per_device = runtime.config.sessions.cursors == Cursors::PerDevice;
+        let id = named_device(auth);
+        let identity = match id {
+            Some(_) if !is_enabled => return Err(Error::FeatureLevelTooLow(Feature::Messenger.level())),
+            Some(id) => Identity::explicit(id, termtyp, resource).ok_or_else(invalid_id)?,
+            None if is_enabled && is_per_device => Identity::implicit(termtyp, resource),
+            None if is_enabled && device::may_be_named(termtyp) => Identity::implicit(termtyp, None),
+            None => return Ok(Self::Unnamed(termtyp)),
+        };
+        let list = Box::pin(runtime.databases.device_list(account)).await?;
+        // A `termtyp` needs another class only if a named device got to its own first.
+        if id.is_none() && !is_per_device && list.identity_of(termtyp).is_none() {
+            return Ok(Self::Unnamed(termtyp));
+        }
+        Ok(Self::Named {
+            identity,
+            list,
+            is_explicit: id.is_some(),
+        })
+    }
+
+    pub(super) fn is_explicit(&self) -> bool {
+        matches!(self, Self::Named { is_explicit, .. } if *is_explicit)
+    }
+
+    pub(super) fn was_removed(&self) -> bool {
+        matches!(self, Self::Named { identity, list, .. } if list.was_removed(&identity.id))
+    }
+
+    /// Returns `None` for a new device.
+    pub(super) fn known_class(&self) -> Option<DeviceClass> {
+        match self {
+            Self::Unnamed(class) => Some(*class),
+            Self::Named { identity, list, .. } => list.class_of(&identity.id),
+        }
+    }
+
+    /// Records the login and returns the device's class.
+    pub(super) async fn register(
+        &self,
+        runtime: &Runtime,
+        account: &AccountId,
+    ) -> Result<DeviceClass, Error> {
+        let (identity, now_ms) = match self {
+            Self::Unnamed(class) => return Ok(*class),
+            Self::Named { identity, list, .. } => match list.up_to_date(identity, clock::wall_ms()) {
+                Some(class) => return Ok(class),
+                None => (identity, clock::wall_ms()),
+            },
+        };
+        let shared = runtime.config.sessions.shared_cursors.iter().flatten();
+        let reserved = &shared.copied().map(DeviceClass).collect();
+        let sessions = devices::known(runtime, account).await;
+        let online = &sessions.iter().map(|entry| entry.class).collect();
+        let register = |list: &mut DeviceList, used: &BTreeSet<DeviceClass>| {
+            let constraints = Constraints {
+                used,
+                reserved,
+                online,
+            };
+            list.register(identity, constraints, now_ms)
+        };
+        let assigned = Box::pin(runtime.databases.change_devices(account, &register)).await?;
+        let assigned = assigned.ok_or(Error::WrongPassword)?.ok_or_else(no_free_class)?;
+        devices::log_out_classes(runtime, account, &assigned.evicted).await;
+        if assigned.is_reused && runtime.session_cursors.of(assigned.class) == assigned.class {
+            let reset = Box::pin(runtime.databases.reset_cursors(account, assigned.class));
+            if !matches!(tokio::time::timeout(RESET_TIMEOUT, reset).await, Ok(Ok(()))) {
+                tracing::debug!("a new device may receive old messages, because its cursors were not reset");
+            }
+        }
+        Ok(assigned.class)
+    }
+}
+
+fn invalid_id() -> Error {
+    Error::Invalid(format!(
+        "extend[\"tim.device\"]: must be 1 to {} bytes without control characters",
+        device::ID_BYTES_MAX
+    ))
+}
+
+fn no_free_class() -> Error {
+    let detail = "termtyp: the values 64 to 127, which named devices need, are all taken by this account's \
+                  clients or sessions.shared_cursors; log in without naming the device";
+    Error::Invalid(detail.to_owned())
+}
+
+impl Accounts {
+    /// Removes a named device and logs it out. Returns false if the account has no record of it.
+    pub async fn remove_device(&self, account: &AccountId, id: &str) -> Result<bool, Error> {
+        let now_ms = clock::wall_ms();
+        let remove = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
+            let classes = list.remove(id, now_ms);
+            list.was_removed(id).then_some(classes)
+        };
+        let removed = Box::pin(self.runtime.databases.change_devices(account, &remove)).await?;
+        let Some(classes) = removed.ok_or(Error::NoSuchAccount)? else {
+            return Ok(false);
+        };
+        devices::log_out_classes(&self.runtime, account, &classes).await;
+        Ok(true)
+    }
+}
+
+/// Returns the `termtyp` behind each class, or the class itself if the account's database does not respond.
+pub async fn termtyps(runtime: &Runtime, classes: &[(&AccountId, DeviceClass)]) -> Vec<DeviceClass> {
+    let named = classes.iter().filter(|(_, class)| device::may_be_named(*class));
+    let named: BTreeSet<&AccountId> = named.map(|(account, _)| *account).collect();
+    let accounts: Vec<AccountId> = named.into_iter().cloned().collect();
+    let mut lists = Vec::new();
+    if !accounts.is_empty() {
+        let read = Box::pin(runtime.databases.device_lists(&accounts));
+        if let Ok(Ok(found)) = tokio::time::timeout(TERMTYP_TIMEOUT, read).await {
+            lists = found;
+        }
+    }
+    let mut termtyps = Vec::with_capacity(classes.len());
+    for (account, class) in classes {
+        let list = accounts
+            .binary_search(account)
+            .ok()
+            .and_then(|index| lists.get(index));
+        termtyps.push(list.map_or(*class, |list| list.termtyp_of(*class)));
+    }
+    termtyps
+}

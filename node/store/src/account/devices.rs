@@ -1,0 +1,157 @@
+//! An account's named devices: one encrypted row in its list, so it moves and is deleted with the list.
+
+use std::collections::BTreeSet;
+
+use tim_core::device::DeviceList;
+use tim_core::id::{AccountId, DeviceClass, Epoch};
+use tim_core::placement;
+
+use crate::admit::{Admitted, Wanted};
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::queries::Query;
+use crate::read;
+use crate::roster::DEVICES;
+use crate::schema::ACCOUNT_CONVERSATION;
+use crate::seal::Place;
+use crate::statement::{Cell, KeyColumn, join, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// Changes a list, given the classes that have cursors. It may run more than once.
+pub type DeviceChange<'a, T> = &'a (dyn Fn(&mut DeviceList, &BTreeSet<DeviceClass>) -> T + Send + Sync);
+
+const BY_LIST_ROW: [KeyColumn; 4] = [
+    KeyColumn::Number("place"),
+    KeyColumn::Number("slot"),
+    KeyColumn::Bytes("account"),
+    KeyColumn::Bytes("conversation"),
+];
+
+pub(super) fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
+    Place {
+        table: &ACCOUNT_CONVERSATION,
+        column: "sealed",
+        keys,
+    }
+}
+
+impl Database {
+    /// Returns the named devices of each account.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn device_lists(
+        &self,
+        accounts: &[(AccountId, Epoch)],
+    ) -> Result<Vec<Admitted<DeviceList>>, StoreError> {
+        let wanted = accounts.iter().map(|(account, epoch)| Wanted {
+            slot: placement::slot(account.as_bytes()),
+            epoch: *epoch,
+            keys: self.device_keys(account),
+        });
+        let wanted = &wanted.collect::<Vec<_>>();
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let query = |transaction: &Transaction, keys| {
+                    let engine = transaction.engine();
+                    Query::over(keys, summary("SELECT", ACCOUNT_CONVERSATION.name), || {
+                        format!(
+                            "SELECT k.place, l.sealed FROM {keys} {join} tim_account_conversation l \
+                             ON l.slot = k.slot AND l.account = k.account AND l.conversation = k.conversation",
+                            keys = key_rows(engine, &BY_LIST_ROW),
+                            join = join(engine),
+                        )
+                    })
+                };
+                let (rows, mut lists) = transaction.admit_each::<DeviceList, 2>(wanted, query).await?;
+                for row in rows {
+                    let index = read::place(&row, 0).map_err(|error| self.error(error))?;
+                    let sealed = row.try_get_by_index(1).map_err(|error| self.error(error))?;
+                    let [owner, key] = &wanted[index].keys;
+                    lists[index] = Ok(self.decrypt(place(&[owner, key]), sealed)?);
+                }
+                Ok((transaction, lists))
+            })
+        })
+        .await
+    }
+
+    /// Changes an account's named devices atomically. Returns `None` if the account does not exist.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn change_devices<T: Send>(
+        &self,
+        epoch: Epoch,
+        account: &AccountId,
+        change: DeviceChange<'_, T>,
+    ) -> Result<Option<T>, StoreError> {
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_one(account.as_bytes(), epoch, Access::Write)
+                    .await?;
+                // The account's row is the lock, because the list's row may not exist yet.
+                let lock = transaction.row_lock();
+                if transaction.account(account, lock).await?.is_none() {
+                    return Ok((transaction, None));
+                }
+                let (before, version) = transaction.device_list(account).await?;
+                let (mut after, used) = (before.clone(), transaction.classes_of(account).await?);
+                let result = change(&mut after, &used);
+                if after != before {
+                    transaction.write_devices(account, &after, version + 1).await?;
+                    transaction.owe_account(account, None).await?;
+                }
+                Ok((transaction, Some(result)))
+            })
+        })
+        .await
+    }
+
+    fn device_keys(&self, account: &AccountId) -> [RowKey; 2] {
+        [self.keys().account(account), self.keys().devices(account)]
+    }
+}
+
+impl Transaction {
+    /// Returns the list and the version of its row, which is 0 if there is none.
+    pub(super) async fn device_list(&self, account: &AccountId) -> Result<(DeviceList, i64), StoreError> {
+        let [owner, key] = self.database.device_keys(account);
+        let text = "SELECT sealed, version FROM tim_account_conversation \
+                    WHERE slot = ? AND account = ? AND conversation = ?";
+        let slot = placement::slot(account.as_bytes()).0 as i32;
+        let values = vec![slot.into(), owner.to_vec().into(), key.to_vec().into()];
+        let rows = self
+            .rows(summary("SELECT", ACCOUNT_CONVERSATION.name), text, values)
+            .await?;
+        let Some(row) = rows.first() else {
+            return Ok((DeviceList::default(), 0));
+        };
+        let error = |error| self.database.error(error);
+        let sealed = row.try_get_by_index(0).map_err(error)?;
+        let list = self.database.decrypt(place(&[&owner, &key]), sealed)?;
+        Ok((list, row.try_get_by_index(1).map_err(error)?))
+    }
+
+    /// The account's row must be locked.
+    pub(super) async fn write_devices(
+        &mut self,
+        account: &AccountId,
+        list: &DeviceList,
+        version: i64,
+    ) -> Result<(), StoreError> {
+        let [owner, key] = self.database.device_keys(account);
+        let row = vec![
+            Cell::Number(i64::from(placement::slot(account.as_bytes()).0)),
+            Cell::bytes(&owner),
+            Cell::bytes(&key),
+            Cell::Number(DEVICES),
+            Cell::Bytes(self.database.encrypt(place(&[&owner, &key]), list)?),
+            Cell::Number(version),
+        ];
+        self.upsert(&ACCOUNT_CONVERSATION, vec![row]).await
+    }
+}
