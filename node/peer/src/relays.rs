@@ -5,6 +5,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use tim_core::id::SessionId;
 use tim_proto::peer::v1 as peer;
+use tim_wire::extension::{self, TimEvent, TimResponse};
 use tim_wire::frame::{BigData, server_frame};
 use tim_wire::{Command, Encoding, TimPresence, WireStruct};
 
@@ -24,6 +25,8 @@ pub enum Relayed {
     Presence(Bytes),
     /// Unstructured data; its node is the sender.
     BigData(BigData),
+    /// A [`TimEvent`] in its thrift form. Only sessions that opted in to the extensions receive it.
+    Event(Bytes),
 }
 
 impl Relayed {
@@ -32,7 +35,7 @@ impl Relayed {
     pub fn content_bytes(&self) -> usize {
         match self {
             Self::Message { body, .. } => body.len(),
-            Self::Presence(presence) => presence.len(),
+            Self::Presence(payload) | Self::Event(payload) => payload.len(),
             Self::BigData(big_data) => big_data.data.len(),
         }
     }
@@ -44,6 +47,13 @@ impl Relayed {
     pub fn frame(&self, encoding: Encoding) -> Result<Bytes, EnvelopeError> {
         let (command, payload) = match self {
             Self::BigData(big_data) => return Ok(big_data.server_frame()),
+            Self::Event(payload) => {
+                let response = TimResponse {
+                    event: Some(TimEvent::decode_payload(payload, Encoding::Thrift)?),
+                    ..TimResponse::default()
+                };
+                return Ok(extension::response_frame(&response, encoding));
+            }
             Self::Message {
                 wire_id,
                 timestamp_ns,
@@ -104,6 +114,10 @@ pub fn relay_entry(relayed: &Relayed) -> peer::RelayEntry {
             presence: Some(presence.clone()),
             ..peer::RelayEntry::default()
         },
+        Relayed::Event(event) => peer::RelayEntry {
+            event: Some(event.clone()),
+            ..peer::RelayEntry::default()
+        },
         Relayed::BigData(big_data) => peer::RelayEntry {
             big_data: Some(peer::BigData {
                 command: u32::from(big_data.command.number()),
@@ -118,6 +132,9 @@ pub fn relay_entry(relayed: &Relayed) -> peer::RelayEntry {
 /// What a peer relays; nothing for what is malformed.
 #[must_use]
 pub fn relayed(entry: peer::RelayEntry) -> Option<Relayed> {
+    if let Some(event) = entry.event {
+        return Some(Relayed::Event(event));
+    }
     Some(match (entry.presence, entry.big_data) {
         (Some(presence), _) => Relayed::Presence(presence),
         (None, Some(big_data)) => Relayed::BigData(BigData {

@@ -47,6 +47,9 @@ impl Databases {
             // Moved, or closing: then somebody must see that it does not stay so.
             self.need_map.notify_one();
         }
+        if let Ok(outcomes) = &result {
+            self.queue_committed(&conversations, outcomes);
+        }
         batch_result(result)
     }
 

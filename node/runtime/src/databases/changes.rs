@@ -1,0 +1,87 @@
+//! Queues what a commit changed for the tasks that react to it. An ordinary message queues nothing.
+
+use super::Databases;
+use std::sync::atomic::Ordering;
+use tim_core::change::{Change, Outcome};
+use tim_core::conversation::{ConversationBatch, ConversationOutcome, KnownEntry, Submission, Verdict};
+use tim_core::feature::Feature;
+use tim_core::id::ConversationId;
+
+/// The most affected accounts that wait per conversation.
+const AFFECTED_MAX: usize = 2_000;
+
+fn retried(known: &KnownEntry) -> Outcome<'_> {
+    Outcome {
+        kind: known.kind,
+        audience: &known.audience,
+        moves: None,
+        is_retry: true,
+    }
+}
+
+impl Databases {
+    /// Queues a `changed` event, unless the feature level rules events out.
+    pub fn queue_change(&self, conversation: ConversationId, change: Change) {
+        if !self.store.features().enables(Feature::Messenger) {
+            return;
+        }
+        let absorb = |queued: &mut Change| queued.absorb(change, AFFECTED_MAX);
+        if self.changes.push(conversation, absorb) != Some(true) {
+            self.changes_dropped.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns how many changes did not fit in the queue since the last call.
+    pub fn take_dropped_changes(&self) -> u64 {
+        self.changes_dropped.swap(0, Ordering::Relaxed)
+    }
+
+    pub(super) fn queue_committed(&self, batches: &[ConversationBatch], outcomes: &[ConversationOutcome]) {
+        for (batch, outcome) in batches.iter().zip(outcomes) {
+            let submissions = batch.submissions.iter();
+            match outcome {
+                ConversationOutcome::Done { verdicts, .. } => {
+                    for (submission, verdict) in submissions.zip(verdicts) {
+                        self.queue_verdict(submission, verdict);
+                    }
+                }
+                // The attempt that stored these may have lost its response.
+                ConversationOutcome::Conflict { known } => {
+                    for (submission, known) in submissions.zip(known) {
+                        if let Some(known) = known {
+                            self.queue_stored(submission, retried(known));
+                        }
+                    }
+                }
+                ConversationOutcome::Fenced(_) => {}
+            }
+        }
+    }
+
+    fn queue_verdict(&self, submission: &Submission, verdict: &Verdict) {
+        match verdict {
+            Verdict::Store {
+                entry, erases, moves, ..
+            } => {
+                if let Some(seq) = erases {
+                    self.erasures.push((submission.conversation, *seq), |()| ());
+                }
+                let outcome = Outcome {
+                    kind: entry.kind,
+                    audience: &entry.audience,
+                    moves: moves.as_ref(),
+                    is_retry: false,
+                };
+                self.queue_stored(submission, outcome);
+            }
+            Verdict::Known(known) => self.queue_stored(submission, retried(known)),
+            Verdict::Refuse(_) => {}
+        }
+    }
+
+    fn queue_stored(&self, submission: &Submission, outcome: Outcome<'_>) {
+        if let Some(change) = Change::of(submission, outcome) {
+            self.queue_change(submission.conversation, change);
+        }
+    }
+}

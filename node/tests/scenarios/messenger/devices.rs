@@ -1,0 +1,344 @@
+//! Named devices, events, and the webhook details that push notifications need.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
+
+use crate::support::Cluster;
+use crate::support::administered::Administered;
+use crate::support::datacenters::{Deployment, EAST, WEST};
+use crate::support::messenger::{in_room, messenger_auth, request, with_peer};
+use crate::support::people::{OPEN, People, to_room};
+use crate::support::raw::{self, Raw};
+use crate::support::receiver::Receiver;
+use serde_json::{Value, json};
+use std::time::Duration;
+use tim_wire::extension::{self, TimEvent, TimRequest, event, message, op};
+use tim_wire::structs::{business, operation};
+use tim_wire::{Command, Encoding, TimAuth, TimMessage, TimReq, TimRoomBean, Token};
+
+/// Returns the session and its offline messages' texts, or the error code.
+async fn log_in(cluster: &Cluster, node: usize, auth: &TimAuth) -> Result<(Raw, Vec<String>), i32> {
+    let mut client = Raw::connect(cluster.nodes[node].client_port).await;
+    client.send_struct(Command::Auth, auth).await;
+    if let Some(error) = client.login_answer().await.error {
+        return Err(error.code.unwrap());
+    }
+    let offline = client.offline().await.into_iter();
+    let messages = offline.filter(|message| message.od_type == operation::NORMAL);
+    Ok((
+        client,
+        messages.filter_map(|message| message.data_string).collect(),
+    ))
+}
+
+async fn device(cluster: &Cluster, node: usize, name: &str, id: &str) -> (Raw, Vec<String>) {
+    let auth = messenger_auth(name, Some(id));
+    log_in(cluster, node, &auth).await.unwrap()
+}
+
+async fn device_ids(client: &mut Raw) -> Vec<String> {
+    let devices = client.call(request(op::DEVICES)).await.devices.unwrap();
+    devices.into_iter().map(|device| device.id).collect()
+}
+
+fn removal(id: &str) -> TimRequest {
+    TimRequest {
+        device: Some(id.to_owned()),
+        ..request(op::REMOVE_DEVICE)
+    }
+}
+
+async fn change_contact(client: &mut Raw, rtype: i32, account: &str) {
+    let request = TimReq {
+        rtype: Some(rtype),
+        node: Some(account.to_owned()),
+        ..TimReq::default()
+    };
+    client.send_struct(Command::Business, &request).await;
+}
+
+async fn changed(client: &mut Raw, peer_or_room: &str) {
+    let is_about = |event: &TimEvent| event.peer.as_ref().or(event.room.as_ref()).unwrap() == peer_or_room;
+    client
+        .event_where(|event| event.kind == event::CHANGED && is_about(event))
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_device_receives_every_message_until_it_is_removed() {
+    let sessions = "[sessions]\nper_account_max = 2\nlogin_interval_seconds = 600\ncursors = \"per_device\"\n\
+                    token_lifetime_seconds = 600";
+    let it = Administered::start_steady(2, sessions).await;
+    let cluster = &it.cluster;
+    let (alice, bob_id) = cluster.friends("alice", "bob").await;
+    let (mut phone, _) = device(cluster, 0, "alice", "phone").await;
+    device(cluster, 1, "alice", "laptop").await.0.close().await;
+    let tablet = TimAuth {
+        resource: Some("tablet".to_owned()),
+        ..raw::auth("bob", "secret")
+    };
+    let (mut bob, _) = log_in(cluster, 1, &tablet).await.unwrap();
+    bob.say(&alice, "question").await;
+    bob.message().await;
+    phone.message().await;
+    phone.say(&bob_id, "answer").await;
+    let from = bob.message().await.from_tid.unwrap();
+    assert_eq!((from.termtyp, from.extend), (Some(1), None));
+    let (mut laptop, missed) = device(cluster, 1, "alice", "laptop").await;
+    assert_eq!(missed, ["question", "answer"]);
+    let (_, missed) = log_in(cluster, 0, &raw::auth("bob", "secret")).await.unwrap();
+    assert_eq!(missed, ["question", "answer"], "identified by its resource");
+
+    // The account is at its limit, within the login interval.
+    let (mut reloaded, _) = device(cluster, 1, "alice", "phone").await;
+    assert!(phone.ack(Command::Logout).await.ok);
+    laptop.ping().await;
+    let path = format!("/accounts/{alice}/sessions");
+    let (_, online) = it.call(0, &it.read, ("GET", &path), Value::Null).await;
+    assert_eq!(online["sessions"][0]["deviceClass"], 1);
+    let invalid = messenger_auth("alice", Some(""));
+    assert_eq!(log_in(cluster, 0, &invalid).await.err(), Some(4104));
+
+    let devices = reloaded.call(request(op::DEVICES)).await.devices.unwrap();
+    let current: Vec<_> = devices.iter().filter(|device| device.current).collect();
+    assert_eq!((devices.len(), current.len(), &*current[0].id), (3, 1, "phone"));
+    assert!(reloaded.try_call(removal("unknown")).await.error.is_some());
+    reloaded.call(removal("laptop")).await;
+    assert!(laptop.ack(Command::Logout).await.ok);
+    assert!(!device_ids(&mut reloaded).await.contains(&"laptop".to_owned()));
+
+    // The same ID gets the same class again, but not the removed device's backlog.
+    bob.say(&alice, "read on the phone").await;
+    bob.message().await;
+    while !device(cluster, 1, "alice", "phone").await.1.is_empty() {}
+    assert_eq!(device(cluster, 0, "alice", "laptop").await.1, [""; 0]);
+    Box::pin(token_is_bound_to_its_device(&it)).await;
+}
+
+async fn token_is_bound_to_its_device(it: &Administered) {
+    let (cluster, carol) = (&it.cluster, it.register("carol").await);
+    let (port, password) = (cluster.nodes[0].client_port, raw::auth("carol", "secret"));
+    let token = raw::post(port, Command::Token, Encoding::Thrift, &password)
+        .await
+        .n;
+    let on = |id| TimAuth {
+        pwd: None,
+        token: token.clone().map(Token::Text),
+        ..messenger_auth("carol", Some(id))
+    };
+    drop(log_in(cluster, 0, &on("web")).await.unwrap());
+    assert_eq!(log_in(cluster, 1, &on("other")).await.err(), Some(4115));
+    drop(log_in(cluster, 1, &on("web")).await.unwrap());
+
+    let path = format!("/accounts/{carol}/devices");
+    let (_, listed) = it.call(0, &it.read, ("GET", &path), Value::Null).await;
+    let web = &listed["devices"][0];
+    assert_eq!((&web["id"], &web["deviceClass"]), (&json!("web"), &json!(1)));
+    for (token, id, status) in [
+        (&it.read, "web", 403),
+        (&it.operate, "other", 404),
+        (&it.operate, "web", 204),
+    ] {
+        let path = format!("{path}/{id}");
+        assert_eq!(it.call(0, token, ("DELETE", &path), Value::Null).await.0, status);
+    }
+    assert_eq!(log_in(cluster, 0, &on("web")).await.err(), Some(4115));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_reach_opted_in_sessions_whose_view_changes() {
+    let it = Administered::start_steady(2, "[sessions]\nper_account_max = 9").await;
+    let (port, bearer) = (it.cluster.nodes[0].admin_port, format!("Bearer {}", it.admin));
+    // These sessions have not opted in. They act, and the named devices observe.
+    let mut people = People::online_at(it.cluster, &["alice", "bob", "carol"]).await;
+    let [alice_id, bob_id, carol_id] = ["alice", "bob", "carol"].map(|name| people.id(name));
+    let (mut alice, _) = device(&people.cluster, 1, "alice", "phone").await;
+    let (mut bob, _) = device(&people.cluster, 0, "bob", "phone").await;
+    let refused = alice.try_call(with_peer(op::TYPING, &bob_id)).await;
+    assert!(refused.error.is_some(), "they are not friends");
+    for (who, other) in [("alice", &bob_id), ("bob", &alice_id)] {
+        people.at(who).add_friend(other).await;
+        changed(&mut alice, &bob_id).await;
+        changed(&mut bob, &alice_id).await;
+    }
+    alice.call(with_peer(op::TYPING, &bob_id)).await;
+    let typing = bob.event(event::TYPING).await;
+    assert_eq!(
+        [typing.peer, typing.account],
+        [0, 1].map(|_| Some(alice_id.clone()))
+    );
+
+    // Bob is not told of the block: the room's event, which is queued later, is his next.
+    change_contact(people.at("alice"), business::BLOCK_ROSTER, &bob_id).await;
+    changed(&mut alice, &bob_id).await;
+    let room = people.room("bob", OPEN).await;
+    assert_eq!(bob.event(event::CHANGED).await.room.as_ref(), Some(&room));
+    for name in ["alice", "carol"] {
+        people.join(name, &room).await;
+        changed(&mut alice, &room).await;
+    }
+    let renamed = TimRoomBean {
+        topic: Some("renamed".to_owned()),
+        ..TimRoomBean::default()
+    };
+    assert!(people.modify("bob", &room, renamed).await.ok);
+    changed(&mut alice, &room).await;
+    bob.call(in_room(op::TYPING, &room)).await;
+    assert_eq!(alice.event(event::TYPING).await.account, Some(bob_id.clone()));
+
+    people.say("bob", &room, "hello").await;
+    let mid = people.hears("carol").await.mid;
+    alice
+        .call(TimRequest {
+            mid,
+            ..in_room(op::READ, &room)
+        })
+        .await;
+    let read = bob.event(event::READ).await;
+    assert_eq!((read.account, read.mid), (Some(alice_id), mid));
+
+    let (path, headers) = (
+        format!("/api/v1/accounts/{carol_id}"),
+        [("Authorization", &*bearer)],
+    );
+    let deleted = crate::support::http::request_with(port, ("DELETE", &path), &headers, b"").await;
+    assert_eq!(deleted.unwrap().0, 202);
+    changed(&mut alice, &room).await;
+    let old_client = people.at("alice");
+    old_client.ask_offline().await;
+    loop {
+        let frame = old_client.next().await.unwrap();
+        assert_ne!(frame.number, extension::COMMAND);
+        if matches!(
+            frame.command(),
+            Some(Command::OfflineMessages | Command::OfflineEnd)
+        ) {
+            break;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn devices_and_events_cross_data_centers() {
+    let sites = Deployment::start(&[1, 1]).await;
+    let (east, west) = (&sites[EAST], &sites[WEST]);
+    let (alice_id, bob_id) = (east.register(0, "alice").await, east.register(0, "bob").await);
+    let (mut alice, _) = device(east, 0, "alice", "phone").await;
+    let (mut bob, _) = device(east, 0, "bob", "phone").await;
+    alice.add_friend(&bob_id).await;
+    bob.notice(business::ADD_ROSTER).await;
+    bob.add_friend(&alice_id).await;
+    alice.notice(business::FRIEND).await;
+    let replicated = async {
+        let mut laptop = loop {
+            match log_in(west, 0, &messenger_auth("alice", Some("laptop"))).await {
+                Ok((laptop, _)) => break laptop,
+                Err(_) => tokio::time::sleep(Duration::from_millis(500)).await,
+            }
+        };
+        while device_ids(&mut alice).await.len() < 2 || device_ids(&mut laptop).await.len() < 2 {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        // Typing is lost until the east has imported the laptop's session.
+        loop {
+            bob.call(with_peer(op::TYPING, &alice_id)).await;
+            let typing = tokio::time::timeout(Duration::from_millis(200), laptop.event(event::TYPING));
+            if typing.await.is_ok() {
+                break laptop;
+            }
+        }
+    };
+    let replicated = tokio::time::timeout(crate::support::PATIENCE, Box::pin(replicated));
+    let mut laptop = replicated.await.unwrap();
+    let room = TimReq {
+        rtype: Some(business::NEW_ROOM),
+        node: Some("topic".to_owned()),
+        req_int: Some(OPEN),
+        ..TimReq::default()
+    };
+    alice.send_struct(Command::Business, &room).await;
+    laptop.event_where(|event| event.room.is_some()).await;
+    alice.call(removal("laptop")).await;
+    assert!(laptop.ack(Command::Logout).await.ok);
+}
+
+async fn cluster_with_webhook() -> (Receiver, Cluster) {
+    let (receiver, mut cluster) = (Receiver::start().await, Cluster::prepare(1, &["d0"]).steady());
+    let secret = cluster.directory.path().join("webhook.secret");
+    std::fs::write(&secret, "only the two of us know").unwrap();
+    cluster.extra = format!(
+        "[sessions]\nper_account_max = 9\n[accounts]\nallow_non_friend_messages = true\n\
+         [webhooks]\nurl = \"http://127.0.0.1:{}/hook\"\nsecret_file = {secret:?}\ninclude_content = true\n\
+         events = [\"message.sent\", \"message.edited\", \"message.deleted\"]\n",
+        receiver.port
+    );
+    cluster.run_all().await;
+    (receiver, cluster)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn webhooks_name_offline_recipients_and_report_changes_to_messages() {
+    let (receiver, cluster) = cluster_with_webhook().await;
+    let mut people = People::online_at(cluster, &["alice", "bob", "carol", "dave"]).await;
+    let room = people.room("alice", OPEN).await;
+    for name in ["bob", "carol", "dave"] {
+        people.join(name, &room).await;
+    }
+    let mute = TimRequest {
+        muted: Some(true),
+        ..in_room(op::PREFERENCES, &room)
+    };
+    people.at("carol").call(mute).await;
+    for name in ["carol", "dave"] {
+        people.sessions.remove(name).unwrap().close_with(1000).await;
+    }
+    let (mut alice, _) = device(&people.cluster, 0, "alice", "phone").await;
+    let hello = to_room(&room, operation::NORMAL, "hello");
+    alice.send_struct(Command::Message, &hello).await;
+    let mid = alice.message().await.mid;
+    for (command, od_type) in [
+        (Command::Message, message::EDIT),
+        (Command::Message, message::REACTION),
+        (Command::RevokeMessage, operation::REVOKE),
+    ] {
+        let change = TimMessage {
+            mid,
+            ..to_room(&room, od_type, "new")
+        };
+        alice.send_struct(command, &change).await;
+        assert_eq!(alice.message().await.od_type, od_type);
+    }
+    for name in ["bob", "dave"] {
+        alice.say(&people.id(name), "direct").await;
+        alice.message().await;
+    }
+    receiver.until("five events", |it| it.events().len() >= 5).await;
+    let events = receiver.events();
+    let find = |key: &str, value: &str| {
+        let found = events
+            .iter()
+            .find(|event| event[key] == value || event["message"][key] == value);
+        found.unwrap_or_else(|| panic!("no {value} in {events:?}"))
+    };
+    let absent = |name: &str, muted: bool| json!({"account": people.id(name), "muted": muted});
+    let mut expected = [absent("carol", true), absent("dave", false)];
+    expected.sort_by_key(|absent| absent["account"].to_string());
+    let sent = find("room", &room);
+    assert_eq!(sent["offlineRecipients"], json!(expected));
+    assert_eq!(sent["offlineRecipientsTruncated"], false);
+    assert_eq!(sent["message"]["deviceClass"], 1);
+    assert_eq!(find("to", &people.id("bob"))["offlineRecipients"], json!([]));
+    assert_eq!(
+        find("to", &people.id("dave"))["offlineRecipients"],
+        json!([absent("dave", false)])
+    );
+    let edited = &find("type", "message.edited")["message"];
+    assert_eq!(
+        (&edited["mid"], &edited["content"]["dataString"]),
+        (&json!(mid), &json!("new"))
+    );
+    assert_eq!(find("reason", "revoked")["message"]["mid"], json!(mid));
+    assert!(
+        events.iter().all(|event| event["type"] != "message.reacted"),
+        "it is not configured"
+    );
+}
