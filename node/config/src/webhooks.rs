@@ -20,6 +20,15 @@ pub enum WebhookEvent {
     /// An account's last session ended.
     #[serde(rename = "account.offline")]
     AccountOffline,
+    /// A message was edited.
+    #[serde(rename = "message.edited")]
+    MessageEdited,
+    /// A reaction to a message was set or removed.
+    #[serde(rename = "message.reacted")]
+    MessageReacted,
+    /// A message was revoked, burnt or deleted by an administrator.
+    #[serde(rename = "message.deleted")]
+    MessageDeleted,
 }
 
 /// Section `[webhooks]`.
@@ -29,11 +38,12 @@ pub enum WebhookEvent {
 pub struct Webhooks {
     /// Endpoint (`http://` or `https://`) that receives events by POST. Empty disables delivery.
     pub url: String,
-    /// Event types to deliver: `message.sent`, `room.changed`, `account.online`, `account.offline`.
+    /// Event types to deliver: `message.sent`, `room.changed`, `account.online`, `account.offline`, and from feature
+    /// level 2 `message.edited`, `message.reacted`, `message.deleted`.
     pub events: Vec<WebhookEvent>,
     /// File with the signing secret, read for every request. Required if `url` is set.
     pub secret_file: PathBuf,
-    /// Includes the message content in `message.sent` events.
+    /// Includes the content in `message.sent`, `message.edited` and `message.reacted` events.
     pub include_content: bool,
     /// Endpoint that receives logins and logouts in the tim 2.0 format (`notice.loginstat.url`). Empty disables
     /// delivery.

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use sea_orm::{QueryResult, Value};
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::{Entry, EntryKind, Operation, Room, RoomMove, RoomOperation, Submission};
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, MessageKey, Mid, RoomId, Seq, Slot};
 use tim_core::placement;
 
@@ -40,6 +41,57 @@ pub struct Announce {
     pub rooms: bool,
     /// Whether the event holds the message's body.
     pub content: bool,
+    /// The changes to messages that do.
+    pub changes: MessageChanges,
+}
+
+/// Which changes to messages leave an event.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct MessageChanges {
+    /// Edits.
+    pub edits: bool,
+    /// Reactions.
+    pub reactions: bool,
+    /// Revokes, burns and deletions.
+    pub deletions: bool,
+}
+
+impl MessageChanges {
+    fn include(self, change: MessageChange) -> bool {
+        match change {
+            MessageChange::Edited => self.edits,
+            MessageChange::Reacted => self.reactions,
+            MessageChange::Revoked | MessageChange::Burnt | MessageChange::Deleted => self.deletions,
+        }
+    }
+}
+
+/// What happened to an earlier message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MessageChange {
+    /// Its sender edited it.
+    Edited,
+    /// An account set or removed its reaction.
+    Reacted,
+    /// Its sender or a room's manager revoked it.
+    Revoked,
+    /// Its recipient burnt it.
+    Burnt,
+    /// An administrator deleted it.
+    Deleted,
+}
+
+impl MessageChange {
+    fn of(operation: Operation) -> Option<(Self, Mid)> {
+        Some(match operation {
+            Operation::Edit(mid) | Operation::Room(RoomOperation::Edit(mid)) => (Self::Edited, mid),
+            Operation::React(mid) | Operation::Room(RoomOperation::React(mid)) => (Self::Reacted, mid),
+            Operation::Revoke(mid) | Operation::Room(RoomOperation::Revoke(mid)) => (Self::Revoked, mid),
+            Operation::Burn(mid) => (Self::Burnt, mid),
+            Operation::Delete(mid) | Operation::Room(RoomOperation::Delete(mid)) => (Self::Deleted, mid),
+            _ => return None,
+        })
+    }
 }
 
 impl Announce {
@@ -52,16 +104,27 @@ impl Announce {
             },
             ..stored.entry.clone()
         };
+        if let Some((change, target)) = MessageChange::of(stored.submission.operation) {
+            return self.changes.include(change).then(|| Happened::MessageChanged {
+                change,
+                target,
+                room: stored.room.map(|room| room.id.clone()),
+                peer: stored.submission.peer.clone(),
+                entry: entry(),
+            });
+        }
         match (stored.entry.kind, stored.submission.operation, stored.room) {
             (EntryKind::Message | EntryKind::Application, _, _) if self.messages => Some(Happened::Message {
                 conversation: *conversation,
                 to: stored.submission.peer.clone(),
                 entry: entry(),
             }),
-            (EntryKind::RoomMessage, _, Some(room)) if self.messages => Some(Happened::RoomMessage {
-                room: room.id.clone(),
-                entry: entry(),
-            }),
+            (EntryKind::RoomMessage | EntryKind::RoomApplication, _, Some(room)) if self.messages => {
+                Some(Happened::RoomMessage {
+                    room: room.id.clone(),
+                    entry: entry(),
+                })
+            }
             (_, Operation::Room(operation), Some(room)) if self.rooms => Some(Happened::RoomChanged {
                 room: room.id.clone(),
                 change: RoomNews::of(operation, stored.moves)?,
@@ -127,19 +190,37 @@ pub enum Happened {
         /// Who did it.
         by: AccountId,
     },
+    /// A message was edited, reacted to or erased. Needs [`Feature::Messenger`].
+    MessageChanged {
+        /// How.
+        change: MessageChange,
+        /// The message.
+        target: Mid,
+        /// The room, unless the conversation is direct.
+        room: Option<RoomId>,
+        /// The other account of a direct conversation.
+        peer: AccountId,
+        /// The entry that made the change; without its body unless that is wanted.
+        #[serde(with = "StoredEntry")]
+        entry: Entry,
+    },
 }
 
 impl Happened {
     fn entry_mut(&mut self) -> Option<&mut Entry> {
         match self {
-            Self::Message { entry, .. } | Self::RoomMessage { entry, .. } => Some(entry),
+            Self::Message { entry, .. }
+            | Self::RoomMessage { entry, .. }
+            | Self::MessageChanged { entry, .. } => Some(entry),
             Self::Presence { .. } | Self::RoomChanged { .. } => None,
         }
     }
 
     fn mid(&self) -> Option<Mid> {
         match self {
-            Self::Message { entry, .. } | Self::RoomMessage { entry, .. } => entry.mid,
+            Self::Message { entry, .. }
+            | Self::RoomMessage { entry, .. }
+            | Self::MessageChanged { entry, .. } => entry.mid,
             Self::Presence { .. } | Self::RoomChanged { .. } => None,
         }
     }
@@ -181,7 +262,7 @@ impl RoomNews {
     fn of(operation: RoomOperation, moves: Option<&RoomMove>) -> Option<Self> {
         match (operation, moves) {
             (RoomOperation::Create, _) => Some(Self::Created),
-            (RoomOperation::Modify, _) => Some(Self::Modified),
+            (RoomOperation::Modify | RoomOperation::Configure, _) => Some(Self::Modified),
             (RoomOperation::Cancel, _) => Some(Self::Cancelled),
             (_, Some(RoomMove::Joined(account))) => Some(Self::Joined(account.clone())),
             (_, Some(RoomMove::Left(account))) => Some(Self::Left(account.clone())),
@@ -239,7 +320,11 @@ impl Database {
         conversation: &ConversationId,
         stored: &Stored<'_>,
     ) -> Result<Option<Row>, StoreError> {
-        let Some(happened) = self.inner.shared.announce.of(conversation, stored) else {
+        let mut announce = self.inner.shared.announce;
+        if !self.features().enables(Feature::Messenger) {
+            announce.changes = MessageChanges::default();
+        }
+        let Some(happened) = announce.of(conversation, stored) else {
             return Ok(None);
         };
         let (id, at_ns) = (stored.entry.key.0, stored.entry.timestamp_ns);

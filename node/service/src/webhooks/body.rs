@@ -1,20 +1,21 @@
 //! What a request says.
 
+use super::details::{Detailed, Offline, RECIPIENTS_MAX};
 use crate::outbox::event_id;
 use serde_json::{Value, json};
 use tim_core::conversation::{Entry, EntryKind};
-use tim_core::id::AccountId;
+use tim_core::id::{AccountId, Mid};
 use tim_node_runtime::session::Envelope;
-use tim_store::{Event, Happened, RoomNews};
+use tim_store::{Event, Happened, MessageChange, RoomNews};
 use tim_wire::{Encoding, WireStruct};
 
 /// Several events for the webhook.
-pub(super) fn batch(cluster: &str, events: &[Event]) -> Vec<u8> {
+pub(super) fn batch(cluster: &str, events: &[Detailed]) -> Vec<u8> {
     envelope(cluster, &events.iter().filter_map(event).collect::<Vec<_>>())
 }
 
 /// A batch of one message event without its content. Returns `None` if the event has no content.
-pub(super) fn without_content(cluster: &str, oversized: &Event) -> Option<Vec<u8>> {
+pub(super) fn without_content(cluster: &str, oversized: &Detailed) -> Option<Vec<u8>> {
     let mut event = event(oversized)?;
     let message = event
         .get_mut("message")
@@ -30,15 +31,28 @@ fn envelope(cluster: &str, events: &[Value]) -> Vec<u8> {
         .into_bytes()
 }
 
-fn event(event: &Event) -> Option<Value> {
+fn event(detailed: &Detailed) -> Option<Value> {
+    let event = &detailed.event;
     let mut told = match event.happened.as_ref()? {
         Happened::Presence { account, online } => json!({
             "type": if *online { "account.online" } else { "account.offline" },
             "account": account.as_str(),
         }),
-        Happened::Message { to, entry, .. } => message(entry, ("to", to.as_str()), to),
+        Happened::Message { to, entry, .. } => message(detailed, entry, ("to", to.as_str()), to),
         // Those to whom it goes are many; it is shown as its sender sees it.
-        Happened::RoomMessage { room, entry } => message(entry, ("room", room.as_str()), &entry.sender),
+        Happened::RoomMessage { room, entry } => {
+            message(detailed, entry, ("room", room.as_str()), &entry.sender)
+        }
+        Happened::MessageChanged {
+            change,
+            target,
+            room,
+            peer,
+            entry,
+        } => match room {
+            Some(room) => message_change(*change, *target, entry, ("room", room.as_str()), &entry.sender),
+            None => message_change(*change, *target, entry, ("to", peer.as_str()), peer),
+        },
         Happened::RoomChanged { room, change, by } => {
             let (change, account) = match change {
                 RoomNews::Created => ("created", by),
@@ -65,18 +79,60 @@ fn event(event: &Event) -> Option<Value> {
     Some(told)
 }
 
-fn message(entry: &Entry, (key, to): (&str, &str), shown_to: &AccountId) -> Value {
+fn message(detailed: &Detailed, entry: &Entry, (key, to): (&str, &str), shown_to: &AccountId) -> Value {
     let mut message = json!({
         // As text: JavaScript rounds numbers of this size.
         "id": entry.wire_id().to_string(),
         "mid": entry.mid().0,
         "from": entry.sender.as_str(),
-        "deviceClass": entry.sender_class.0,
-        "isApplication": entry.kind == EntryKind::Application,
+        "deviceClass": detailed.termtyp.unwrap_or(entry.sender_class).0,
+        "isApplication": matches!(entry.kind, EntryKind::Application | EntryKind::RoomApplication),
         "content": content(entry, shown_to),
     });
     message[key] = Value::from(to);
-    json!({"type": "message.sent", "message": message})
+    let (recipients, is_truncated) = match &detailed.offline {
+        Some(offline) => offline_recipients(offline, &entry.sender),
+        None => (Vec::new(), true),
+    };
+    json!({
+        "type": "message.sent",
+        "message": message,
+        "offlineRecipients": recipients,
+        "offlineRecipientsTruncated": is_truncated,
+    })
+}
+
+/// Returns the list, and whether it is incomplete.
+fn offline_recipients(offline: &Offline, sender: &AccountId) -> (Vec<Value>, bool) {
+    let mut others = offline.accounts.iter().filter(|absent| absent.account != *sender);
+    let listed = others.by_ref().take(RECIPIENTS_MAX);
+    let listed = listed.map(|absent| json!({"account": absent.account.as_str(), "muted": absent.is_muted}));
+    (listed.collect(), offline.is_truncated || others.next().is_some())
+}
+
+fn message_change(
+    change: MessageChange,
+    target: Mid,
+    entry: &Entry,
+    (key, to): (&str, &str),
+    shown_to: &AccountId,
+) -> Value {
+    let (kind, reason) = match change {
+        MessageChange::Edited => ("message.edited", None),
+        MessageChange::Reacted => ("message.reacted", None),
+        MessageChange::Revoked => ("message.deleted", Some("revoked")),
+        MessageChange::Burnt => ("message.deleted", Some("burnt")),
+        MessageChange::Deleted => ("message.deleted", Some("administrator")),
+    };
+    let mut message = json!({"mid": target.0, "from": entry.sender.as_str()});
+    message[key] = Value::from(to);
+    match reason {
+        Some(reason) => json!({"type": kind, "message": message, "reason": reason}),
+        None => {
+            message["content"] = content(entry, shown_to).unwrap_or_default();
+            json!({"type": kind, "message": message})
+        }
+    }
 }
 
 /// The message in the JSON of the client protocol; nothing where it is not wanted, or cannot be read.
@@ -98,6 +154,32 @@ pub(super) fn login_state(event: &Event) -> Option<Vec<u8>> {
             let state = json!({"node": account.as_str(), "active": online});
             Some(state.to_string().into_bytes())
         }
-        Happened::Message { .. } | Happened::RoomMessage { .. } | Happened::RoomChanged { .. } => None,
+        Happened::Message { .. }
+        | Happened::RoomMessage { .. }
+        | Happened::RoomChanged { .. }
+        | Happened::MessageChanged { .. } => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::webhooks::details::Absent;
+
+    #[test]
+    fn offline_recipients_exclude_the_sender_and_report_truncation() {
+        let account = |index: usize| AccountId::new(format!("user{index}")).unwrap();
+        let absent = |index| Absent {
+            account: account(index),
+            is_muted: false,
+        };
+        let offline = Offline {
+            accounts: (0..=RECIPIENTS_MAX).map(absent).collect(),
+            is_truncated: false,
+        };
+        for (sender, is_truncated) in [(0, false), (RECIPIENTS_MAX, false), (RECIPIENTS_MAX + 1, true)] {
+            let (listed, truncated) = offline_recipients(&offline, &account(sender));
+            assert_eq!((listed.len(), truncated), (RECIPIENTS_MAX, is_truncated));
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Webhooks: outbox consumers that post message, room and presence events to HTTP endpoints.
 
 mod body;
+mod details;
 mod request;
 mod sender;
 
@@ -14,7 +15,7 @@ use tim_catalogue::{Report, node as causes};
 use tim_config::{WebhookEvent, shown_address};
 use tim_core::id::DatabaseName;
 use tim_node_runtime::clock;
-use tim_store::{Announce, Recipient};
+use tim_store::{Announce, MessageChanges, Recipient};
 
 /// A receiver that accepts events so late is told to the operator: what waits fills the databases.
 const BEHIND_AFTER: Duration = Duration::from_secs(600);
@@ -129,6 +130,11 @@ pub fn announce(config: &tim_config::Webhooks) -> Announce {
         messages: wants(WebhookEvent::MessageSent),
         rooms: wants(WebhookEvent::RoomChanged),
         content: config.include_content,
+        changes: MessageChanges {
+            edits: wants(WebhookEvent::MessageEdited),
+            reactions: wants(WebhookEvent::MessageReacted),
+            deletions: wants(WebhookEvent::MessageDeleted),
+        },
     }
 }
 

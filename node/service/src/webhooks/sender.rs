@@ -1,5 +1,6 @@
 //! The outbox consumer for one HTTP endpoint.
 
+use super::details::{self, Detailed};
 use super::request::{Poster, Refusal, secret, signature};
 use super::{Webhooks, body, name};
 use crate::outbox::{Consumer, Delivery, Limits, Waiting, event_id};
@@ -17,6 +18,8 @@ use tim_store::{Event, Happened, Recipient};
 /// Requests side by side where each holds one event.
 const STATES_AT_ONCE: usize = 8;
 const CONTENT_TOO_LARGE: u16 = 413;
+/// A batch whose events name more offline recipients is split, which keeps their part of a request to about 500 kB.
+const RECIPIENTS_PER_REQUEST_MAX: usize = 10_000;
 
 /// Returns a consumer for each configured endpoint.
 pub fn consumers(runtime: &Arc<Runtime>, webhooks: &Arc<Webhooks>) -> Vec<Arc<dyn Consumer>> {
@@ -63,7 +66,11 @@ impl Consumer for Endpoint {
             false => Some(secret(file).await?),
         };
         let (accepted, result) = match self.to {
-            Recipient::Webhook => self.send_batch(events, secret.as_deref()).await,
+            Recipient::Webhook => {
+                let events = Box::pin(details::add(&self.runtime, events)).await;
+                let events = events.map_err(|report| format!("cannot read the recipients: {report}"))?;
+                self.send_batches(events, secret.as_deref()).await
+            }
             Recipient::LoginStates => self.send_states(events, secret.as_deref(), kind).await,
         };
         if !accepted.is_empty() {
@@ -95,32 +102,51 @@ impl Consumer for Endpoint {
 }
 
 impl Endpoint {
-    /// Returns the accepted events, and the request's size or why it failed.
-    async fn send_batch(
+    /// Returns the accepted events, and the requests' size or why one failed.
+    async fn send_batches(
         &self,
-        events: Vec<Event>,
+        mut events: Vec<Detailed>,
         secret: Option<&[u8]>,
     ) -> (Vec<Event>, Result<usize, Refusal>) {
+        let (mut accepted, mut bytes) = (Vec::with_capacity(events.len()), 0);
+        while !events.is_empty() {
+            let mut recipients = 0;
+            let is_over = |event: &Detailed| {
+                recipients += event.n_recipients();
+                recipients > RECIPIENTS_PER_REQUEST_MAX
+            };
+            let count = events.iter().position(is_over).unwrap_or(events.len());
+            match self.send_batch(&events[..count], secret).await {
+                Ok(sent) => bytes += sent,
+                Err(refusal) => return (accepted, Err(refusal)),
+            }
+            accepted.extend(events.drain(..count).map(|detailed| detailed.event));
+        }
+        (accepted, Ok(bytes))
+    }
+
+    /// Returns the request's size.
+    async fn send_batch(&self, events: &[Detailed], secret: Option<&[u8]>) -> Result<usize, Refusal> {
         let (config, cluster) = (
             &self.runtime.config.webhooks,
             &self.runtime.config.node.cluster_id,
         );
         let mut answer = self
-            .post(&config.url, secret, Vec::new(), body::batch(cluster, &events))
+            .post(&config.url, secret, Vec::new(), body::batch(cluster, events))
             .await;
-        if let (Err(Refusal::Status(CONTENT_TOO_LARGE)), [event]) = (&answer, events.as_slice())
+        if let (Err(Refusal::Status(CONTENT_TOO_LARGE)), [event]) = (&answer, events)
             && let Some(body) = body::without_content(cluster, event)
         {
             answer = self.post(&config.url, secret, Vec::new(), body).await;
             if answer.is_ok() {
                 self.runtime.metrics.webhook_events(1, "content_omitted");
                 tracing::warn!(
-                    event = event_id(event),
+                    event = event_id(&event.event),
                     "the webhook endpoint returned 413, so the event was delivered without its content"
                 );
             }
         }
-        (if answer.is_ok() { events } else { Vec::new() }, answer)
+        answer
     }
 
     /// One request each, those of one account one after the other.

@@ -21,6 +21,7 @@ pub(crate) async fn announcing(fresh: &Fresh, content: bool) -> Database {
         messages: true,
         rooms: true,
         content,
+        ..Announce::default()
     };
     let store = Store::announcing(config, announce);
     let name = database_name("d0");

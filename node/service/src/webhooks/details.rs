@@ -1,0 +1,177 @@
+//! What a request adds to the stored events: the recipients without a session, and the `termtyp` of named devices.
+//!
+//! They are looked up when the request is sent, so a message's commit does no work per member.
+
+use crate::accounts::named_devices;
+use futures::{StreamExt as _, TryStreamExt as _};
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use tim_catalogue::{Report, Severity};
+use tim_core::conversation::Standing;
+use tim_core::id::{AccountId, ConversationId, DeviceClass, RoomId};
+use tim_core::placement;
+use tim_node_runtime::Runtime;
+use tim_store::{Event, Happened, MemberStateId};
+
+/// The most recipients that one event names.
+pub(super) const RECIPIENTS_MAX: usize = 1_000;
+/// The members of larger rooms are not read.
+const ROOM_MEMBERS_MAX: u32 = 10_000;
+const CONCURRENT_ROOMS: usize = 4;
+
+/// A recipient without a session.
+#[derive(Debug, Clone)]
+pub(super) struct Absent {
+    pub(super) account: AccountId,
+    pub(super) is_muted: bool,
+}
+
+/// The accounts of a conversation that have no session. They may include a message's sender.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Offline {
+    pub(super) accounts: Vec<Absent>,
+    /// Whether some are missing.
+    pub(super) is_truncated: bool,
+}
+
+/// An event, ready for a request.
+#[derive(Debug, Clone)]
+pub(super) struct Detailed {
+    pub(super) event: Event,
+    /// Set for `message.sent`.
+    pub(super) offline: Option<Arc<Offline>>,
+    /// Set for `message.sent`.
+    pub(super) termtyp: Option<DeviceClass>,
+}
+
+impl Detailed {
+    pub(super) fn n_recipients(&self) -> usize {
+        self.offline.as_ref().map_or(0, |offline| offline.accounts.len())
+    }
+}
+
+/// Fails if a database is temporarily unavailable. After a permanent error the lists are marked as truncated, so that one
+/// damaged row does not block the queue.
+pub(super) async fn add(runtime: &Runtime, events: Vec<Event>) -> Result<Vec<Detailed>, Report> {
+    let (mut direct, mut rooms, mut senders) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    for happened in events.iter().filter_map(|event| event.happened.as_ref()) {
+        let entry = match happened {
+            Happened::Message {
+                conversation,
+                to,
+                entry,
+            } => {
+                direct.insert((*conversation, to.clone()));
+                entry
+            }
+            Happened::RoomMessage { room, entry } => {
+                rooms.insert(room.clone());
+                entry
+            }
+            _ => continue,
+        };
+        senders.push((&entry.sender, entry.sender_class));
+    }
+    let mut termtyps = named_devices::termtyps(runtime, &senders).await.into_iter();
+    let direct = or_truncated(Box::pin(in_direct(runtime, direct)).await)?;
+    let by_room = Box::pin(in_rooms(runtime, rooms)).await?;
+    let mut detailed = Vec::with_capacity(events.len());
+    for event in events {
+        let offline = match (&event.happened, &direct) {
+            (Some(Happened::Message { conversation, to, .. }), Some(direct)) => Some(Arc::new(Offline {
+                accounts: Vec::from_iter(direct.get(&(*conversation, to.clone())).cloned()),
+                is_truncated: false,
+            })),
+            (Some(Happened::Message { .. }), None) => Some(Arc::new(truncated())),
+            (Some(Happened::RoomMessage { room, .. }), _) => by_room.get(room).cloned(),
+            _ => None,
+        };
+        detailed.push(Detailed {
+            termtyp: offline.as_ref().and_then(|_| termtyps.next()),
+            event,
+            offline,
+        });
+    }
+    Ok(detailed)
+}
+
+fn truncated() -> Offline {
+    Offline {
+        accounts: Vec::new(),
+        is_truncated: true,
+    }
+}
+
+fn or_truncated<T>(result: Result<T, Report>) -> Result<Option<T>, Report> {
+    match result {
+        Err(report) if report.cause().severity == Severity::Stays => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+type Recipient = (ConversationId, AccountId);
+
+async fn in_direct(
+    runtime: &Runtime,
+    recipients: BTreeSet<Recipient>,
+) -> Result<HashMap<Recipient, Absent>, Report> {
+    let accounts: BTreeSet<AccountId> = recipients.iter().map(|(_, account)| account.clone()).collect();
+    let offline = without_session(runtime, accounts.into_iter().collect()).await;
+    let mut recipients = Vec::from_iter(recipients);
+    recipients.retain(|(_, account)| offline.contains(account));
+    let absent = with_mutes(runtime, recipients.clone()).await?;
+    Ok(recipients.into_iter().zip(absent).collect())
+}
+
+async fn in_rooms(
+    runtime: &Runtime,
+    rooms: BTreeSet<RoomId>,
+) -> Result<HashMap<RoomId, Arc<Offline>>, Report> {
+    let found = futures::stream::iter(rooms).map(|room| async move {
+        let offline = or_truncated(Box::pin(in_room(runtime, &room)).await)?.flatten();
+        Ok((room, Arc::new(offline.unwrap_or_else(truncated))))
+    });
+    found.buffer_unordered(CONCURRENT_ROOMS).try_collect().await
+}
+
+/// Returns `None` if the room is too large.
+async fn in_room(runtime: &Runtime, room: &RoomId) -> Result<Option<Offline>, Report> {
+    let members = runtime.databases.room(room).await?.map_or(0, |room| room.members);
+    if members > ROOM_MEMBERS_MAX {
+        return Ok(None);
+    }
+    let members = runtime.databases.room_accounts(room, &[Standing::MEMBER]).await?;
+    let offline = without_session(runtime, members).await;
+    // One more, because a message's sender is left out.
+    let (kept, conversation) = (RECIPIENTS_MAX + 1, placement::room_conversation(room));
+    let is_truncated = offline.len() > kept;
+    let recipients = offline.into_iter().take(kept);
+    let recipients = recipients.map(|account| (conversation, account)).collect();
+    Ok(Some(Offline {
+        accounts: with_mutes(runtime, recipients).await?,
+        is_truncated,
+    }))
+}
+
+/// An account whose presence is unknown counts as offline: a needless push notification is better than a missing one.
+async fn without_session(runtime: &Runtime, accounts: Vec<AccountId>) -> BTreeSet<AccountId> {
+    let found = runtime.look_up_all(accounts).await.into_iter();
+    let offline = found.filter(|(_, sessions)| sessions.is_empty());
+    offline.map(|(account, _)| account).collect()
+}
+
+async fn with_mutes(runtime: &Runtime, recipients: Vec<Recipient>) -> Result<Vec<Absent>, Report> {
+    let ids = recipients
+        .into_iter()
+        .map(|(conversation, account)| MemberStateId {
+            conversation,
+            account,
+        });
+    let ids: Vec<MemberStateId> = ids.collect();
+    let states = runtime.databases.member_states(&ids).await?;
+    let absent = ids.into_iter().zip(states).map(|(id, state)| Absent {
+        account: id.account,
+        is_muted: state.is_some_and(|state| state.muted.is_set),
+    });
+    Ok(absent.collect())
+}
