@@ -20,3 +20,6 @@ spec:
     layout:
     - {from: 0, database: d0}
     - {from: 262144, database: d1}
+  config:
+    inline:
+      sessions: {per_account_max: 10} # The default is one session per account, as in upstream tim.

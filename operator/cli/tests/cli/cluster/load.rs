@@ -89,8 +89,8 @@ fn measured(place: &Place, arguments: &[&str]) -> Value {
 #[test]
 fn sessions_over_tls_are_measured_and_come_back_from_a_node_that_was_killed() {
     let place = place();
-    let tls = "  listeners:\n  - {name: client, port: 5080, tls: true}\n  - {name: admin, port: 5082}\n  config:\n    \
-               inline:\n      accounts: {passwords: {memory_kib: 64, iterations: 1}}\n";
+    let tls = "      accounts: {passwords: {memory_kib: 64, iterations: 1}}\n  \
+               listeners:\n  - {name: client, port: 5080, tls: true}\n  - {name: admin, port: 5082}\n";
     let file = std::fs::read_to_string(place.file()).unwrap();
     std::fs::write(place.file(), file + tls).unwrap();
     let up = place.run(&["up", "chat.yaml", "--detach"]);

@@ -6,7 +6,8 @@ use serde_json::Value;
 use tim_client::wire::Encoding;
 use tim_client::{Client, Credentials, Options, Server, register};
 
-const CONFIG: &str = "  config:\n    inline:\n      accounts:\n        allow_non_friend_messages: true\n        \
+/// Continues `spec.config.inline`, with which the example ends.
+const CONFIG: &str = "      accounts:\n        allow_non_friend_messages: true\n        \
                       passwords: {memory_kib: 64, iterations: 1}\n";
 /// Enough conversations that every large slot range holds some.
 const PEERS: usize = 12;
