@@ -172,7 +172,7 @@ pub(crate) static TOKEN: Table = Table {
 };
 
 /// The list of conversations of an account: a superset, see the architecture. `listed` 0 is a deletion, 2 a class of devices that
-/// has logged in, with a key of its own in place of a conversation's.
+/// has logged in, with a key of its own in place of a conversation's, and 3 the account's named devices.
 pub(crate) static ACCOUNT_CONVERSATION: Table = Table {
     name: "tim_account_conversation",
     code: 3,
@@ -410,7 +410,7 @@ pub(crate) static REPLICA: Table = Table {
     unique: &[],
 };
 
-/// The conversations, cursors and accounts that a peer data centre has not acknowledged. While a range is being copied, a
+/// The changes that a peer data centre has not acknowledged. While a range is being copied, a
 /// cleared row gets `kind` 0 instead of being deleted.
 pub(crate) static OWED: Table = Table {
     name: "tim_owed",
@@ -435,6 +435,57 @@ pub(crate) static OWED: Table = Table {
     }],
 };
 
+/// The edits of a message and the reactions to it, by the `seq` of the entry that holds the message.
+pub(crate) static ANNOTATION: Table = Table {
+    name: "tim_annotation",
+    code: 60,
+    columns: &[
+        column("slot", Kind::Int),
+        column("conversation", Kind::Key),
+        column("seq", Kind::Big),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 3,
+    layout: Layout::ByKey,
+    unique: &[],
+};
+
+/// An account's read position and preferences in a conversation. `pinned` repeats that flag, so that a list can be sorted
+/// without decrypting.
+pub(crate) static MEMBER_STATE: Table = Table {
+    name: "tim_member_state",
+    code: 61,
+    columns: &[
+        column("slot", Kind::Int),
+        column("conversation", Kind::Key),
+        column("account", Kind::Key),
+        column("pinned", Kind::Small),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 3,
+    layout: Layout::ByKey,
+    unique: &[],
+};
+
+/// Uploaded files, in the uploader's slot. The rows are local to their data centre.
+pub(crate) static ATTACHMENT: Table = Table {
+    name: "tim_attachment",
+    code: 62,
+    columns: &[
+        column("slot", Kind::Int),
+        column("account", Kind::Key),
+        column("attachment", Kind::Key),
+        column("size", Kind::Big),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 3,
+    layout: Layout::ByKey,
+    unique: &[],
+};
+
 /// The change table: what was written in a part of a range that is being copied. A set of keys, not a log.
 pub(crate) static CHANGE: Table = Table {
     name: "tim_change",
@@ -451,7 +502,7 @@ pub(crate) static CHANGE: Table = Table {
 };
 
 /// Every table that moves with its slots, in the order in which a repartition copies them.
-pub(crate) static MOVING: [&Table; 15] = [
+pub(crate) static MOVING: [&Table; 18] = [
     &ACCOUNT,
     &TOKEN,
     &ACCOUNT_CONVERSATION,
@@ -467,6 +518,9 @@ pub(crate) static MOVING: [&Table; 15] = [
     &EVENT,
     &REPLICA,
     &OWED,
+    &ANNOTATION,
+    &MEMBER_STATE,
+    &ATTACHMENT,
 ];
 
 /// The only lane: entries from other data centres are appended to the same log.

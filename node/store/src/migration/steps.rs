@@ -30,6 +30,7 @@ pub(super) const STEPS: &[Step] = &[
     step!("m0003_deletion"),
     step!("m0004_account_rule"),
     step!("m0005_replication"),
+    step!("m0006_messenger"),
 ];
 
 impl Step {

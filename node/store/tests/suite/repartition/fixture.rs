@@ -23,7 +23,7 @@ use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, database_name, node_wit
 pub(crate) const HALF: Slot = Slot(SLOT_COUNT / 2);
 
 /// The tables whose rows move.
-pub(super) const MOVED_TABLES: [&str; 15] = [
+pub(super) const MOVED_TABLES: [&str; 18] = [
     "account",
     "token",
     "account_conversation",
@@ -39,6 +39,9 @@ pub(super) const MOVED_TABLES: [&str; 15] = [
     "event",
     "replica",
     "owed",
+    "annotation",
+    "member_state",
+    "attachment",
 ];
 
 /// Two databases, of which d1 is empty, and the plan to move the upper half of d0 there.
