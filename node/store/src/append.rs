@@ -4,6 +4,7 @@
 //! are there already, the decision, the writes, the members' cursors. The number of statements depends on neither the
 //! number of conversations nor, but for the size of an INSERT, on the number of messages.
 
+mod annotations;
 mod events;
 mod load;
 mod write;
@@ -238,6 +239,8 @@ impl Transaction {
             outcomes.push(locked.decide(&self.database, one, now_ns, &mut writes)?);
         }
         let changed = !writes.is_empty();
+        let annotations = std::mem::take(&mut writes.annotations);
+        Box::pin(self.write_annotated(prepared, annotations)).await?;
         self.write_appended(writes).await?;
         Ok(Outcomes { outcomes, changed })
     }
@@ -279,7 +282,9 @@ impl Locked<'_> {
         }
         let locked = loaded.states.get(&place);
         let erasable: Vec<KnownEntry> = self.targets.iter().map(|target| target.known.clone()).collect();
+        let annotations: Vec<_> = self.targets.iter().filter_map(Target::annotated).collect();
         let found = Found {
+            annotations: &annotations,
             known: at(&loaded.known, place),
             targets: &erasable,
             members: self.members,
@@ -288,39 +293,55 @@ impl Locked<'_> {
                 events: at(&loaded.events, place),
             }),
         };
-        Ok(
-            match decide(&locked.cloned().unwrap_or_default(), found, one.batch, now_ns) {
-                Decision::Conflict { known } => ConversationOutcome::Conflict { known },
-                Decision::Apply {
-                    verdicts,
-                    state,
-                    members,
-                    events,
-                    changed,
-                } => {
-                    if changed {
-                        writes.add(database, one, &verdicts, &state, locked)?;
-                        writes.add_members(database, one, &state, &members)?;
-                        writes.erase(one, &verdicts, &state, self.targets);
-                        writes.announce(database, one, &verdicts, &state)?;
-                    }
-                    if let Some(topology) = topology.filter(|_| changed) {
-                        let decided = Decided {
-                            state: &state,
-                            verdicts: &verdicts,
-                            events: &events,
-                            replica_version: loaded.replica_versions.get(&place).copied().unwrap_or(0),
-                        };
-                        writes.replication.add(database, topology, one, &decided)?;
-                    }
-                    ConversationOutcome::Done {
-                        verdicts,
-                        version: state.version,
-                        cursors: at(&loaded.cursors, place).to_vec(),
-                    }
+        let decision = decide(&locked.cloned().unwrap_or_default(), found, one.batch, now_ns);
+        self.record(database, one, decision, topology, writes)
+    }
+
+    /// Adds the rows of a decision to `writes`.
+    fn record(
+        &self,
+        database: &Database,
+        one: &Prepared<'_>,
+        decision: Decision,
+        topology: Option<&Topology>,
+        writes: &mut write::Writes,
+    ) -> Result<ConversationOutcome, StoreError> {
+        let (loaded, place) = (self.loaded, self.place);
+        match decision {
+            Decision::Conflict { known } => Ok(ConversationOutcome::Conflict { known }),
+            Decision::Apply {
+                verdicts,
+                state,
+                members,
+                events,
+                annotations,
+                changed,
+            } => {
+                if changed {
+                    writes.add(database, one, &verdicts, &state, loaded.states.get(&place))?;
+                    writes.add_members(database, one, &state, &members)?;
+                    writes.erase(one, &verdicts, &state, self.targets);
+                    writes
+                        .annotations
+                        .add((place, one), annotations, self.targets, state.version);
+                    writes.announce(database, one, &verdicts, &state)?;
                 }
-            },
-        )
+                if let Some(topology) = topology.filter(|_| changed) {
+                    let decided = Decided {
+                        state: &state,
+                        verdicts: &verdicts,
+                        events: &events,
+                        replica_version: loaded.replica_versions.get(&place).copied().unwrap_or(0),
+                    };
+                    writes.replication.add(database, topology, one, &decided)?;
+                }
+                Ok(ConversationOutcome::Done {
+                    verdicts,
+                    version: state.version,
+                    cursors: at(&loaded.cursors, place).to_vec(),
+                })
+            }
+        }
     }
 }
 

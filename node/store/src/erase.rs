@@ -4,10 +4,10 @@
 //! begin_deletion          the account's partition: the durable task, and from then on nobody logs in
 //! detach_from_chat,       each conversation of its list: no relation, no membership, no rank
 //!   detach_from_room
-//! erase_entries           what it has sent, page by page
-//! remove_traces           its cursors and its row in the room
+//! erase_entries           what it has sent, with its edits and reactions, page by page
+//! remove_traces           its cursors, its member state and its row in the room
 //! remove_listing          the entry in its own list; that of the other account leads to what that one has said
-//! remove_conversation     its conversation with the system
+//! remove_conversation     its conversations with the system and with itself
 //! finish_deletion         its block, and the task itself
 //! ```
 //!

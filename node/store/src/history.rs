@@ -7,7 +7,7 @@ mod events;
 mod search;
 mod walk;
 
-use tim_core::conversation::Entry;
+use tim_core::conversation::{Entry, Windows};
 use tim_core::id::{ConversationId, Epoch, Mid, Seq};
 use tim_core::placement;
 
@@ -85,9 +85,21 @@ impl Database {
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database.
     pub async fn history(&self, query: HistoryQuery) -> Result<Vec<Entry>, StoreError> {
+        self.history_within(query, None).await
+    }
+
+    /// [`Self::history`] with only the entries inside `windows`, if any are given. The others do not count towards the limits.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn history_within(
+        &self,
+        query: HistoryQuery,
+        windows: Option<&Windows>,
+    ) -> Result<Vec<Entry>, StoreError> {
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
-                let entries = transaction.history(query).await?;
+                let entries = transaction.history(query, windows).await?;
                 Ok((transaction, entries))
             })
         })
@@ -96,16 +108,26 @@ impl Database {
 }
 
 impl Transaction {
-    async fn history(&mut self, query: HistoryQuery) -> Result<Vec<Entry>, StoreError> {
+    async fn history(
+        &mut self,
+        query: HistoryQuery,
+        windows: Option<&Windows>,
+    ) -> Result<Vec<Entry>, StoreError> {
         self.admit_one(&query.conversation.0, query.epoch, Access::Read)
             .await?;
         let limit = query.limit.min(MAX_ENTRIES) as usize;
         let (head, base) = self.head_and_base(&query.conversation).await?;
         let (mut entries, mut bytes) = (Vec::new(), 0);
         let mut up_to = events::newest_mid(&query);
+        let filter = match base.zip(windows) {
+            Some((base, windows)) => self.window_filter(&query.conversation, base, windows).await?,
+            None => events::Filter::default(),
+        };
         while base.is_some() && up_to >= Mid::FIRST_EVENT && entries.len() < limit {
             let allowance = query.remaining(&entries, bytes);
-            let page = self.event_page(&query.conversation, up_to, allowance).await?;
+            let page = self
+                .filtered_event_page(&query.conversation, up_to, allowance, &filter)
+                .await?;
             let last = page.entries.get(allowance.entries as usize - 1);
             up_to = last.map_or(Mid(0), |last| Mid(last.mid().0 - 1));
             entries.extend(page.entries.into_iter().filter(|entry| entry.kind.is_message()));
@@ -115,6 +137,9 @@ impl Transaction {
             }
         }
         let mut walk = Walk::back_from(self.newest_place(&query, base.unwrap_or(head)).await?);
+        if let Some(windows) = windows {
+            walk.restrict_to(windows);
+        }
         while entries.len() < limit
             && let Some((after, until)) = walk.next_piece()
         {

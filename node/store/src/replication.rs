@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `tim_event` | event | [`Database::append`] |
 //! | `tim_replica` | replicated conversation | [`Database::append`], retention, account deletion |
-//! | `tim_owed` | peer and conversation, cursor or account | the transaction that changes the subject |
+//! | `tim_owed` | peer and conversation, cursor, member state or account | the transaction that changes the subject |
 //!
 //! Until [`Store::set_topology`] is called, none of them is read or written on the message path.
 

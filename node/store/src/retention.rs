@@ -261,6 +261,8 @@ impl Transaction {
         let mut values = key();
         values.push(up_to.into());
         let removed = self.run(summary("DELETE", MESSAGE.name), &text, values).await?;
+        self.delete_annotations(slot, &candidate.conversation, up_to)
+            .await?;
         let trimmed = vec![
             Cell::Number(i64::from(candidate.slot)),
             Cell::bytes(&candidate.conversation),

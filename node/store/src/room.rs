@@ -6,7 +6,8 @@ pub use load::StandingQuery;
 
 use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
-use tim_core::conversation::{Room, RoomMember, Standing, Window, Windows};
+use tim_core::conversation::replica::Register;
+use tim_core::conversation::{MemberRegisters, Room, RoomMember, RoomSettings, Standing, Window, Windows};
 use tim_core::id::{AccountId, Slot};
 
 use crate::contents::Fields;
@@ -19,7 +20,7 @@ use crate::statement::{Cell, Row};
 use crate::store::Database;
 
 /// What of a member's row nobody reads without the storage key. What follows it came later, and may be missing: the application
-/// that waits for its answer, and the registers.
+/// that waits for its answer, the registers, and the mute with its register.
 #[derive(Debug, Serialize, Deserialize)]
 struct Secret<'a> {
     account: &'a str,
@@ -35,7 +36,10 @@ impl Database {
         room: &Room,
         version: i64,
     ) -> Result<Row, StoreError> {
-        let sealed = self.encrypt(room_place(&[conversation]), room)?;
+        let sealed = match room.settings == RoomSettings::default() {
+            true => self.encrypt(room_place(&[conversation]), room)?,
+            false => self.encrypt(room_place(&[conversation]), &(room, room.settings))?,
+        };
         Ok(vec![
             Cell::Number(i64::from(slot.0)),
             Cell::bytes(conversation),
@@ -46,7 +50,11 @@ impl Database {
 
     /// Reads the sealed part of a room.
     pub(crate) fn room(&self, conversation: &RowKey, sealed: Vec<u8>) -> Result<Room, StoreError> {
-        self.decrypt(room_place(&[conversation]), sealed)
+        let plain = self.open_sealed(room_place(&[conversation]), sealed)?;
+        let (mut fields, undecodable) = (Fields(&plain), |_| self.undecodable(&ROOM));
+        let mut room: Room = fields.required().map_err(undecodable)?;
+        room.settings = fields.added().map_err(undecodable)?;
+        Ok(room)
     }
 
     /// The row of an account of a room; its version is that of the conversation.
@@ -63,7 +71,15 @@ impl Database {
             windows: member.windows.as_slice().to_vec(),
         };
         let keys = [conversation, &account];
+        let mute = (
+            member.muted_until_ms,
+            member.registers.map(|all| all.muted).unwrap_or_default(),
+        );
         let sealed = match member.registers {
+            _ if mute != Default::default() => self.encrypt(
+                member_place(&keys),
+                &(secret, member.applied, member.registers, mute),
+            )?,
             Some(_) => self.encrypt(member_place(&keys), &(secret, member.applied, member.registers))?,
             None => self.encrypt(member_place(&keys), &(secret, member.applied))?,
         };
@@ -94,19 +110,23 @@ impl Database {
         let mut fields = Fields(&plain);
         let secret: Secret<'_> = fields.required().map_err(|_| self.undecodable(&ROOM_MEMBER))?;
         // An application in the oldest format does not decode, and nothing follows it.
-        let (applied, registers) = match fields.added() {
-            Ok(applied) => (
-                applied,
-                fields.added().map_err(|_| self.undecodable(&ROOM_MEMBER))?,
-            ),
-            Err(_) => (None, None),
-        };
+        let applied = fields.added().unwrap_or_else(|_| {
+            fields.0 = &[];
+            None
+        });
+        let undecodable = |_| self.undecodable(&ROOM_MEMBER);
+        let mut registers: Option<MemberRegisters> = fields.added().map_err(undecodable)?;
+        let (muted_until_ms, muted): (i64, Register<i64>) = fields.added().map_err(undecodable)?;
+        if let Some(registers) = &mut registers {
+            registers.muted = muted;
+        }
         Ok(RoomMember {
             account: AccountId::new(secret.account).map_err(|_| damaged("invalid account ID"))?,
             standing: standing.ok_or_else(|| damaged("unknown membership status"))?,
             windows: Windows::from_stored(secret.windows),
             applied,
             registers,
+            muted_until_ms,
         })
     }
 

@@ -6,10 +6,10 @@ use crate::session::{Input, Mailbox};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
-use tim_core::conversation::Entry;
+use tim_core::conversation::{Entry, Windows};
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Mid, Seq};
 use tim_core::session::{self, Event};
-use tim_store::{HistoryQuery, PositionQuery};
+use tim_store::{Annotated, HistoryQuery, PositionQuery};
 
 /// Fetches that run at once per database.
 pub(super) const FETCH_WORKERS: usize = 4;
@@ -150,18 +150,47 @@ impl Databases {
         not_after_ns: Option<i64>,
         limit: u32,
     ) -> Result<Vec<Entry>, Report> {
-        let (name, epoch) = self.place(&conversation.0);
-        let database = self.database(&name)?;
-        let query = HistoryQuery {
-            conversation: *conversation,
-            epoch,
-            up_to,
-            not_after_ns,
-            limit,
-            max_bytes: HISTORY_BYTES_MAX,
-        };
-        let result = database.history(query).await;
-        self.note(&name, &result, false);
-        result.map_err(|error| error.report())
+        self.history_within(conversation, up_to, not_after_ns, limit, None)
+            .await
+    }
+
+    /// Returns a page of history with only the entries inside `windows`, if any are given.
+    pub async fn history_within(
+        &self,
+        conversation: &ConversationId,
+        up_to: Option<Mid>,
+        not_after_ns: Option<i64>,
+        limit: u32,
+        windows: Option<&Windows>,
+    ) -> Result<Vec<Entry>, Report> {
+        self.at(&conversation.0, false, |database, epoch| async move {
+            let query = HistoryQuery {
+                conversation: *conversation,
+                epoch,
+                up_to,
+                not_after_ns,
+                limit,
+                max_bytes: HISTORY_BYTES_MAX,
+            };
+            database.history_within(query, windows).await
+        })
+        .await
+    }
+
+    /// Returns the annotations and latest edits of messages, in order. If they exceed `max_bytes` in one database, only a
+    /// prefix of at least two is returned.
+    pub async fn annotations(
+        &self,
+        messages: &[(ConversationId, Seq)],
+        max_bytes: usize,
+    ) -> Result<Vec<Annotated>, Report> {
+        let found = self
+            .of_each(
+                messages,
+                |(conversation, _)| &conversation.0[..],
+                |database, messages| async move { database.annotations(&messages, max_bytes).await },
+            )
+            .await?;
+        Ok(found.into_iter().map_while(|annotated| annotated).collect())
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use sea_orm::{DbErr, QueryResult};
 use tim_core::conversation::{
-    ConversationState, KnownEntry, KnownEvent, MemberCursor, Operation, RoomMember, concerned,
+    Annotations, ConversationState, KnownEntry, KnownEvent, MemberCursor, Operation, RoomMember, concerned,
 };
 use tim_core::id::{AccountId, DeviceClass, Mid, Seq, Version};
 
@@ -17,6 +17,7 @@ use crate::keys::RowKey;
 use crate::projection::{Projection, Selected};
 use crate::queries::Query;
 use crate::read;
+use crate::replication::rows::{BY_SEQ, signed};
 use crate::schema::{LANE, REPLICA, REPLICATED};
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::transaction::{Transaction, summary};
@@ -44,12 +45,21 @@ pub(super) fn at<T>(values: &ByPlace<Vec<T>>, place: usize) -> &[T] {
     values.get(&place).map_or(&[], Vec::as_slice)
 }
 
-/// A message that may be erased, and the row it would become.
+/// A message that may be erased or annotated.
 pub(super) struct Target {
     pub(super) known: KnownEntry,
     pub(super) client_key: Option<RowKey>,
     /// Its sealed part without the body.
     pub(super) tombstone: Vec<u8>,
+    /// Its stored annotations, with the version of their row.
+    pub(super) annotations: Option<(Annotations, i64)>,
+}
+
+impl Target {
+    pub(super) fn annotated(&self) -> Option<(Seq, Annotations)> {
+        let (annotations, _) = self.annotations.as_ref()?;
+        Some((self.known.seq, annotations.clone()))
+    }
 }
 
 /// What every group commit reads.
@@ -72,7 +82,7 @@ pub(super) struct Loaded {
 }
 
 impl Loaded {
-    /// Returns the entries that a conversation's submissions may erase.
+    /// Returns the entries that a conversation's submissions may erase or annotate.
     fn erasure_targets(&self, one: &Prepared<'_>, place: usize) -> BTreeSet<Seq> {
         let submissions = &one.batch.submissions;
         let mids: BTreeSet<Mid> = submissions
@@ -318,64 +328,82 @@ impl Transaction {
         Ok(known)
     }
 
-    /// The messages that submissions erase; rare, and so a statement of its own that is not run without them.
+    /// Reads the messages that submissions erase or annotate. Without such submissions it runs no statement.
     pub(super) async fn targets_of(
         &self,
         prepared: &[Prepared<'_>],
         loaded: &Loaded,
     ) -> Result<ByPlace<Vec<Target>>, StoreError> {
-        let mut keys = KeyRows::new();
-        for (place, one) in prepared
-            .iter()
-            .enumerate()
-            .filter(|(place, _)| loaded.states.contains_key(place))
-        {
-            for seq in loaded.erasure_targets(one, place) {
-                keys.row()
-                    .number(place as i64)
-                    .number(i64::from(one.slot.0))
-                    .bytes(&one.conversation)
-                    .number(seq.0.min(i64::MAX as u64) as i64);
+        let mut wanted = Vec::new();
+        for (place, one) in prepared.iter().enumerate() {
+            if loaded.states.contains_key(&place) {
+                wanted.extend(
+                    loaded
+                        .erasure_targets(one, place)
+                        .into_iter()
+                        .map(|seq| (place, seq)),
+                );
             }
         }
-        if keys.is_empty() {
-            return Ok(HashMap::new());
-        }
-        let engine = self.engine();
-        let columns = [
-            KeyColumn::Number("place"),
-            KeyColumn::Number("slot"),
-            KeyColumn::Bytes("conversation"),
-            KeyColumn::Number("seq"),
-        ];
-        let text = format!(
-            "SELECT k.place, {entry}, m.client_key FROM {keys} {join} tim_message m ON m.slot = k.slot \
-             AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq",
-            entry = read::ENTRY_COLUMNS,
-            keys = key_rows(engine, &columns),
-            join = join(engine),
-        );
-        let rows = self
-            .rows(summary("SELECT", "tim_message"), &text, vec![keys.finish()])
-            .await?;
         let mut targets: ByPlace<Vec<Target>> = HashMap::new();
-        for row in &rows {
-            let place = read::place(row, 0).map_err(|error| self.database.error(error))?;
-            let target = self.target(&prepared[place].conversation, row)?;
+        for (place, target) in self.targets_at(prepared, &wanted).await? {
             targets.entry(place).or_default().push(target);
         }
         Ok(targets)
     }
 
+    /// Reads entries with their annotations, by the place of their conversation and their `seq`.
+    pub(super) async fn targets_at(
+        &self,
+        prepared: &[Prepared<'_>],
+        wanted: &[(usize, Seq)],
+    ) -> Result<Vec<(usize, Target)>, StoreError> {
+        let mut keys = KeyRows::new();
+        for (place, seq) in wanted {
+            keys.row()
+                .number(*place as i64)
+                .number(i64::from(prepared[*place].slot.0))
+                .bytes(&prepared[*place].conversation)
+                .number(signed(seq.0));
+        }
+        let query = Query::over(keys, summary("SELECT", "tim_message"), || {
+            format!(
+                "SELECT k.place, {entry}, m.client_key, a.sealed, a.version FROM {keys} {join} tim_message m \
+                 ON m.slot = k.slot AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq \
+                 LEFT JOIN tim_annotation a ON a.slot = m.slot AND a.conversation = m.conversation AND a.seq = m.seq",
+                entry = read::ENTRY_COLUMNS,
+                keys = key_rows(self.engine(), &BY_SEQ),
+                join = join(self.engine()),
+            )
+        });
+        let rows = self.rows_found(query).await?;
+        let decode = |row: &QueryResult| {
+            let place = self.database.index_of(row)?;
+            Ok((place, self.target(&prepared[place].conversation, row)?))
+        };
+        rows.iter().map(decode).collect()
+    }
+
     fn target(&self, conversation: &RowKey, row: &QueryResult) -> Result<Target, StoreError> {
-        let client_key: Option<Vec<u8>> = row
-            .try_get_by_index(1 + read::ENTRY_COLUMN_COUNT)
-            .map_err(|error| self.database.error(error))?;
+        let (column, error) = (1 + read::ENTRY_COLUMN_COUNT, |error| self.database.error(error));
+        let client_key: Option<Vec<u8>> = row.try_get_by_index(column).map_err(error)?;
         let (known, tombstone) = self.database.erasable(conversation, row, 1)?;
+        let annotations = match row
+            .try_get_by_index::<Option<Vec<u8>>>(column + 1)
+            .map_err(error)?
+        {
+            Some(sealed) => Some((
+                self.database
+                    .decrypt_annotations(conversation, known.seq, sealed)?,
+                row.try_get_by_index(column + 2).map_err(error)?,
+            )),
+            None => None,
+        };
         Ok(Target {
             known,
             client_key: client_key.and_then(|key| RowKey::try_from(key).ok()),
             tombstone,
+            annotations,
         })
     }
 

@@ -1,9 +1,10 @@
 //! What a group commit writes.
 
 use tim_core::conversation::{ConversationState, EntryKind, RoomMember, Verdict};
-use tim_core::id::{AccountId, ContentHash, MessageKey, Seq};
+use tim_core::id::{AccountId, ContentHash, MessageKey, Seq, Version};
 
 use super::Prepared;
+use super::annotations::AnnotationWrites;
 use super::events::EventWrites;
 use super::load::Target;
 use crate::error::StoreError;
@@ -24,6 +25,7 @@ pub(super) struct Writes {
     rooms: Vec<Row>,
     members: Vec<Row>,
     events: Vec<Row>,
+    pub(super) annotations: AnnotationWrites,
     pub(super) replication: EventWrites,
 }
 
@@ -71,7 +73,10 @@ impl Writes {
                 continue;
             };
             let sealed = match &message.sealed {
-                Some(sealed) if state.replica.is_none() => sealed.clone(),
+                // An edit is erased at once if its message is revoked in the same batch.
+                Some(sealed) if state.replica.is_none() && entry.kind != EntryKind::Tombstone => {
+                    sealed.clone()
+                }
                 // The hash would identify what a deleted account has sent.
                 _ if entry.kind == EntryKind::Tombstone && entry.sender == AccountId::system() => {
                     database.seal_decided(&one.conversation, entry, ContentHash::default())?
@@ -91,7 +96,7 @@ impl Writes {
                     timestamp_ns: entry.timestamp_ns,
                     sealed,
                 },
-                state,
+                state.version,
             ));
         }
         Ok(())
@@ -155,20 +160,22 @@ impl Writes {
             let Some(target) = targets.iter().find(|target| target.known.seq == *erased) else {
                 continue;
             };
-            self.tombstones.push(entry_row(
-                one,
-                Columns {
-                    seq: *erased,
-                    key: target.known.key,
-                    client_key: target.client_key,
-                    kind: EntryKind::Tombstone,
-                    timestamp_ns: target.known.timestamp_ns,
-                    sealed: target.tombstone.clone(),
-                },
-                state,
-            ));
+            self.tombstones.push(tombstone_row(one, target, state.version));
         }
     }
+}
+
+/// Returns the row of an entry without its content.
+pub(super) fn tombstone_row(one: &Prepared<'_>, target: &Target, version: Version) -> Row {
+    let columns = Columns {
+        seq: target.known.seq,
+        key: target.known.key,
+        client_key: target.client_key,
+        kind: EntryKind::Tombstone,
+        timestamp_ns: target.known.timestamp_ns,
+        sealed: target.tombstone.clone(),
+    };
+    entry_row(one, columns, version)
 }
 
 /// What differs between the rows of a conversation's entries.
@@ -181,7 +188,7 @@ struct Columns {
     sealed: Vec<u8>,
 }
 
-fn entry_row(one: &Prepared<'_>, columns: Columns, state: &ConversationState) -> Row {
+fn entry_row(one: &Prepared<'_>, columns: Columns, version: Version) -> Row {
     vec![
         Cell::Number(i64::from(one.slot.0)),
         Cell::bytes(&one.conversation),
@@ -192,7 +199,7 @@ fn entry_row(one: &Prepared<'_>, columns: Columns, state: &ConversationState) ->
         Cell::Number(i64::from(columns.kind.to_code())),
         Cell::Number(columns.timestamp_ns),
         Cell::Bytes(columns.sealed),
-        Cell::Number(state.version.0 as i64),
+        Cell::Number(version.0 as i64),
     ]
 }
 

@@ -1,6 +1,7 @@
 //! Erasing what a deleted account has sent, a bounded piece of a conversation at a time.
 
 use sea_orm::QueryResult;
+use tim_core::conversation::SentMessages;
 use tim_core::id::{AccountId, ConversationId, Epoch, Seq};
 use tim_core::placement;
 
@@ -8,7 +9,7 @@ use super::Deletion;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::read::{ENTRY_COLUMN_COUNT, ENTRY_COLUMNS};
-use crate::schema::{EVENT, LANE, MESSAGE};
+use crate::schema::{CONVERSATION, EVENT, LANE, MESSAGE, ROOM_RELATIONS};
 use crate::statement::{Cell, Row};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -18,6 +19,9 @@ const PAGE_ENTRIES: u32 = 256;
 
 /// Most sealed bytes that one step looks at; a single larger entry still makes a step.
 const PAGE_BYTES: i64 = 4 << 20;
+
+/// The index of `seq` among the columns of [`MESSAGE`].
+const SEQ: usize = 3;
 
 impl Database {
     /// Takes an account out of the entries behind a place: the next piece of them. The last place it has looked at;
@@ -57,6 +61,16 @@ impl Transaction {
             return Ok(None);
         };
         let Some(until) = self.end_of_piece(conversation, behind).await? else {
+            // A new version tells conversation lists that their preview may be gone. It makes the home reload the
+            // conversation, so it is raised once and not for every piece.
+            if deletion.sent == SentMessages::Erased {
+                let relations = match is_room {
+                    true => ROOM_RELATIONS,
+                    false => i16::from(state.relations.to_byte()),
+                };
+                let row = self.conversation_row(conversation, &state, relations);
+                self.upsert(&CONVERSATION, vec![row]).await?;
+            }
             return Ok(None);
         };
         let text = format!(
@@ -74,6 +88,14 @@ impl Transaction {
                 row,
                 (state.version.0 as i64, is_room),
             )?);
+        }
+        if deletion.sent == SentMessages::Erased {
+            let seq = |row: &Row| Seq(row[SEQ].as_number().unsigned_abs());
+            let erased: Vec<Seq> = changed.iter().map(seq).collect();
+            let key = self.database.keys().conversation(conversation);
+            let of = (placement::slot(&conversation.0), &key);
+            self.scrub_annotations(of, (behind, until), deletion, &erased)
+                .await?;
         }
         if !changed.is_empty() {
             self.upsert(&MESSAGE, changed).await?;

@@ -7,8 +7,8 @@ use crate::erase::DeletedId;
 use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
 use crate::schema::{
-    ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, CONVERSATION, LANE, MEMBER, MESSAGE,
-    OWED, REPLICA, ROOM_MEMBER, TRIMMED,
+    ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, CONVERSATION, LANE, MEMBER, MEMBER_STATE,
+    MESSAGE, OWED, REPLICA, ROOM_MEMBER, TRIMMED,
 };
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -28,7 +28,7 @@ pub enum Removal {
 }
 
 impl Database {
-    /// Removes cursors and the row in a room that an account has in a conversation.
+    /// Removes the cursors, member state and room membership that an account has in a conversation.
     ///
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it is done again.
@@ -44,7 +44,7 @@ impl Database {
                 if !transaction.may_remove(&conversation.0, epoch).await? {
                     return Ok((transaction, Removal::Copying));
                 }
-                for table in [&MEMBER, &ROOM_MEMBER] {
+                for table in [&MEMBER, &MEMBER_STATE, &ROOM_MEMBER] {
                     let text = format!(
                         "DELETE FROM {} WHERE slot = ? AND conversation = ? AND account = ?",
                         table.name
@@ -185,10 +185,11 @@ impl Transaction {
         let last = last.transpose().map_err(|error| self.database.error(error))?;
         if let Some(last) = last.flatten() {
             self.delete_entries(conversation, last).await?;
+            let slot = placement::slot(&conversation.0);
+            let key = self.database.keys().conversation(conversation);
+            self.delete_annotations(slot, &key, last).await?;
             if state.replica.is_some() {
-                let key = self.database.keys().conversation(conversation);
-                self.delete_events(placement::slot(&conversation.0), &key, last)
-                    .await?;
+                self.delete_events(slot, &key, last).await?;
             }
             return Ok(Removal::Some);
         }
@@ -198,7 +199,7 @@ impl Transaction {
                 self.run(summary("DELETE", table.name), &text, key()).await?;
             }
         }
-        for table in [&MEMBER, &TRIMMED, &CONVERSATION] {
+        for table in [&MEMBER, &MEMBER_STATE, &TRIMMED, &CONVERSATION] {
             let text = format!("DELETE FROM {} WHERE slot = ? AND conversation = ?", table.name);
             self.run(summary("DELETE", table.name), &text, key()).await?;
         }

@@ -1,7 +1,7 @@
 //! The replicated part of a history, which is ordered by `mid` and ID in every data centre.
 
-use sea_orm::QueryResult;
-use tim_core::conversation::{Entry, EntryKind};
+use sea_orm::{QueryResult, Value};
+use tim_core::conversation::{Entry, EntryKind, Windows};
 use tim_core::id::{ConversationId, DataCenterNumber, Mid, Seq};
 
 use super::HistoryQuery;
@@ -12,6 +12,18 @@ use crate::replication::rows::{KNOWN_COLUMNS, signed};
 use crate::schema::{EVENT, LANE};
 use crate::statement::{KeyRows, join};
 use crate::transaction::{Transaction, summary};
+
+/// The number of events after the start of a member's windows among which its lowest `mid` is sought. An event that arrives
+/// later with an even lower `mid` was sent before the member joined, and stays hidden.
+const FIRST_EVENTS: usize = 1_000;
+
+/// Further conditions on the events of a page.
+#[derive(Debug, Default)]
+pub(super) struct Filter {
+    /// A list of `AND` clauses.
+    text: String,
+    values: Vec<Value>,
+}
 
 /// Returns the highest `mid` of an event that a query asks for.
 pub(super) fn newest_mid(query: &HistoryQuery) -> Mid {
@@ -25,12 +37,60 @@ pub(super) fn newest_mid(query: &HistoryQuery) -> Mid {
 }
 
 impl Transaction {
+    /// Returns the filter for the events inside `windows`. `base` is the last entry from before replication.
+    pub(super) async fn window_filter(
+        &self,
+        conversation: &ConversationId,
+        base: Seq,
+        windows: &Windows,
+    ) -> Result<Filter, StoreError> {
+        // Without a lowest `mid`, the last page would scan all of the hidden history.
+        let mut lowest = 0;
+        if windows.floor() > base {
+            let text = format!(
+                "SELECT MIN(mid) FROM (SELECT mid FROM tim_event WHERE slot = ? AND conversation = ? AND seq > ? \
+                 ORDER BY seq LIMIT {FIRST_EVENTS}) oldest"
+            );
+            let mut values = self.conversation_key(conversation);
+            values.push(signed(windows.floor().0).into());
+            let rows = self.rows(summary("SELECT", EVENT.name), &text, values).await?;
+            let found = rows
+                .first()
+                .map_or(Ok(None), |row| row.try_get_by_index::<Option<i64>>(0));
+            lowest = found
+                .map_err(|error| self.database.error(error))?
+                .unwrap_or(i64::MAX);
+        }
+        let windows = windows.as_slice();
+        let inside = " OR (e.content > ? AND e.content <= ?)".repeat(windows.len());
+        let ends = windows
+            .iter()
+            .flat_map(|window| [window.after, window.until.unwrap_or(Seq(u64::MAX))]);
+        let values = std::iter::once(lowest).chain(ends.map(|seq| signed(seq.0)));
+        Ok(Filter {
+            text: format!(" AND e.mid >= ? AND (1 = 0{inside})"),
+            values: values.map(Value::from).collect(),
+        })
+    }
+
     /// Reads the messages up to a `mid`, newest first.
-    pub(super) async fn event_page(
+    pub(crate) async fn event_page(
         &self,
         conversation: &ConversationId,
         up_to: Mid,
         allowance: Allowance,
+    ) -> Result<Page, StoreError> {
+        self.filtered_event_page(conversation, up_to, allowance, &Filter::default())
+            .await
+    }
+
+    /// [`Self::event_page`] with further conditions.
+    pub(super) async fn filtered_event_page(
+        &self,
+        conversation: &ConversationId,
+        up_to: Mid,
+        allowance: Allowance,
+        filter: &Filter,
     ) -> Result<Page, StoreError> {
         let key = self.database.keys().conversation(conversation);
         let text = format!(
@@ -38,17 +98,16 @@ impl Transaction {
              CASE WHEN LENGTH(m.sealed) <= {SMALL_BYTES} THEN m.sealed END, LENGTH(m.sealed), {KNOWN_COLUMNS} \
              FROM tim_event e {join} tim_message m ON m.slot = e.slot AND m.conversation = e.conversation \
              AND m.lane = {LANE} AND m.seq = e.content \
-             WHERE e.conversation = ? AND e.mid <= ? AND e.listed = 1 AND m.kind IN ({}, {}) \
+             WHERE e.conversation = ? AND e.mid <= ? AND e.listed = 1 AND m.kind IN ({}, {}){} \
              ORDER BY e.mid DESC, e.event DESC LIMIT ?",
             EntryKind::Message.to_code(),
             EntryKind::RoomMessage.to_code(),
+            filter.text,
             join = join(self.engine()),
         );
-        let values = vec![
-            key.to_vec().into(),
-            signed(up_to.0).into(),
-            i64::from(allowance.entries).into(),
-        ];
+        let mut values: Vec<Value> = vec![key.to_vec().into(), signed(up_to.0).into()];
+        values.extend(filter.values.iter().cloned());
+        values.push(i64::from(allowance.entries).into());
         self.order_by_index().await?;
         let rows = self.rows(summary("SELECT", EVENT.name), &text, values).await?;
         let length = |row: &QueryResult| {
@@ -104,7 +163,11 @@ impl Transaction {
         }
     }
 
-    async fn entry_at(&self, conversation: &ConversationId, seq: Seq) -> Result<Option<Entry>, StoreError> {
+    pub(crate) async fn entry_at(
+        &self,
+        conversation: &ConversationId,
+        seq: Seq,
+    ) -> Result<Option<Entry>, StoreError> {
         let piece = Piece {
             reading: Reading::Delivery,
             after: Seq(seq.0.saturating_sub(1)),

@@ -3,7 +3,7 @@
 //! Nearly every page is in the first piece. Behind it may lie a hundred thousand comings and goings, or the place from which on
 //! everything has gone: that is asked for only then.
 
-use tim_core::conversation::QuietRuns;
+use tim_core::conversation::{QuietRuns, Window, Windows};
 use tim_core::id::Seq;
 
 /// Places in the first piece; all the messages of a page are hardly ever farther apart.
@@ -21,6 +21,8 @@ pub(super) struct Walk {
     nothing_until: Seq,
     quiet: QuietRuns,
     is_known: bool,
+    /// The ranges that may be read, in order.
+    windows: Vec<Window>,
 }
 
 impl Walk {
@@ -31,16 +33,27 @@ impl Walk {
             nothing_until: Seq(0),
             quiet: QuietRuns::default(),
             is_known: false,
+            windows: vec![Window {
+                after: Seq(0),
+                until: None,
+            }],
         }
+    }
+
+    /// Skips everything outside `windows`.
+    pub(super) fn restrict_to(&mut self, windows: &Windows) {
+        self.windows = windows.as_slice().to_vec();
     }
 
     /// The place behind which the next piece begins, and its last; none at the beginning of the conversation.
     pub(super) fn next_piece(&mut self) -> Option<(Seq, Seq)> {
         let until = self.quiet.before(self.place);
+        let window = self.windows.iter().rfind(|window| window.after < until)?;
+        let until = window.until.map_or(until, |end| end.min(until));
         if until <= self.nothing_until {
             return None;
         }
-        let after = Seq(until.0.saturating_sub(self.places)).max(self.nothing_until);
+        let after = Seq(until.0.saturating_sub(self.places)).max(self.nothing_until.max(window.after));
         self.place = after;
         self.places = (self.places * 2).min(MOST_PLACES);
         Some((after, until))

@@ -13,7 +13,7 @@ use crate::keys::RowKey;
 use crate::read;
 use crate::repartition::rows::SlotRange;
 use crate::roster;
-use crate::schema::{ACCOUNT, ACCOUNT_CONVERSATION, REPLICA, Table};
+use crate::schema::{ACCOUNT, ACCOUNT_CONVERSATION, MEMBER_STATE, REPLICA, Table};
 use crate::statement::KeyRows;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -59,6 +59,7 @@ impl Database {
             Kind::Accounts => &ACCOUNT,
             Kind::Lists => &ACCOUNT_CONVERSATION,
             Kind::Conversations => &REPLICA,
+            Kind::MemberStates => &MEMBER_STATE,
         };
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
@@ -172,6 +173,7 @@ impl Transaction {
             Kind::Accounts => self.add_accounts(&mut page, range).await?,
             Kind::Lists => self.add_list_entries(&mut page, range).await?,
             Kind::Conversations => self.add_conversations(&mut page, range).await?,
+            Kind::MemberStates => self.add_member_states(&mut page, range).await?,
         }
         Ok(page)
     }
@@ -224,6 +226,22 @@ impl Transaction {
             page.digests.push(digest);
             page.subjects
                 .insert(key, Subject::Conversation(stored.conversation));
+        }
+        Ok(())
+    }
+
+    async fn add_member_states(&self, page: &mut DigestPage, range: SlotRange) -> Result<(), StoreError> {
+        let text = "SELECT slot, conversation, account, sealed FROM tim_member_state \
+                    WHERE slot >= ? AND slot < ? ORDER BY slot";
+        let what = summary("SELECT", MEMBER_STATE.name);
+        for row in self.rows(what, text, range.values()).await? {
+            let key = |column| read::key(&row, column).map_err(|error| self.database.error(error));
+            let (id, state) = self.database.member_state_at(&[key(1)?, key(2)?], &row, 3)?;
+            let subject = Subject::MemberState(id);
+            let key = self.database.subject_key(&subject);
+            page.digests
+                .push(Digest::of_member_state(self.slot_in(&row)?, key, state));
+            page.subjects.insert(key, subject);
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Owed rows: the conversations, cursors and accounts that a peer has not acknowledged.
+//! Owed rows: the conversations, cursors, member states and accounts that a peer has not acknowledged.
 //!
 //! There is one row per peer and subject, however many messages it stands for. A row is marked in the transaction that changes
 //! its subject, and cleared only if it has not been marked since the sender read it.
@@ -15,6 +15,7 @@ use tim_core::placement;
 
 use super::CursorId;
 use crate::keys::RowKey;
+use crate::member_state::MemberStateId;
 use crate::store::Database;
 
 pub use list::{Backlog, MAX_OWED_LISTED, OwedOrder, OwedQuery};
@@ -38,6 +39,8 @@ pub enum Subject {
         /// Its keyed ID, which is the same in all data centres.
         key: [u8; 16],
     },
+    /// An account's read position and preferences in a conversation.
+    MemberState(MemberStateId),
 }
 
 /// The kinds of [`Subject`], which are listed separately.
@@ -49,6 +52,12 @@ pub enum OwedKind {
     Cursor = 2,
     /// [`Subject::Account`].
     Account = 3,
+    /// [`Subject::MemberState`].
+    MemberState = 4,
+}
+
+impl OwedKind {
+    const ALL: [Self; 4] = [Self::Conversation, Self::Cursor, Self::Account, Self::MemberState];
 }
 
 /// An owed row.
@@ -98,25 +107,27 @@ impl Subject {
             Self::Conversation(_) => OwedKind::Conversation,
             Self::Cursor(_) => OwedKind::Cursor,
             Self::Account { .. } => OwedKind::Account,
+            Self::MemberState(_) => OwedKind::MemberState,
         }
     }
 
     fn slot(&self) -> Slot {
         match self {
-            Self::Conversation(conversation) | Self::Cursor(CursorId { conversation, .. }) => {
-                placement::slot(&conversation.0)
-            }
+            Self::Conversation(conversation)
+            | Self::Cursor(CursorId { conversation, .. })
+            | Self::MemberState(MemberStateId { conversation, .. }) => placement::slot(&conversation.0),
             Self::Account { slot, .. } => *slot,
         }
     }
 }
 
 impl Database {
-    fn subject_key(&self, subject: &Subject) -> RowKey {
+    pub(super) fn subject_key(&self, subject: &Subject) -> RowKey {
         match subject {
             Subject::Conversation(conversation) => self.keys().conversation(conversation),
             Subject::Cursor(id) => self.keys().cursor(&id.conversation, &id.account, id.class),
             Subject::Account { key, .. } => *key,
+            Subject::MemberState(id) => self.keys().member_state(&id.conversation, &id.account),
         }
     }
 }

@@ -5,6 +5,7 @@ use tim_core::conversation::{EventRecord, EventRef, KnownEvent, Replica};
 use tim_core::id::{ConversationId, MessageKey, Mid, Seq, Slot};
 use tim_core::placement;
 
+use crate::contents::Fields;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::keys::RowKey;
@@ -44,7 +45,7 @@ pub(crate) fn signed(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-pub(super) fn place<'a>(table: &'static Table, keys: &'a [&'a RowKey]) -> Place<'a> {
+pub(crate) fn place<'a>(table: &'static Table, keys: &'a [&'a RowKey]) -> Place<'a> {
     Place {
         table,
         column: "sealed",
@@ -59,10 +60,11 @@ impl Database {
         replica: &Replica,
         version: i64,
     ) -> Result<Row, StoreError> {
+        let fields = (id, replica, replica.registers.settings);
         Ok(vec![
             Cell::Number(i64::from(placement::slot(&id.0).0)),
             Cell::bytes(key),
-            Cell::Bytes(self.encrypt(place(&REPLICA, &[key]), &(id, replica))?),
+            Cell::Bytes(self.encrypt(place(&REPLICA, &[key]), &fields)?),
             Cell::Number(version),
         ])
     }
@@ -73,7 +75,11 @@ impl Database {
         sealed: Vec<u8>,
         version: i64,
     ) -> Result<StoredReplica, StoreError> {
-        let (conversation, replica) = self.decrypt(place(&REPLICA, &[conversation]), sealed)?;
+        let plain = self.open_sealed(place(&REPLICA, &[conversation]), sealed)?;
+        let (mut fields, undecodable) = (Fields(&plain), |_| self.undecodable(&REPLICA));
+        let (conversation, mut replica): (ConversationId, Replica) =
+            fields.required().map_err(undecodable)?;
+        replica.registers.settings = fields.added().map_err(undecodable)?;
         Ok(StoredReplica {
             conversation,
             replica,

@@ -17,19 +17,21 @@ use tim_core::placement::SLOT_COUNT;
 
 use crate::keys::RowKey;
 use crate::schema::{
-    ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, CONVERSATION, EVENT, Kind, MEMBER,
-    MESSAGE, REPLICA, ROOM, ROOM_MEMBER, TRIMMED, Table,
+    ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ANNOTATION, CONVERSATION, EVENT, Kind,
+    MEMBER, MEMBER_STATE, MESSAGE, REPLICA, ROOM, ROOM_MEMBER, TRIMMED, Table,
 };
 use crate::statement::{Cell, Row};
 
 pub use checkpoint::{Checkpoint, CopyToken};
 
 /// The tables whose key begins with a conversation. The largest come first, because they shorten the page.
-static CONVERSATION_TABLES: [&Table; 8] = [
+static CONVERSATION_TABLES: [&Table; 10] = [
     &MESSAGE,
     &EVENT,
     &ROOM_MEMBER,
     &MEMBER,
+    &MEMBER_STATE,
+    &ANNOTATION,
     &REPLICA,
     &ROOM,
     &TRIMMED,
@@ -108,8 +110,10 @@ enum Part {
         began_at: i64,
         after: RowKey,
     },
-    /// The entries and events up to the head in `row`, which is the conversation's own row and is written last.
+    /// The entries, events and annotations up to the head in `row`, which is the conversation's own row and is written last.
     Log { row: Row, trimmed: i64, after: i64 },
+    /// The member states after this account. They are copied between the cursors and the state.
+    MemberStates(RowKey),
 }
 
 impl Position {
@@ -271,7 +275,10 @@ mod tests {
         let left_out = MOVING.into_iter().filter(|table| !copied.contains(&table.code));
         let mut left_out: Vec<&str> = left_out.map(|table| table.name).collect();
         left_out.sort_unstable();
-        assert_eq!(left_out, ["tim_outbox", "tim_owed", "tim_token"]);
+        assert_eq!(
+            left_out,
+            ["tim_attachment", "tim_outbox", "tim_owed", "tim_token"]
+        );
     }
 
     #[test]

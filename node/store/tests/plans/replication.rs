@@ -1,6 +1,6 @@
 //! Replication between data centres: appending events, shipping them, cursors, retention and deletion.
 
-use tim_core::conversation::{Operation, SentMessages, Submission};
+use tim_core::conversation::{Operation, SentMessages, Submission, Windows};
 use tim_core::id::{DataCenterNumber, DeviceClass, Seq};
 use tim_store::replication::{CursorId, ForeignCursor, OwedKind, OwedOrder, OwedQuery, Resend, Subject};
 use tim_store::{Deletion, Keep, Removal, Retention};
@@ -61,6 +61,7 @@ pub(crate) async fn replicate(site: &Site) {
     ))
     .await;
     assert_eq!(site.history(site.newest(pair.id)).await.len(), 100);
+    read_hidden_history(site, &pair).await;
     database.entry_by_mid(EPOCH, &pair.id, lower.mid()).await.unwrap();
 
     let owed = site.owed(2, OwedKind::Conversation).await;
@@ -105,6 +106,13 @@ pub(crate) async fn replicate(site: &Site) {
     database.purge_owed(peer).await.unwrap();
     site.settle(2, pair.id, 11, 1_000).await;
     remove(site, &pair).await;
+}
+
+async fn read_hidden_history(site: &Site, pair: &Pair) {
+    let mut windows = Windows::default();
+    windows.open(Seq(50));
+    let visible = site.database.history_within(site.newest(pair.id), Some(&windows));
+    assert!(!visible.await.unwrap().is_empty());
 }
 
 async fn remove(site: &Site, pair: &Pair) {

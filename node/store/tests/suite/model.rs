@@ -4,10 +4,10 @@ use std::collections::HashMap;
 
 use proptest::prelude::*;
 use tim_core::conversation::{
-    ConversationBatch, ConversationOutcome, ConversationState, Decision, EntryKind, Found, KnownEntry,
-    Operation, RoomMember, RoomOperation, Submission, Verdict, concerned, decide,
+    Annotations, ConversationBatch, ConversationOutcome, ConversationState, Decision, EntryKind, Found,
+    KnownEntry, Operation, RoomMember, RoomOperation, Submission, Verdict, concerned, decide,
 };
-use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey, Mid, Version};
+use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey, Mid, Seq, Version};
 
 use crate::room::Room;
 use crate::support::{Engine, Fresh, NOW_NS, Pair, submission};
@@ -31,6 +31,8 @@ fn operation() -> impl Strategy<Value = Operation> {
         1 => prop_oneof![Just(Operation::RemoveFriend), Just(Operation::BlockAccount)],
         3 => (0_u64..12).prop_map(|seq| Operation::Revoke(Mid(seq))),
         1 => (0_u64..12).prop_map(|seq| Operation::Burn(Mid(seq))),
+        3 => (3_u64..6).prop_map(|seq| Operation::Edit(Mid(seq))),
+        2 => (3_u64..6).prop_map(|seq| Operation::React(Mid(seq))),
     ]
 }
 
@@ -58,6 +60,7 @@ fn batches() -> impl Strategy<Value = Vec<Vec<(Vec<Sent>, bool)>>> {
 struct Model {
     states: HashMap<ConversationId, ConversationState>,
     entries: HashMap<ConversationId, Vec<KnownEntry>>,
+    annotations: HashMap<ConversationId, Vec<(Seq, Annotations)>>,
     /// Of the room.
     members: HashMap<AccountId, RoomMember>,
 }
@@ -74,7 +77,9 @@ impl Model {
         let members: Vec<RoomMember> = concerned
             .filter_map(|account| self.members.get(&account).cloned())
             .collect();
+        let annotations = self.annotations.entry(batch.conversation).or_default();
         let found = Found {
+            annotations,
             known: entries,
             targets: entries,
             members: &members,
@@ -85,17 +90,29 @@ impl Model {
             verdicts,
             state: after,
             members,
+            annotations: changed,
             changed: true,
             ..
         } = &decision
         {
             *state = after.clone();
+            for (seq, after) in changed {
+                annotations.retain(|(known, _)| known != seq);
+                annotations.extend(after.clone().map(|after| (*seq, after)));
+            }
             for member in members {
                 self.members.insert(member.account.clone(), member.clone());
             }
             for (verdict, submission) in verdicts.iter().zip(&batch.submissions) {
-                if let Verdict::Store { entry, erases, .. } = verdict {
-                    for erased in entries.iter_mut().filter(|known| Some(known.seq) == *erases) {
+                if let Verdict::Store {
+                    entry,
+                    erases,
+                    erases_edits,
+                    ..
+                } = verdict
+                {
+                    let is_erased = |seq| Some(seq) == *erases || erases_edits.contains(&seq);
+                    for erased in entries.iter_mut().filter(|known| is_erased(known.seq)) {
                         erased.kind = EntryKind::Tombstone;
                     }
                     entries.push(KnownEntry::of(entry, submission.content_hash));
@@ -130,6 +147,8 @@ fn in_room(room: &Room, mut made: Submission, sent: &Sent) -> Submission {
     let operation = match (sent.operation, sent.key) {
         (_, 0..6) => Create,
         (Operation::Revoke(seq), _) => Revoke(seq),
+        (Operation::Edit(seq), _) => Edit(seq),
+        (Operation::React(seq), _) => React(seq),
         (_, key) => plain[usize::from(key) % plain.len()],
     };
     made.conversation = room.conversation;

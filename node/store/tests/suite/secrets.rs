@@ -122,7 +122,14 @@ async fn nothing_that_people_wrote_is_readable(engine: Engine) {
     database.advance_cursors(&[advance]).await.unwrap();
 
     let site = Site::open(&fresh, 1).await.replicating(&[2]);
-    site.send(pair.message(CANARIES[2].as_bytes())).await;
+    let mid = site.send(pair.message(CANARIES[2].as_bytes())).await.mid();
+    site.send(crate::annotations::reaction(
+        &pair,
+        &pair.other,
+        mid,
+        CANARIES[2].as_bytes(),
+    ))
+    .await;
     site.send(submission(
         &pair,
         &pair.one,
@@ -140,7 +147,8 @@ async fn nothing_that_people_wrote_is_readable(engine: Engine) {
         class: DeviceClass(1),
     };
     site.confirm(&cursor, 4).await;
-    assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_owed").await, "3");
+    crate::member_state::read_up_to(&site, &pair, &pair.other, mid).await;
+    assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_owed").await, "4");
 
     let bytes = dump(&fresh).await;
     // The dump is worth something only if it has what is known to be there in the clear.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tim_core::border::sweep::{BucketHashes, Digest, Kind, unmatched};
 use tim_core::conversation::{ConversationBatch, Entry, Operation, RoomOperation, SentMessages};
-use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Seq, Slot};
+use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Mid, Seq, Slot};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
 use tim_core::placement::{self, SLOT_COUNT};
 use tim_store::replication::snapshot::{CopyToken, Page, Position, Stage};
@@ -13,6 +13,8 @@ use tim_store::{
     ListedConversation, Removal, Retention, StandingQuery, StorageKeys, Store, StoreConfig,
 };
 
+use crate::annotations::{annotations_of, edit};
+use crate::member_state;
 use crate::room::Room;
 use crate::support::{
     EPOCH, Engine, Fresh, KEY, NOW_NS, Pair, account, append_one, database_name, on_every_engine, submission,
@@ -113,6 +115,22 @@ impl Site {
         append_one(&self.database, pair.batch(version, messages)).await;
     }
 
+    async fn edit(&self, pair: &Pair, mid: Mid, text: &[u8]) {
+        let version = crate::support::state_of(&self.database, pair).await.version.0;
+        append_one(&self.database, pair.batch(version, vec![edit(pair, mid, text)])).await;
+    }
+
+    async fn mark_read(&self, conversation: ConversationId, accounts: &[AccountId], mid: Mid) {
+        let change = |account| {
+            (
+                (member_state::id(conversation, account), member_state::read(mid)),
+                EPOCH,
+            )
+        };
+        let changes: Vec<_> = accounts.iter().map(change).collect();
+        self.database.change_member_states(&changes, 1).await.unwrap();
+    }
+
     async fn keep_newest(&self, count: u64) {
         let direct = Keep {
             entries_max: Some(count),
@@ -153,7 +171,7 @@ impl Site {
     /// The number of rows and the sum of their versions, for each table that is copied.
     async fn totals(&self) -> Vec<(&'static str, String)> {
         let tables = "account account_block account_deletion account_conversation conversation member message \
-                      trimmed room room_member event replica";
+                      trimmed room room_member event replica annotation member_state";
         let mut totals = Vec::new();
         for table in tables.split_whitespace() {
             let query =
@@ -271,7 +289,11 @@ async fn copy_equals_the_source_under_another_map_engine_and_key(engine: Engine)
     source.say(&pair, 8, b"older than replication").await;
     source.keep_newest(5).await;
     source.replicate(1);
-    source.say(&pair, 3, b"an event").await;
+    source.say(&pair, 2, b"an event").await;
+    source.edit(&pair, Mid(9), b"edited").await;
+    source
+        .mark_read(pair.id, std::slice::from_ref(&pair.other), Mid(9))
+        .await;
     heavy.befriend(&source.database).await;
     source.say(&heavy, 6, &vec![7; 1 << 20]).await;
     let request = |number| {
@@ -327,7 +349,12 @@ async fn copy_equals_the_source_under_another_map_engine_and_key(engine: Engine)
     for conversation in [pair.id, heavy.id, room.conversation] {
         assert!(target.entries(conversation).await == source.entries(conversation).await);
     }
-    for kind in [Kind::Accounts, Kind::Lists, Kind::Conversations] {
+    for kind in [
+        Kind::Accounts,
+        Kind::Lists,
+        Kind::Conversations,
+        Kind::MemberStates,
+    ] {
         let (own, other) = (source.digests(kind, 500).await, target.digests(kind, 4_096).await);
         assert_eq!(BucketHashes::of(&own), BucketHashes::of(&other));
     }
@@ -361,6 +388,8 @@ async fn large_room_is_copied_at_one_version_while_it_changes(engine: Engine) {
         .advance_cursors(&cursors.collect::<Vec<_>>())
         .await
         .unwrap();
+
+    source.mark_read(room.conversation, &members, Mid(1)).await;
 
     let mut join = Join::resume(&source, &target).await;
     join.until_rows_in("tim_room_member").await;
@@ -396,6 +425,26 @@ async fn large_room_is_copied_at_one_version_while_it_changes(engine: Engine) {
         .into_iter()
         .map(|row| row.unwrap().unwrap().standing.is_member());
     assert!(is_member.eq((0..30).map(|number| number >= 20)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn edit_after_the_copied_head_is_left_to_replication() {
+    let (source, target) = (
+        Site::new(Engine::Sqlite, 1).await,
+        Site::new(Engine::Sqlite, 2).await,
+    );
+    let pair = Pair::new("alice", "bob");
+    pair.befriend(&source.database).await;
+    source.say(&pair, 1_200, b"text").await;
+    source.edit(&pair, Mid(1_100), b"copied").await;
+    let mut join = Join::resume(&source, &target).await;
+    join.until_rows_in("tim_message").await;
+    source.edit(&pair, Mid(1_100), b"later").await;
+    join.finish().await;
+    assert_eq!(
+        annotations_of(&target.database, EPOCH, pair.id, 1_100).await,
+        "copied"
+    );
 }
 
 async fn interrupted_copy_discards_its_partial_conversation(engine: Engine) {

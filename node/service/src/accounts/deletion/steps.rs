@@ -4,6 +4,7 @@ use crate::accounts::Accounts;
 use bytes::Bytes;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_core::change::{Change, Scope};
 use tim_core::conversation::{Operation, Refusal, RoomOperation, Submission};
 use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass, RoomId, Seq};
 use tim_core::placement;
@@ -57,8 +58,25 @@ fn done(removal: Removal) -> Result<(), Stopped> {
 pub(super) async fn detach(runtime: &Runtime, deletion: &Deletion) -> Result<(), Stopped> {
     for listed in runtime.databases.listed(&deletion.account).await? {
         detach_one(runtime, deletion, &listed).await?;
+        notify_others(runtime, deletion, &listed);
     }
     Ok(())
+}
+
+/// A deletion does not pass through the conversation's home, which would otherwise queue the `changed` event.
+fn notify_others(runtime: &Runtime, deletion: &Deletion, listed: &ListedConversation) {
+    let change = match &listed.what {
+        Listed::Direct(peer) => Change {
+            parties: Some([deletion.account.clone(), peer.clone()]),
+            affected: [peer.clone()].into(),
+            scope: Scope::Affected,
+        },
+        Listed::Room(_) => Change {
+            scope: Scope::Members,
+            ..Change::default()
+        },
+    };
+    runtime.databases.queue_change(listed.conversation, change);
 }
 
 async fn detach_one(
@@ -121,6 +139,7 @@ pub(super) async fn erase(accounts: &Accounts, deletion: &Deletion) -> Result<()
         // Once more: something may have been under way when it was done first.
         detach_one(&accounts.runtime, deletion, &listed).await?;
         erase_entries(&accounts.runtime, deletion, &listed.conversation).await?;
+        notify_others(&accounts.runtime, deletion, &listed);
         done(
             accounts
                 .runtime
@@ -136,12 +155,22 @@ pub(super) async fn erase(accounts: &Accounts, deletion: &Deletion) -> Result<()
                 .await?,
         )?;
     }
-    let system = placement::system_conversation(account);
-    loop {
-        match accounts.runtime.databases.remove_conversation(&system).await? {
-            Removal::Done => break,
-            Removal::Copying => return Err(Stopped::Copying),
-            Removal::Some => tokio::time::sleep(PAUSE).await,
+    // No other account can read these two, so they are removed even if sent messages are kept.
+    for conversation in [
+        placement::system_conversation(account),
+        placement::direct_conversation(account, account),
+    ] {
+        loop {
+            match accounts
+                .runtime
+                .databases
+                .remove_conversation(&conversation)
+                .await?
+            {
+                Removal::Done => break,
+                Removal::Copying => return Err(Stopped::Copying),
+                Removal::Some => tokio::time::sleep(PAUSE).await,
+            }
         }
     }
     let id = if super::frees_ids(accounts) {

@@ -7,7 +7,7 @@ use tim_core::border::shipping::Settled;
 use tim_core::id::{DataCenterNumber, Slot};
 use tim_core::placement;
 
-use super::{CLEARED, MAX_OWED_LISTED, Owed, OwedKey, peer_key, wall_ns};
+use super::{CLEARED, MAX_OWED_LISTED, Owed, OwedKey, OwedKind, peer_key, wall_ns};
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -66,7 +66,7 @@ impl Database {
         .await
     }
 
-    /// Clears listed rows of cursors or accounts, once the peer has acknowledged the state that was read after the listing.
+    /// Clears listed rows of cursors, member states or accounts, once the peer has acknowledged the state that was read after the listing.
     /// A row that was marked again stays, and counts as owed from now.
     ///
     /// # Errors
@@ -89,7 +89,7 @@ impl Database {
     /// # Errors
     /// Any of the database. Safe to repeat.
     pub async fn drop_owed(&self, peer: DataCenterNumber) -> Result<(), StoreError> {
-        for kind in CLEARED..=super::OwedKind::Account as i16 {
+        for kind in [CLEARED].into_iter().chain(OwedKind::ALL.map(|kind| kind as i16)) {
             self.scan_owed(peer, kind, &|row, _| clear(row)).await?;
         }
         Ok(())

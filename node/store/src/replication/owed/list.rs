@@ -145,7 +145,7 @@ impl Transaction {
         );
         self.order_by_index().await?;
         let mut backlog = Backlog::default();
-        for kind in [OwedKind::Conversation, OwedKind::Cursor, OwedKind::Account] {
+        for kind in OwedKind::ALL {
             let mut values: Vec<Value> = vec![peer_key(peer).to_vec().into(), (kind as i16).into()];
             values.extend(ranges.iter().cloned());
             for row in self.rows(summary("SELECT", OWED.name), &text, values).await? {

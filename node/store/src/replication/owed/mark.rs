@@ -116,7 +116,7 @@ impl Database {
 }
 
 impl Transaction {
-    /// Makes cursors or accounts owed to all peers but `except`, if replication is active. The caller holds their fences.
+    /// Makes cursors, member states or accounts owed to all peers but `except`, if replication is active. The caller holds their fences.
     pub(crate) async fn owe(
         &mut self,
         subjects: &[Subject],

@@ -11,7 +11,10 @@ use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::repartition::rows::{Behind, Piece, SlotRange};
-use crate::schema::{CONVERSATION, EVENT, LANE, MEMBER, MESSAGE, REPLICA, ROOM, ROOM_MEMBER, TRIMMED, Table};
+use crate::schema::{
+    ANNOTATION, CONVERSATION, EVENT, LANE, MEMBER, MEMBER_STATE, MESSAGE, REPLICA, ROOM, ROOM_MEMBER,
+    TRIMMED, Table,
+};
 use crate::statement::{Cell, Row};
 use crate::store::Database;
 use crate::transaction::Transaction;
@@ -141,8 +144,16 @@ impl Transaction {
                 // The last account is read again, because its other device classes may follow.
                 let filter = ("AND account >= ?", vec![from.to_vec().into()]);
                 let piece = self.read_of(&MEMBER, key, filter, "account, class").await?;
-                let next = cut(&piece).map_or(Part::State(-1), |row| Part::Cursors(key_of(&row[2])));
+                let next = cut(&piece).map_or(Part::MemberStates(RowKey::default()), |row| {
+                    Part::Cursors(key_of(&row[2]))
+                });
                 Ok((vec![(&MEMBER, piece.rows)], Then::Part(next)))
+            }
+            Part::MemberStates(after) => {
+                let filter = ("AND account > ?", vec![after.to_vec().into()]);
+                let piece = self.read_of(&MEMBER_STATE, key, filter, "account").await?;
+                let next = cut(&piece).map_or(Part::State(-1), |row| Part::MemberStates(key_of(&row[2])));
+                Ok((vec![(&MEMBER_STATE, piece.rows)], Then::Part(next)))
             }
             Part::State(changed_after) => self.read_state(key, *changed_after).await,
             &Part::Members {
@@ -193,7 +204,7 @@ impl Transaction {
         ))
     }
 
-    /// Reads the next entries and their events. An entry that was erased after the copied version stays erased.
+    /// Reads the next entries with their events and annotations. An entry that was erased after the copied version stays erased.
     async fn read_log(
         &self,
         key: Key,
@@ -216,6 +227,12 @@ impl Transaction {
             end = cut(&piece).map_or(end, |last| number(table, last, "seq"));
             tables.push((table, piece.rows));
         }
+        // Annotations come last, so that none is copied ahead of a message that may still be erased.
+        let filter = ("AND seq > ? AND seq <= ?", vec![after.into(), end.into()]);
+        let piece = self.read_of(&ANNOTATION, key, filter, "seq").await?;
+        end = cut(&piece).map_or(end, |last| number(&ANNOTATION, last, "seq"));
+        let annotations = piece.rows.iter().map(|row| self.without_edits_after(row, head));
+        tables.push((&ANNOTATION, annotations.collect::<Result<_, _>>()?));
         let row = row.clone();
         if end < head {
             return Ok((
@@ -229,6 +246,15 @@ impl Transaction {
         }
         tables.push((&CONVERSATION, vec![row]));
         Ok((tables, Then::Complete))
+    }
+
+    /// Edits after the copied head arrive later as events, and get a different `seq` at the receiver.
+    fn without_edits_after(&self, row: &Row, head: i64) -> Result<Row, StoreError> {
+        let mut row = self.database.decode_annotation_row(row)?;
+        row.annotations
+            .edits
+            .retain(|_, seq| seq.0 <= head.unsigned_abs());
+        self.database.encode_annotation_row(&row)
     }
 
     async fn trimmed(&self, key: Key) -> Result<i64, StoreError> {

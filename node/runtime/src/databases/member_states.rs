@@ -1,0 +1,107 @@
+//! Read positions and preferences. Changes that arrive while a transaction runs share the next one.
+
+use super::Databases;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::{Report, storage};
+use tim_core::conversation::{MemberState, MemberStateChange};
+use tim_core::id::{AccountId, ConversationId, DataCenterNumber};
+use tim_store::{MemberStateId, MemberStateOutcome, ReceiptPage};
+use tokio::sync::oneshot;
+
+/// The most changes in one transaction.
+const CHANGES_PER_TRANSACTION: usize = super::SESSIONS_PER_QUERY_MAX;
+
+/// A change that waits for its database.
+#[derive(Debug)]
+pub(super) struct MemberStateJob {
+    change: (MemberStateId, MemberStateChange),
+    reply: oneshot::Sender<Result<MemberStateOutcome, Report>>,
+}
+
+impl Databases {
+    /// Changes a member state and waits for the commit. The caller has authorised the change.
+    pub async fn change_member_state(
+        self: &Arc<Self>,
+        id: MemberStateId,
+        change: MemberStateChange,
+    ) -> Result<MemberStateOutcome, Report> {
+        if let Some(report) = self.trouble_of(&id.conversation) {
+            return Err(report);
+        }
+        let (name, _) = self.place(&id.conversation.0);
+        let (reply, outcome) = oneshot::channel();
+        let job = MemberStateJob {
+            change: (id, change),
+            reply,
+        };
+        let databases = Arc::clone(self);
+        let queue = Arc::clone(&self.queues(&name).member_states);
+        queue.add(job, Duration::ZERO, CHANGES_PER_TRANSACTION, move |jobs| {
+            let databases = Arc::clone(&databases);
+            async move { Box::pin(databases.commit_member_states(jobs)).await }
+        });
+        let stopped = || {
+            Report::new(
+                &storage::COMMIT_IN_DOUBT,
+                "the node stopped during the transaction",
+            )
+        };
+        outcome.await.unwrap_or_else(|_| Err(stopped()))
+    }
+
+    async fn commit_member_states(&self, jobs: Vec<MemberStateJob>) {
+        // Skipping abandoned requests bounds the queue by the number of callers that still wait.
+        let awaited = jobs.into_iter().filter(|job| !job.reply.is_closed());
+        let (changes, replies): (Vec<_>, Vec<_>) = awaited.map(|job| (job.change, job.reply)).unzip();
+        let now_ms = crate::clock::wall_ms();
+        let result = self
+            .of_each(
+                &changes,
+                |(id, _)| &id.conversation.0[..],
+                |database, changes| async move { database.change_member_states(&changes, now_ms).await },
+            )
+            .await;
+        for (index, reply) in replies.into_iter().enumerate() {
+            let outcome = result.as_ref().map(|outcomes| outcomes[index]);
+            drop(reply.send(outcome.map_err(Report::clone)));
+        }
+    }
+
+    /// Returns member states in order; `None` for one that was never changed.
+    pub async fn member_states(&self, ids: &[MemberStateId]) -> Result<Vec<Option<MemberState>>, Report> {
+        self.of_each(
+            ids,
+            |id| &id.conversation.0[..],
+            |database, ids| async move { database.member_states(&ids).await },
+        )
+        .await
+    }
+
+    /// Merges member states from another data centre.
+    pub async fn merge_member_states(
+        &self,
+        from: DataCenterNumber,
+        states: &[(MemberStateId, MemberState)],
+    ) -> Result<Vec<MemberStateOutcome>, Report> {
+        self.of_each(
+            states,
+            |(id, _)| &id.conversation.0[..],
+            |database, states| async move { Box::pin(database.merge_member_states(from, &states)).await },
+        )
+        .await
+    }
+
+    /// See [`tim_store::Database::receipts`].
+    pub async fn receipts(
+        &self,
+        conversation: &ConversationId,
+        after: Option<&AccountId>,
+        limit: u32,
+    ) -> Result<ReceiptPage, Report> {
+        self.at(&conversation.0, false, |database, epoch| async move {
+            database.receipts(epoch, conversation, after, limit).await
+        })
+        .await
+    }
+}

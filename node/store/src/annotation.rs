@@ -1,0 +1,143 @@
+//! The index of each message's edits and reactions: its stored form, and its removal.
+//!
+//! The group commit maintains the rows under the conversation's lock. [`Database::annotations`] reads them for history.
+
+mod read;
+
+use tim_core::conversation::Annotations;
+use tim_core::id::{Seq, Slot};
+
+use crate::erase::Deletion;
+use crate::error::StoreError;
+use crate::keys::RowKey;
+use crate::replication::rows::{place, signed};
+use crate::schema::ANNOTATION;
+use crate::statement::{Cell, Row};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+pub use read::Annotated;
+
+/// A row of `tim_annotation`.
+#[derive(Debug, Clone)]
+pub(crate) struct AnnotationRow {
+    pub(crate) slot: Slot,
+    pub(crate) conversation: RowKey,
+    pub(crate) seq: Seq,
+    pub(crate) annotations: Annotations,
+    /// The stored version, or 0 if there is no row yet.
+    pub(crate) version: i64,
+}
+
+impl AnnotationRow {
+    fn key(&self) -> Row {
+        vec![
+            Cell::Number(i64::from(self.slot.0)),
+            Cell::bytes(&self.conversation),
+            Cell::Number(signed(self.seq.0)),
+        ]
+    }
+}
+
+impl Database {
+    /// Encryption binds a value only to its conversation, so the value repeats the `seq`.
+    pub(crate) fn decrypt_annotations(
+        &self,
+        conversation: &RowKey,
+        seq: Seq,
+        sealed: Vec<u8>,
+    ) -> Result<Annotations, StoreError> {
+        match self.decrypt::<(Seq, Annotations)>(place(&ANNOTATION, &[conversation]), sealed)? {
+            (stored, annotations) if stored == seq => Ok(annotations),
+            _ => Err(self.corrupt(&ANNOTATION, "the value belongs to another message")),
+        }
+    }
+
+    /// Decodes all columns of a row.
+    pub(crate) fn decode_annotation_row(&self, row: &[Cell]) -> Result<AnnotationRow, StoreError> {
+        let conversation = RowKey::try_from(row[1].as_bytes());
+        let conversation =
+            conversation.map_err(|_| self.corrupt(&ANNOTATION, "a key has the wrong length"))?;
+        let seq = Seq(row[2].as_number().unsigned_abs());
+        Ok(AnnotationRow {
+            slot: Slot(row[0].as_number() as u32),
+            conversation,
+            seq,
+            annotations: self.decrypt_annotations(&conversation, seq, row[3].as_bytes().to_vec())?,
+            version: row[4].as_number(),
+        })
+    }
+
+    pub(crate) fn encode_annotation_row(&self, row: &AnnotationRow) -> Result<Row, StoreError> {
+        let fields = (row.seq, &row.annotations);
+        let sealed = self.encrypt(place(&ANNOTATION, &[&row.conversation]), &fields)?;
+        let mut cells = row.key();
+        cells.extend([Cell::Bytes(sealed), Cell::Number(row.version)]);
+        Ok(cells)
+    }
+}
+
+impl Transaction {
+    /// Stores changed rows under their next version, and deletes those that have become empty. The caller holds the locks of
+    /// their conversations.
+    pub(crate) async fn write_annotations(&mut self, rows: Vec<AnnotationRow>) -> Result<(), StoreError> {
+        let (mut deleted, mut updated) = (Vec::new(), Vec::new());
+        for mut row in rows {
+            // A repartition does not copy deletions, so there an empty row stays until retention removes it.
+            if row.annotations.is_empty() && self.is_quiet(row.slot) {
+                deleted.push([row.key(), vec![Cell::Number(row.version)]].concat());
+            } else {
+                row.version += 1;
+                updated.push(self.database.encode_annotation_row(&row)?);
+            }
+        }
+        self.delete_unchanged(&ANNOTATION, &deleted).await?;
+        self.upsert(&ANNOTATION, updated).await
+    }
+
+    /// Deletes the annotations of a conversation's messages up to `seq`.
+    pub(crate) async fn delete_annotations(
+        &self,
+        slot: Slot,
+        conversation: &RowKey,
+        seq: i64,
+    ) -> Result<(), StoreError> {
+        let text = "DELETE FROM tim_annotation WHERE slot = ? AND conversation = ? AND seq <= ?";
+        let values = vec![(slot.0 as i32).into(), conversation.to_vec().into(), seq.into()];
+        self.run(summary("DELETE", ANNOTATION.name), text, values).await?;
+        Ok(())
+    }
+
+    /// Removes a deleted account's reactions to the messages after `after` and up to `until`, and all annotations of the `erased`
+    /// ones among them.
+    pub(crate) async fn scrub_annotations(
+        &mut self,
+        (slot, conversation): (Slot, &RowKey),
+        (mut after, until): (Seq, Seq),
+        deletion: &Deletion,
+        erased: &[Seq],
+    ) -> Result<(), StoreError> {
+        loop {
+            let mut values = vec![(slot.0 as i32).into(), conversation.to_vec().into()];
+            values.extend([signed(after.0), signed(until.0)].map(sea_orm::Value::from));
+            let condition = "slot = ? AND conversation = ? AND seq > ? AND seq <= ?";
+            let piece = self.read_where(&ANNOTATION, condition, "seq", values).await?;
+            let mut changed = Vec::new();
+            for row in &piece.rows {
+                let mut row = self.database.decode_annotation_row(row)?;
+                after = row.seq;
+                if erased.contains(&row.seq) {
+                    row.annotations = Annotations::default();
+                    changed.push(row);
+                } else if let Some(left) = row.annotations.without_account(&deletion.account, deletion.sent) {
+                    row.annotations = left;
+                    changed.push(row);
+                }
+            }
+            self.write_annotations(changed).await?;
+            if piece.last {
+                return Ok(());
+            }
+        }
+    }
+}

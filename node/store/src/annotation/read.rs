@@ -1,0 +1,220 @@
+//! Reads the annotations and latest edits of many messages, within a byte limit.
+//!
+//! It takes one query, and a second if a message was edited. Only a large value needs a query of its own.
+
+use std::collections::HashMap;
+
+use sea_orm::QueryResult;
+use tim_core::conversation::{Annotations, Entry};
+use tim_core::id::{ConversationId, Epoch, Seq, Slot};
+use tim_core::placement;
+
+use crate::admit::Admitted;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::page::SMALL_BYTES;
+use crate::queries::Query;
+use crate::read::ENTRY_COLUMN_COUNT;
+use crate::replication::rows::{BY_SEQ, signed};
+use crate::schema::{ANNOTATION, LANE, MESSAGE};
+use crate::statement::{Cell, KeyRows, join, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// The number of messages that are read whatever their size, as in a page of history.
+const MESSAGES_MIN: usize = 2;
+
+/// The edits of a message and the reactions to it. The default describes a message without any.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Annotated {
+    /// The index.
+    pub annotations: Annotations,
+    /// The entry with the current content, if the message was edited.
+    pub edit: Option<Entry>,
+}
+
+/// A message that is being read.
+struct Message {
+    id: ConversationId,
+    slot: Slot,
+    conversation: RowKey,
+    seq: Seq,
+    annotated: Annotated,
+    /// The stored size of its annotations.
+    bytes: usize,
+}
+
+impl Message {
+    fn add_key(&self, keys: &mut KeyRows, index: usize, seq: Seq) {
+        keys.row()
+            .number(index as i64)
+            .number(i64::from(self.slot.0))
+            .bytes(&self.conversation)
+            .number(signed(seq.0));
+    }
+}
+
+impl Database {
+    /// Returns the annotations of messages, in order. Once `max_bytes` are exceeded, the remaining results are `None`; the
+    /// first two never are.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn annotations(
+        &self,
+        messages: &[((ConversationId, Seq), Epoch)],
+        max_bytes: usize,
+    ) -> Result<Vec<Admitted<Option<Annotated>>>, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let found = transaction.annotations(messages, max_bytes).await?;
+                Ok((transaction, found))
+            })
+        })
+        .await
+    }
+
+    fn by_index(&self, rows: Vec<QueryResult>) -> Result<HashMap<usize, QueryResult>, StoreError> {
+        let indexed = rows.into_iter().map(|row| Ok((self.index_of(&row)?, row)));
+        indexed.collect()
+    }
+
+    /// Reads a column that is null if its value is large.
+    fn small_value(&self, row: &QueryResult, column: usize) -> Result<Option<Vec<u8>>, StoreError> {
+        row.try_get_by_index(column).map_err(|error| self.error(error))
+    }
+}
+
+impl Transaction {
+    async fn annotations(
+        &mut self,
+        wanted: &[((ConversationId, Seq), Epoch)],
+        max_bytes: usize,
+    ) -> Result<Vec<Admitted<Option<Annotated>>>, StoreError> {
+        let (mut messages, mut uses) = (Vec::new(), Vec::new());
+        for ((id, seq), epoch) in wanted {
+            let slot = placement::slot(&id.0);
+            uses.push((slot, *epoch));
+            messages.push(Message {
+                id: *id,
+                slot,
+                conversation: self.database.keys().conversation(id),
+                seq: *seq,
+                annotated: Annotated::default(),
+                bytes: 0,
+            });
+        }
+        let (admitted, [rows]) = self
+            .admit_and_read(&uses, Access::Read, |transaction, is_read| {
+                [transaction.annotation_query(&messages, is_read)]
+            })
+            .await?;
+        let mut rows = self.database.by_index(rows)?;
+        rows.retain(|index, _| admitted[*index].is_ok());
+        self.add_annotations(&mut messages, rows, max_bytes).await?;
+        self.add_edits(&mut messages, max_bytes).await?;
+        let mut found = messages.into_iter().map(|message| message.annotated);
+        let result = |admitted: Admitted<()>| {
+            let next = found.next();
+            admitted.map(|()| next)
+        };
+        Ok(admitted.into_iter().map(result).collect())
+    }
+
+    fn annotation_query(&self, messages: &[Message], is_read: &dyn Fn(usize) -> bool) -> Option<Query> {
+        let mut keys = KeyRows::new();
+        for (index, message) in messages.iter().enumerate().filter(|(index, _)| is_read(*index)) {
+            message.add_key(&mut keys, index, message.seq);
+        }
+        Query::over(keys, summary("SELECT", ANNOTATION.name), || {
+            format!(
+                "SELECT k.place, CASE WHEN LENGTH(a.sealed) <= {SMALL_BYTES} THEN a.sealed END \
+                 FROM {keys} {join} tim_annotation a \
+                 ON a.slot = k.slot AND a.conversation = k.conversation AND a.seq = k.seq",
+                keys = key_rows(self.engine(), &BY_SEQ),
+                join = join(self.engine()),
+            )
+        })
+    }
+
+    /// Decodes the annotations, and drops the messages beyond the limit.
+    async fn add_annotations(
+        &self,
+        messages: &mut Vec<Message>,
+        mut rows: HashMap<usize, QueryResult>,
+        max_bytes: usize,
+    ) -> Result<(), StoreError> {
+        let (mut count, mut bytes) = (0, 0);
+        while count < messages.len() && (count < MESSAGES_MIN || bytes <= max_bytes) {
+            let message = &mut messages[count];
+            let sealed = match rows.remove(&count) {
+                Some(row) => match self.database.small_value(&row, 1)? {
+                    None => self.large_annotations(message).await?,
+                    small => small,
+                },
+                None => None,
+            };
+            if let Some(sealed) = sealed {
+                message.bytes = sealed.len();
+                message.annotated.annotations =
+                    self.database
+                        .decrypt_annotations(&message.conversation, message.seq, sealed)?;
+            }
+            (count, bytes) = (count + 1, bytes + message.bytes);
+        }
+        messages.truncate(count);
+        Ok(())
+    }
+
+    async fn large_annotations(&self, message: &Message) -> Result<Option<Vec<u8>>, StoreError> {
+        let key = vec![
+            Cell::Number(i64::from(message.slot.0)),
+            Cell::bytes(&message.conversation),
+            Cell::Number(signed(message.seq.0)),
+        ];
+        let row = self.rows_by_key(&ANNOTATION, &[key]).await?.pop();
+        Ok(row.map(|row| row[3].as_bytes().to_vec()))
+    }
+
+    /// Reads the latest edits, and drops the messages beyond the limit.
+    async fn add_edits(&self, messages: &mut Vec<Message>, max_bytes: usize) -> Result<(), StoreError> {
+        let rows = self.rows_found(self.edit_query(messages)).await?;
+        let mut rows = self.database.by_index(rows)?;
+        let (mut count, mut bytes) = (0, 0);
+        while count < messages.len() && (count < MESSAGES_MIN || bytes <= max_bytes) {
+            let message = &mut messages[count];
+            if let (Some(row), Some(seq)) = (rows.remove(&count), message.annotated.annotations.latest_edit())
+            {
+                let entry = match self.database.small_value(&row, ENTRY_COLUMN_COUNT)? {
+                    Some(_) => Some(self.database.entry(&message.conversation, &row, 1)?),
+                    None => self.entry_at(&message.id, seq).await?,
+                };
+                // An account deletion or a concurrent revocation may have erased it.
+                message.annotated.edit = entry.filter(|entry| entry.kind.is_extension());
+            }
+            let edit_bytes = message.annotated.edit.as_ref().map_or(0, |edit| edit.body.len());
+            (count, bytes) = (count + 1, bytes + message.bytes + edit_bytes);
+        }
+        messages.truncate(count);
+        Ok(())
+    }
+
+    fn edit_query(&self, messages: &[Message]) -> Option<Query> {
+        let mut keys = KeyRows::new();
+        for (index, message) in messages.iter().enumerate() {
+            if let Some(seq) = message.annotated.annotations.latest_edit() {
+                message.add_key(&mut keys, index, seq);
+            }
+        }
+        Query::over(keys, summary("SELECT", MESSAGE.name), || {
+            format!(
+                "SELECT k.place, m.seq, m.message, m.kind, m.timestamp_ns, \
+                 CASE WHEN LENGTH(m.sealed) <= {SMALL_BYTES} THEN m.sealed END FROM {keys} {join} tim_message m \
+                 ON m.slot = k.slot AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq",
+                keys = key_rows(self.engine(), &BY_SEQ),
+                join = join(self.engine()),
+            )
+        })
+    }
+}

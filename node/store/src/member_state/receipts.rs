@@ -1,0 +1,98 @@
+//! Lists the read positions in a conversation, a page at a time.
+
+use tim_core::conversation::Standing;
+use tim_core::id::{AccountId, ConversationId, Epoch, Mid};
+
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::read;
+use crate::schema::MEMBER_STATE;
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// The most receipts in one page.
+pub const MAX_RECEIPTS: u32 = 1_000;
+
+/// The fewest rows per query, so that a small page does not need many queries to skip former members.
+const ROWS_MIN: usize = 64;
+
+/// A page of read positions, in an arbitrary but stable order.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ReceiptPage {
+    /// Each account with the newest message that it has read.
+    pub receipts: Vec<(AccountId, Mid)>,
+    /// Whether another page follows the last of these accounts.
+    pub more: bool,
+}
+
+impl Database {
+    /// Returns 1 to [`MAX_RECEIPTS`] read positions that follow the account `after`. Accounts that have read nothing, and
+    /// former members of a room, are left out.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn receipts(
+        &self,
+        epoch: Epoch,
+        conversation: &ConversationId,
+        after: Option<&AccountId>,
+        limit: u32,
+    ) -> Result<ReceiptPage, StoreError> {
+        let limit = limit.clamp(1, MAX_RECEIPTS) as usize;
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_one(&conversation.0, epoch, Access::Read)
+                    .await?;
+                let page = transaction.receipts(conversation, after, limit).await?;
+                Ok((transaction, page))
+            })
+        })
+        .await
+    }
+}
+
+impl Transaction {
+    async fn receipts(
+        &self,
+        id: &ConversationId,
+        after: Option<&AccountId>,
+        limit: usize,
+    ) -> Result<ReceiptPage, StoreError> {
+        let text = "SELECT s.account, s.sealed, (SELECT r.standing FROM tim_room_member r \
+                    WHERE r.slot = s.slot AND r.conversation = s.conversation AND r.account = s.account) \
+                    FROM tim_member_state s WHERE s.slot = ? AND s.conversation = ? AND s.account > ? \
+                    ORDER BY s.account LIMIT ?";
+        let (keys, error) = (self.database.keys(), |error| self.database.error(error));
+        let (conversation, n_rows) = (keys.conversation(id), ROWS_MIN.max(limit + 1));
+        // The empty key precedes all others.
+        let mut after = after.map_or_else(Vec::new, |account| keys.account(account).to_vec());
+        let mut page = ReceiptPage::default();
+        loop {
+            let mut values = self.conversation_key(id);
+            values.extend([after.clone().into(), (n_rows as i64).into()]);
+            let rows = self
+                .rows(summary("SELECT", MEMBER_STATE.name), text, values)
+                .await?;
+            for row in &rows {
+                let account = read::key(row, 0).map_err(error)?;
+                after = account.to_vec();
+                let standing = row.try_get_by_index::<Option<i16>>(2).map_err(error)?;
+                let (id, state) = self.database.member_state_at(&[conversation, account], row, 1)?;
+                if state.read == Mid(0)
+                    || standing.is_some_and(|code| code != i16::from(Standing::MEMBER.to_byte()))
+                {
+                    continue;
+                }
+                if page.receipts.len() == limit {
+                    page.more = true;
+                    return Ok(page);
+                }
+                page.receipts.push((id.account, state.read));
+            }
+            if rows.len() < n_rows {
+                return Ok(page);
+            }
+        }
+    }
+}

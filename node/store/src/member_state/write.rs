@@ -1,0 +1,250 @@
+//! Changes many member states in one transaction, for local requests and for other data centres.
+
+use std::collections::{BTreeMap, HashMap};
+
+use sea_orm::{DbErr, QueryResult};
+use tim_core::conversation::{MemberState, MemberStateChange};
+use tim_core::id::{DataCenterNumber, Epoch, Mid, Seq};
+
+use super::MemberStateId;
+use crate::admit::{Admitted, BY_CONVERSATION, Wanted};
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::queries::Query;
+use crate::read;
+use crate::replication::Subject;
+use crate::replication::rows::place;
+use crate::schema::{CONVERSATION, MEMBER_STATE};
+use crate::statement::{Cell, KeyRows, join, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// The result of changing a member state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MemberStateOutcome {
+    /// The change is durable. If the two states are equal, nothing was written.
+    Applied {
+        /// The state before the change.
+        before: MemberState,
+        /// The state after it.
+        after: MemberState,
+    },
+    /// The conversation has never had an entry. Nothing was written.
+    NoConversation,
+    /// The read position lies beyond the conversation's newest entry. Nothing was written.
+    BeyondNewest,
+}
+
+/// The end of a conversation's log.
+#[derive(Debug, Clone, Copy)]
+struct Newest {
+    head: Seq,
+    /// The highest timestamp, if the conversation is replicated.
+    event_ns: Option<i64>,
+}
+
+impl Newest {
+    fn decode(row: &QueryResult) -> Result<(usize, Self), DbErr> {
+        let timestamp_ns = row.try_get_by_index::<i64>(2)?;
+        let newest = Self {
+            head: Seq(read::number(row, 1)?),
+            event_ns: read::is_replicated(row, 3)?.then_some(timestamp_ns),
+        };
+        Ok((read::place(row, 0)?, newest))
+    }
+
+    /// Returns whether every future message gets a higher `mid` than this one.
+    fn covers(self, mid: Mid) -> bool {
+        match mid.as_seq() {
+            Some(seq) => seq <= self.head,
+            None => mid <= Mid::MAX && self.event_ns.is_some_and(|newest| mid.timestamp_ns() <= newest),
+        }
+    }
+}
+
+/// An update to one state.
+#[derive(Debug, Clone, Copy)]
+enum Update {
+    /// A request, and the time in Unix milliseconds.
+    Local(MemberStateChange, i64),
+    Foreign(MemberState),
+}
+
+impl Update {
+    fn apply(self, before: MemberState, newest: Option<Newest>) -> MemberStateOutcome {
+        let after = match (self, newest) {
+            // It may arrive before the events that it refers to.
+            (Self::Foreign(state), _) => before.merge(state),
+            (Self::Local(..), None) => return MemberStateOutcome::NoConversation,
+            (Self::Local(change, now_ms), Some(newest)) => {
+                if change
+                    .read
+                    .is_some_and(|mid| mid > before.read && !newest.covers(mid))
+                {
+                    return MemberStateOutcome::BeyondNewest;
+                }
+                before.changed_by(change, now_ms)
+            }
+        };
+        MemberStateOutcome::Applied { before, after }
+    }
+}
+
+struct Item<'a> {
+    id: &'a MemberStateId,
+    wanted: Wanted<2>,
+    update: Update,
+}
+
+/// A state and its stored version, which is 0 without a row.
+type Held = (MemberState, i64);
+
+impl Database {
+    /// Applies requested changes in order; `now_ms` is the wall clock in Unix milliseconds. The caller has authorised them.
+    ///
+    /// # Errors
+    /// Any of the database. Safe to repeat.
+    pub async fn change_member_states(
+        &self,
+        changes: &[((MemberStateId, MemberStateChange), Epoch)],
+        now_ms: i64,
+    ) -> Result<Vec<Admitted<MemberStateOutcome>>, StoreError> {
+        let items = changes.iter().map(|((id, change), epoch)| Item {
+            id,
+            wanted: self.wanted_state(id, *epoch),
+            update: Update::Local(*change, now_ms),
+        });
+        self.update_member_states(&items.collect::<Vec<_>>(), None).await
+    }
+
+    /// Merges states from the peer `from`. Only a state that changes becomes owed to the other peers, so relaying ends.
+    ///
+    /// # Errors
+    /// Any of the database. Safe to repeat.
+    pub async fn merge_member_states(
+        &self,
+        from: DataCenterNumber,
+        states: &[((MemberStateId, MemberState), Epoch)],
+    ) -> Result<Vec<Admitted<MemberStateOutcome>>, StoreError> {
+        let items = states.iter().map(|((id, state), epoch)| Item {
+            id,
+            wanted: self.wanted_state(id, *epoch),
+            update: Update::Foreign(*state),
+        });
+        self.update_member_states(&items.collect::<Vec<_>>(), Some(from))
+            .await
+    }
+
+    async fn update_member_states(
+        &self,
+        items: &[Item<'_>],
+        informed: Option<DataCenterNumber>,
+    ) -> Result<Vec<Admitted<MemberStateOutcome>>, StoreError> {
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                let outcomes = transaction.update_member_states(items, informed).await?;
+                Ok((transaction, outcomes))
+            })
+        })
+        .await
+    }
+}
+
+impl Transaction {
+    async fn update_member_states(
+        &mut self,
+        items: &[Item<'_>],
+        informed: Option<DataCenterNumber>,
+    ) -> Result<Vec<Admitted<MemberStateOutcome>>, StoreError> {
+        let uses: Vec<_> = items
+            .iter()
+            .map(|item| (item.wanted.slot, item.wanted.epoch))
+            .collect();
+        let (admitted, [states, conversations]) = self
+            .admit_and_read(&uses, Access::Write, |transaction, is_read| {
+                transaction.update_queries(items, is_read)
+            })
+            .await?;
+        let error = |error| self.database.error(error);
+        let newest = conversations.iter().map(Newest::decode);
+        let newest: HashMap<usize, Newest> = newest.collect::<Result<_, _>>().map_err(error)?;
+        let mut held: HashMap<[RowKey; 2], Held> = HashMap::new();
+        for row in &states {
+            let keys = items[self.database.index_of(row)?].wanted.keys;
+            let (_, state) = self.database.member_state_at(&keys, row, 1)?;
+            held.insert(keys, (state, row.try_get_by_index(2).map_err(error)?));
+        }
+        let mut changed = BTreeMap::new();
+        let mut outcomes = Vec::with_capacity(items.len());
+        for (index, (item, admitted)) in items.iter().zip(admitted).enumerate() {
+            let (state, version) = held.entry(item.wanted.keys).or_default();
+            let outcome = admitted.map(|()| item.update.apply(*state, newest.get(&index).copied()));
+            if let Ok(MemberStateOutcome::Applied { before, after }) = outcome
+                && before != after
+            {
+                *state = after;
+                changed.insert(item.wanted.keys, (item, (after, *version)));
+            }
+            outcomes.push(outcome);
+        }
+        self.write_member_states(changed.into_values().collect(), informed)
+            .await?;
+        Ok(outcomes)
+    }
+
+    /// Returns the queries that lock the states in key order, and that read the conversations of local changes.
+    fn update_queries(&self, items: &[Item<'_>], is_read: &dyn Fn(usize) -> bool) -> [Option<Query>; 2] {
+        let mut order: Vec<usize> = (0..items.len()).filter(|index| is_read(*index)).collect();
+        order.sort_unstable_by_key(|index| (items[*index].wanted.slot, items[*index].wanted.keys));
+        let (mut states, mut conversations) = (KeyRows::new(), KeyRows::new());
+        for index in order {
+            let Item { wanted, update, .. } = &items[index];
+            let (slot, [conversation, account]) = (i64::from(wanted.slot.0), &wanted.keys);
+            let row = states.row().number(index as i64).number(slot);
+            row.bytes(conversation).bytes(account);
+            if let Update::Local(..) = update {
+                let row = conversations.row().number(index as i64).number(slot);
+                row.bytes(conversation);
+            }
+        }
+        let conversations = Query::over(conversations, summary("SELECT", CONVERSATION.name), || {
+            format!(
+                "SELECT k.place, c.head, c.last_timestamp_ns, c.relations FROM {keys} {join} tim_conversation c \
+                 ON c.slot = k.slot AND c.conversation = k.conversation",
+                keys = key_rows(self.engine(), &BY_CONVERSATION),
+                join = join(self.engine()),
+            )
+        });
+        [self.member_state_query(states, Access::Write), conversations]
+    }
+
+    async fn write_member_states(
+        &mut self,
+        changed: Vec<(&Item<'_>, Held)>,
+        informed: Option<DataCenterNumber>,
+    ) -> Result<(), StoreError> {
+        let (mut new, mut existing, mut subjects) = (Vec::new(), Vec::new(), Vec::new());
+        for (item, (state, version)) in changed {
+            let [conversation, account] = &item.wanted.keys;
+            let keys = [conversation, account];
+            let sealed = self
+                .database
+                .encrypt(place(&MEMBER_STATE, &keys), &(item.id, state))?;
+            let rows = if version == 0 { &mut new } else { &mut existing };
+            rows.push(vec![
+                Cell::Number(i64::from(item.wanted.slot.0)),
+                Cell::bytes(conversation),
+                Cell::bytes(account),
+                Cell::Number(i64::from(state.pinned.is_set)),
+                Cell::Bytes(sealed),
+                Cell::Number(version + 1),
+            ]);
+            subjects.push(Subject::MemberState(item.id.clone()));
+        }
+        // An absent row cannot be locked. If another transaction has created it meanwhile, this one is retried.
+        self.insert_new(&MEMBER_STATE, new).await?;
+        self.upsert(&MEMBER_STATE, existing).await?;
+        self.owe(&subjects, informed).await
+    }
+}

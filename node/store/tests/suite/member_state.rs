@@ -1,0 +1,243 @@
+//! Read positions and preferences.
+
+use bytes::Bytes;
+use tim_core::conversation::{MemberState, MemberStateChange, RoomOperation};
+use tim_core::id::{AccountId, ConversationId, Mid};
+use tim_store::replication::{OwedKind, Subject};
+use tim_store::{MemberStateId, MemberStateOutcome};
+
+use crate::replication::site::{Site, now_ns};
+use crate::room::Room;
+use crate::support::{EPOCH, Engine, Fresh, Pair, account, on_every_engine};
+
+on_every_engine!(
+    batch_of_changes_is_validated_and_applied_in_order,
+    concurrent_first_changes_are_both_kept,
+    receipts_are_paged_and_list_current_members_only,
+    states_converge_between_data_centers_and_are_relayed_once,
+);
+
+pub(crate) fn id(conversation: ConversationId, account: &AccountId) -> MemberStateId {
+    MemberStateId {
+        conversation,
+        account: account.clone(),
+    }
+}
+
+pub(crate) fn read(mid: Mid) -> MemberStateChange {
+    MemberStateChange {
+        read: Some(mid),
+        ..MemberStateChange::default()
+    }
+}
+
+pub(crate) fn pin(pinned: bool) -> MemberStateChange {
+    MemberStateChange {
+        pinned: Some(pinned),
+        ..MemberStateChange::default()
+    }
+}
+
+pub(crate) async fn change(
+    site: &Site,
+    changes: Vec<(MemberStateId, MemberStateChange)>,
+) -> Vec<MemberStateOutcome> {
+    let changes: Vec<_> = changes.into_iter().map(|change| (change, site.epoch)).collect();
+    let outcomes = site
+        .database
+        .change_member_states(&changes, now_ns() / 1_000_000)
+        .await;
+    outcomes.unwrap().into_iter().map(Result::unwrap).collect()
+}
+
+pub(crate) async fn read_up_to(site: &Site, pair: &Pair, account: &AccountId, mid: Mid) {
+    let outcomes = change(site, vec![(id(pair.id, account), read(mid))]).await;
+    assert!(
+        matches!(outcomes[0], MemberStateOutcome::Applied { after, .. } if after.read == mid),
+        "{outcomes:?}"
+    );
+}
+
+pub(crate) async fn state(site: &Site, id: &MemberStateId) -> Option<MemberState> {
+    let states = site.database.member_states(&[(id.clone(), site.epoch)]).await;
+    states.unwrap().remove(0).unwrap()
+}
+
+/// Ships and clears the states that are owed to `peer`.
+pub(crate) async fn ship_states(site: &Site, peer: &Site) {
+    for owed in site.owed(peer.number.0, OwedKind::MemberState).await {
+        let Subject::MemberState(id) = owed.subject.clone() else {
+            panic!("{owed:?}")
+        };
+        let sent = MemberState::decode(&state(site, &id).await.unwrap().encode()).unwrap();
+        let states = [((id, sent), peer.epoch)];
+        let merged = peer.database.merge_member_states(site.number, &states).await;
+        merged.unwrap().remove(0).unwrap();
+        site.database.clear_owed(&[owed]).await.unwrap();
+    }
+}
+
+async fn batch_of_changes_is_validated_and_applied_in_order(engine: Engine) {
+    use MemberStateOutcome::{Applied, BeyondNewest, NoConversation};
+    let fresh = Fresh::new(engine).await;
+    let (site, pair) = (Site::open(&fresh, 1).await, Pair::new("alice", "bob"));
+    pair.befriend(&site.database).await;
+    site.submit(vec![pair.message(b"three"), pair.message(b"four")])
+        .await;
+    let (bob, unknown) = (
+        id(pair.id, &pair.other),
+        id(Pair::new("bob", "carol").id, &pair.other),
+    );
+    let changes = [
+        read(Mid(4)),
+        read(Mid(3)),
+        read(Mid(5)),
+        read(Mid::FIRST_EVENT),
+        pin(true),
+    ];
+    let mut changes = Vec::from(changes.map(|change| (bob.clone(), change)));
+    changes.push((unknown.clone(), pin(true)));
+    let outcomes = change(&site, changes).await;
+    let [
+        Applied { .. },
+        Applied { before, after },
+        BeyondNewest,
+        BeyondNewest,
+        Applied { after: last, .. },
+        NoConversation,
+    ] = outcomes[..]
+    else {
+        panic!("{outcomes:?}")
+    };
+    assert_eq!(before, after, "a read position does not go back");
+    assert_eq!(
+        (last.read, last.pinned.is_set, last.muted.is_set),
+        (Mid(4), true, false)
+    );
+    assert_eq!(
+        (state(&site, &bob).await, state(&site, &unknown).await),
+        (Some(last), None)
+    );
+    assert_eq!(fresh.sum("pinned", "tim_member_state").await, "1");
+
+    let site = site.replicating(&[2]);
+    let event = site.send(pair.message(b"an event")).await.mid();
+    let beyond = [Mid(event.0 + 1), Mid(u64::MAX)].map(|mid| (bob.clone(), read(mid)));
+    assert_eq!(change(&site, beyond.into()).await, [BeyondNewest; 2]);
+    read_up_to(&site, &pair, &pair.other, event).await;
+    read_up_to(&site, &pair, &pair.other, event).await;
+    assert_eq!(
+        fresh.sum("version", "tim_member_state").await,
+        "2",
+        "a repetition writes nothing"
+    );
+
+    site.database
+        .remove_traces(EPOCH, &pair.id, &pair.other)
+        .await
+        .unwrap();
+    assert_eq!(state(&site, &bob).await, None);
+}
+
+async fn concurrent_first_changes_are_both_kept(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (one, two) = (Site::open(&fresh, 1).await, Site::open(&fresh, 1).await);
+    let pair = Pair::new("alice", "bob");
+    pair.befriend(&one.database).await;
+    for number in 0..10 {
+        let id = id(pair.id, &account(&format!("member{number}")));
+        tokio::join!(
+            Box::pin(change(&one, vec![(id.clone(), read(Mid(2)))])),
+            Box::pin(change(&two, vec![(id.clone(), pin(true))])),
+        );
+        let state = state(&one, &id).await.unwrap();
+        assert_eq!((state.read, state.pinned.is_set), (Mid(2), true));
+    }
+}
+
+async fn receipts_are_paged_and_list_current_members_only(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let site = Site::open(&fresh, 1).await;
+    let (room, founder) = (Room::named("room"), account("founder"));
+    let members: Vec<AccountId> = (0..150).map(|number| account(&format!("m{number:03}"))).collect();
+    let all = |operation, members: &[AccountId]| {
+        let one = |member| room.submission(&founder, member, operation, Bytes::new());
+        members.iter().map(one).collect::<Vec<_>>()
+    };
+    site.send(room.submission(&founder, &founder, RoomOperation::Create, room.creation()))
+        .await;
+    site.submit(all(RoomOperation::Pull, &members)).await;
+    let reads = members
+        .iter()
+        .map(|member| (id(room.conversation, member), read(Mid(7))));
+    change(
+        &site,
+        reads
+            .chain([(id(room.conversation, &founder), pin(true))])
+            .collect(),
+    )
+    .await;
+    site.submit(all(RoomOperation::Kick, &members[6..])).await;
+
+    let first = site
+        .database
+        .receipts(EPOCH, &room.conversation, None, 3)
+        .await
+        .unwrap();
+    let after = first.receipts.last().map(|(account, _)| account);
+    let second = site
+        .database
+        .receipts(EPOCH, &room.conversation, after, 3)
+        .await
+        .unwrap();
+    assert_eq!((first.more, second.more), (true, false));
+    let mut receipts = [first.receipts, second.receipts].concat();
+    receipts.sort();
+    let expected = members[..6].iter().map(|member| (member.clone(), Mid(7)));
+    assert_eq!(receipts, expected.collect::<Vec<_>>());
+}
+
+async fn states_converge_between_data_centers_and_are_relayed_once(engine: Engine) {
+    let (one, two) = (Fresh::new(engine).await, Fresh::new(Engine::Sqlite).await);
+    let east = Site::open(&one, 1).await.replicating(&[2, 3]);
+    let west = Site::open(&two, 2).await.replicating(&[1]);
+    let pair = Pair::new("alice", "bob");
+    let bob = id(pair.id, &pair.other);
+    pair.befriend(&west.database).await;
+    let newest = west.send(pair.message(b"text")).await.mid();
+    read_up_to(&west, &pair, &pair.other, newest).await;
+    // The state overtakes the conversation.
+    ship_states(&west, &east).await;
+    let relayed = east.owed(3, OwedKind::MemberState).await;
+    assert_eq!(
+        (east.owed(2, OwedKind::MemberState).await.len(), relayed.len()),
+        (0, 1)
+    );
+    assert_eq!(
+        east.database
+            .backlog(tim_core::id::DataCenterNumber(3))
+            .await
+            .unwrap()
+            .rows,
+        1
+    );
+    west.ship(&east).await;
+
+    change(&west, vec![(bob.clone(), pin(false))]).await;
+    change(&east, vec![(bob.clone(), pin(true))]).await;
+    east.database
+        .drop_owed(tim_core::id::DataCenterNumber(3))
+        .await
+        .unwrap();
+    ship_states(&west, &east).await;
+    assert_eq!(
+        east.owed(3, OwedKind::MemberState).await,
+        [],
+        "an older state changes nothing"
+    );
+    ship_states(&east, &west).await;
+    for site in [&east, &west] {
+        let state = state(site, &bob).await.unwrap();
+        assert_eq!((state.read, state.pinned.is_set), (newest, true));
+    }
+}
