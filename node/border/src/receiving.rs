@@ -7,7 +7,7 @@ mod arrival;
 mod lists;
 
 use crate::shipments::encode_answer;
-use crate::{Border, MESSAGE_BYTES_MAX, caller, cursors};
+use crate::{Border, MESSAGE_BYTES_MAX, caller, cursors, member_states};
 use arrival::Arrival;
 use lists::Lists;
 use parking_lot::Mutex;
@@ -20,7 +20,10 @@ use tim_core::id::{AccountId, ConversationId, DataCenterNumber};
 use tim_core::submit::Outcome;
 use tim_node_runtime::clock;
 use tim_proto::border::v1::replication_server::{Replication, ReplicationServer};
-use tim_proto::border::v1::{MergeCursorsRequest, MergeCursorsResponse, ShipRequest, ShipResponse};
+use tim_proto::border::v1::{
+    MergeCursorsRequest, MergeCursorsResponse, MergeMemberStatesRequest, MergeMemberStatesResponse,
+    ShipRequest, ShipResponse,
+};
 use tim_telemetry::{Counter, Histogram, Kind, Span, attribute, counter, histogram, names};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
@@ -95,6 +98,20 @@ impl Replication for Receiver {
         let peer = caller(&request)?;
         let merged = Box::pin(cursors::merge(&self.0.border, peer, &request.get_ref().cursors)).await?;
         Ok(Response::new(MergeCursorsResponse { merged }))
+    }
+
+    async fn merge_member_states(
+        &self,
+        request: Request<MergeMemberStatesRequest>,
+    ) -> Result<Response<MergeMemberStatesResponse>, Status> {
+        let peer = caller(&request)?;
+        let merged = Box::pin(member_states::merge(
+            &self.0.border,
+            peer,
+            &request.get_ref().states,
+        ))
+        .await?;
+        Ok(Response::new(MergeMemberStatesResponse { merged }))
     }
 }
 

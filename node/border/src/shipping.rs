@@ -1,10 +1,10 @@
-//! The border gateway: for each database and peer, one node ships the owed events and cursors.
+//! The border gateway: for each database and peer, one node ships the owed events, cursors and member states.
 
 mod driver;
 mod outbound;
 mod traces;
 
-use crate::{Border, cursors};
+use crate::{Border, states};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -119,9 +119,11 @@ impl Gateway {
     }
 
     async fn run(self: Arc<Self>) {
+        let ship = |kind| states::ship(&self.border, &self.peer, &self.database, kind);
         tokio::join!(
             Box::pin(driver::run(&self)),
-            Box::pin(cursors::ship(&self.border, &self.peer, &self.database)),
+            Box::pin(ship(states::Kind::Cursors)),
+            Box::pin(ship(states::Kind::MemberStates)),
             Box::pin(self.report_backlog()),
             Box::pin(self.purge()),
         );

@@ -11,6 +11,7 @@ pub(super) fn range_to_proto(range: Range, until: Slot) -> SweepRange {
         Kind::Accounts => SweepKind::Accounts,
         Kind::Lists => SweepKind::Lists,
         Kind::Conversations => SweepKind::Conversations,
+        Kind::MemberStates => SweepKind::MemberStates,
     };
     SweepRange {
         kind: kind.into(),
@@ -26,6 +27,7 @@ pub(super) fn range(range: SweepRange) -> Option<Range> {
         SweepKind::Accounts => Kind::Accounts,
         SweepKind::Lists => Kind::Lists,
         SweepKind::Conversations => Kind::Conversations,
+        SweepKind::MemberStates => Kind::MemberStates,
     };
     let (from, until) = (Slot(range.from_slot), Slot(range.until_slot));
     (from < until && until.0 <= SLOT_COUNT).then_some(Range { kind, from, until })

@@ -39,6 +39,8 @@ pub enum Kind {
     Lists,
     /// The heads of conversations. Equal heads imply equal registers.
     Conversations,
+    /// Read positions and preferences. A pass marks their differences but does not wait for them to arrive.
+    MemberStates,
 }
 
 /// The items of one kind in the slots `[from, until)`.
@@ -167,7 +169,8 @@ impl Sweep {
         (self.kind, self.next) = match self.kind {
             Kind::Accounts => (Kind::Lists, Slot(0)),
             Kind::Lists => (Kind::Conversations, Slot(0)),
-            Kind::Conversations => return,
+            Kind::Conversations => (Kind::MemberStates, Slot(0)),
+            Kind::MemberStates => return,
         };
     }
 }

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::conversation::EventRef;
+use crate::conversation::{EventRef, MemberState};
 use crate::id::Slot;
 
 const BUCKET_COUNT: usize = u64::BITS as usize;
 
-/// The state of one account, list entry or conversation.
+/// The state of one account, list entry, conversation or member state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Digest {
     /// Its slot.
@@ -42,6 +42,17 @@ impl Digest {
             slot,
             key: account,
             hash: xxh3_64_with_seed(conversation, 0),
+            versions: Vec::new(),
+        }
+    }
+
+    /// Returns the digest of a member state.
+    #[must_use]
+    pub fn of_member_state(slot: Slot, key: [u8; 16], state: MemberState) -> Self {
+        Self {
+            slot,
+            key,
+            hash: xxh3_64_with_seed(&state.encode(), 0),
             versions: Vec::new(),
         }
     }

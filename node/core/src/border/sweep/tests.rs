@@ -41,7 +41,12 @@ proptest! {
 #[test]
 fn marking_pass_visits_every_kind_and_never_waits() {
     let mut sweep = Sweep::marking();
-    for kind in [Kind::Accounts, Kind::Lists, Kind::Conversations] {
+    for kind in [
+        Kind::Accounts,
+        Kind::Lists,
+        Kind::Conversations,
+        Kind::MemberStates,
+    ] {
         assert_eq!(sweep.step(), compare(kind, 0, SLOT_COUNT));
         sweep.compared(Slot(10), vec![digest(3, 1)]);
         assert_eq!(sweep.step(), compare(kind, 10, SLOT_COUNT));
@@ -62,6 +67,7 @@ fn pass_is_clean_only_after_the_differences_have_arrived() {
     sweep.arrived(1);
     assert_eq!(sweep.step(), Step::Await(Kind::Conversations, &found[1..]));
     sweep.arrived(1);
+    sweep.compared(END, Vec::new());
     assert_eq!(sweep.step(), Step::Done);
 }
 
