@@ -125,8 +125,10 @@ enum Wake {
     /// The place of this stranger, or the memory of its half frame, is another's.
     Yields,
     Gone,
-    /// The client has closed.
-    Closed,
+    /// The client has closed. With `returning`, the close code says that it will log in again.
+    Closed {
+        returning: bool,
+    },
     /// The client has closed, since a frame was larger than it takes.
     SentTooLarge,
 }
@@ -175,13 +177,14 @@ impl Connection {
                 Wake::Exhausted => self.exhausted(),
                 Wake::TooSlow => self.out.close(CloseReason::TooSlow),
                 Wake::Gone => break,
-                Wake::Closed => {
+                Wake::Closed { returning } => {
                     // As any frame of a client does, it confirms the answers before it.
                     if self.out.held_bytes() == 0 && !self.unflushed {
                         commands::seen(&mut self);
                     }
                     // The protocol has no logout command: an unprompted close frame is the logout.
-                    if self.out.closing().is_none() {
+                    let resumes = returning && self.live.as_ref().is_some_and(|live| live.extensions);
+                    if self.out.closing().is_none() && !resumes {
                         self.log_out();
                     }
                     break;
@@ -520,7 +523,10 @@ impl Connection {
 fn closed_with(frame: Option<&CloseFrame>) -> Wake {
     match frame {
         Some(frame) if frame.code == CloseCode::Size => Wake::SentTooLarge,
-        _ => Wake::Closed,
+        // Browsers send 1001 when a page is reloaded. Scripts may not send it, so they use 4000.
+        _ => Wake::Closed {
+            returning: frame.is_some_and(|frame| matches!(u16::from(frame.code), 1001 | 4000)),
+        },
     }
 }
 
