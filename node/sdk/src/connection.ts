@@ -9,6 +9,7 @@ import { type Bytes, Command, decode, encode, type Frame, type Payload } from ".
 const LOGIN_TIMEOUT_MS = 15_000;
 const PING_INTERVAL_MS = 15_000;
 const UNANSWERED_PINGS_MAX = 2;
+const OPEN = 1;
 const CLOSE_TOO_BIG = 1009;
 const CLOSE_DRAINING = 1012;
 /** Unlike other close codes, it is not a logout for a session with extensions. */
@@ -25,6 +26,7 @@ export type State = Events["state"]["state"];
 /** The part of the standard WebSocket that the client uses. */
 export interface Socket {
   binaryType: string;
+  readonly readyState?: number;
   addEventListener(type: "open" | "error", listener: () => void): void;
   addEventListener(type: "message", listener: (event: { data: unknown }) => void): void;
   addEventListener(type: "close", listener: (event: { code: number; reason: string }) => void): void;
@@ -106,7 +108,8 @@ export class Connection {
 
   send(frame: Bytes): void {
     this.#largestFrame = Math.max(this.#largestFrame, frame.length);
-    this.#socket?.send(frame);
+    // Browsers log an error for each frame sent between the server's close frame and the close event.
+    if ((this.#socket?.readyState ?? OPEN) === OPEN) this.#socket?.send(frame);
   }
 
   reconnect(error: TimError, draining = false): void {
