@@ -123,10 +123,12 @@ kubernetes_tier() {
 readonly CLIPPY=(cargo clippy --quiet "${WORKSPACE[@]}" --all-targets -- -D warnings)
 style_tier() {
     step "format" cargo fmt --all --check
-    step "shellcheck" shellcheck e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run} e2e/cluster/provisioner node/fuzz/run
+    step "shellcheck" shellcheck e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run} e2e/cluster/provisioner node/{fuzz/run,chat/generate-sdk}
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
     step "TypeScript types" e2e/browser/node_modules/.bin/tsc --project e2e/browser
     step "console types" e2e/browser/node_modules/.bin/tsc --project node/admin/console
+    step "chat page types" e2e/browser/node_modules/.bin/tsc --project node/chat
+    step "chat page's copy of the SDK" node/chat/generate-sdk --check
     step "SDK types" e2e/browser/node_modules/.bin/tsc --project node/sdk --noEmit
     step "ruff" ruff check --no-cache --target-version py310 e2e/benchmark.py e2e/benchmarks e2e/fixtures
     step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/benchmark.py

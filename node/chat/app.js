@@ -1,192 +1,90 @@
-// Puts the page together: one login at a time, its model, its views.
+// The entry point. Shows one of three views: the demo, the login form or the messenger.
 
-import { about, nodeNames, otherVersion } from "./about.js";
-import { register } from "./account.js";
-import { Chat } from "./chat.js";
-import { contactsView } from "./contacts_view.js";
-import { conversationView } from "./conversation_view.js";
-import { demoView } from "./demo_view.js";
-import { announce, button, byId, keepFocus, onSubmit, setText } from "./dom.js";
-import { giveInvitation, isInvitation, takeInvitation } from "./invitation.js";
-import { loginView } from "./login_view.js";
-import { lastName } from "./memory.js";
-import { finder } from "./names.js";
-import { ask, withdrawQuestions } from "./question.js";
-import { roomsView } from "./rooms_view.js";
-import { Session } from "./session.js";
-import { streamView } from "./stream_view.js";
+import { demoView } from "./demo.js";
+import { announce, byId, setText, toast } from "./dom.js";
+import { describe } from "./errors.js";
+import { createChat, loginView } from "./login.js";
+import { messengerView } from "./messenger_view.js";
+import { clearHash } from "./navigation.js";
+import { about, checkServer } from "./server.js";
+import { applyTheme } from "./settings_view.js";
+import { lastName, session } from "./storage.js";
 
-// Relative to the page, so that it also works below a path of a proxy.
-const here = new URL("./", location.href);
-const registration = new URL("tim2", here);
-const socket = Object.assign(new URL("tim", here), { protocol: location.protocol === "https:" ? "wss:" : "ws:" });
-const aboutServer = new URL("chat/about", here);
-const TITLE = document.title;
-const LOST = "Messages that still waited for the connection are lost.";
-const LOGIN = "#login";
-const DEMO = "#try";
+/** @import { Chat } from "./chat.js" */
+/** @import { State } from "./sdk/index.js" */
 
-const login = loginView(enter);
-// What a login put on the page goes with it, listeners included: the part is put back as it was delivered.
-const pristine = byId("main").cloneNode(true);
+/** @type {Record<State, string>} */
+const CONNECTION = { connecting: "Connecting…", online: "Online", reconnecting: "Reconnecting…", closed: "" };
 
-const server = await about(aboutServer);
-// An upgrade ends every connection, so each new one is the moment to look.
-const lookForOther = otherVersion(aboutServer, server, offerToLoad);
-let endDemo = null;
-let isIn = false;
+let view = new AbortController();
 
-/** What an address asks for; whoever is new sees how it is here, the others come to log in. */
-function showEntrance(trouble) {
-  const { hash } = location;
-  const wantsIn = hash === LOGIN || isInvitation() || (hash !== DEMO && lastName() !== "");
-  const isDemo = server.registration && !wantsIn && !trouble;
+/** Ends the current view and removes its text. Returns the new view's lifetime. @param {string} name */
+function switchTo(name) {
+  view.abort();
+  view = new AbortController();
+  document.body.dataset.view = name;
+  byId("to-login").hidden = name !== "demo";
+  byId("to-demo").hidden = name !== "login" || !about.registration;
   announce("");
-  endDemo?.();
-  endDemo = null;
-  byId("demo").hidden = !isDemo;
-  byId("to-login").hidden = !isDemo;
-  byId("to-demo").hidden = isDemo || !server.registration;
-  if (isDemo) {
-    login.hide();
-    endDemo = demoView(registration, socket, nodeNames(aboutServer, server), lookForOther);
-  } else {
-    login.show(trouble);
+  toast("");
+  return view.signal;
+}
+
+/** @param {State} state */
+function showConnection(state) {
+  setText(byId("connection"), CONNECTION[state]);
+  byId("connection").className = state === "online" ? "unseen" : "banner";
+}
+
+/** First-time visitors get the demo, and others the login form. */
+function showEntrance(problem = "") {
+  const wantsDemo = location.hash === "#try" || (location.hash === "" && !lastName.get());
+  const isDemo = wantsDemo && about.registration && !problem;
+  const signal = switchTo(isDemo ? "demo" : "login");
+  showConnection("closed");
+  if (isDemo) demoView(signal);
+  else loginView(problem, showMessenger);
+  addEventListener("hashchange", () => showEntrance(), { signal });
+}
+
+/**
+ * @param {Chat} chat It is logged in.
+ * @param {string} name
+ */
+function showMessenger(chat, name) {
+  const { client } = chat;
+  if (client.state === "closed") return showEntrance("The session has ended. Log in again.");
+  const signal = switchTo("messenger");
+  showConnection(client.state ?? "connecting");
+  client.on("state", ({ state, error }) => {
+    showConnection(state);
+    if (state === "online") checkServer(client.server);
+    if (state !== "closed") return;
+    session.set(undefined);
+    clearHash();
+    showEntrance(error && describe(error, "login") + (chat.hasUnsent ? " Unsent messages were lost." : ""));
+    if (!error) toast("You are logged out.");
+  });
+  for (const event of ["online", "pageshow"]) addEventListener(event, () => client.reconnectNow(), { signal });
+  signal.addEventListener("abort", () => client.close());
+  messengerView(chat, name, signal);
+}
+
+/** @param {{name: string, token: string}} credentials */
+async function resume(credentials) {
+  const chat = createChat(credentials);
+  showConnection("connecting");
+  try {
+    await chat.client.connect();
+  } catch (error) {
+    session.set(undefined);
+    return showEntrance(describe(error, "login"));
   }
+  showMessenger(chat, credentials.name);
 }
 
-async function enter(name, password, isNew) {
-  if (isNew) await register(registration, name, password);
-  const session = new Session(socket, name, password);
-  const chat = new Chat(session, isNew ? name : null);
-  session.addEventListener("state", ({ detail }) => detail.state === "online" && lookForOther());
-  await firstLogin(session);
-  login.hide();
-  isIn = true;
-  byId("to-demo").hidden = true;
-  showChat(session, chat, name);
-  forgetHash();
-}
-
-/** What the address asked for is done; it may ask for it again. */
-function forgetHash() {
-  history.replaceState(null, "", location.pathname + location.search);
-}
-
-/** Somebody's link was opened here while one is logged in. */
-function invited() {
-  if (!isInvitation()) return;
-  takeInvitation();
-  forgetHash();
-  announce("You can ask them to be friends now.");
-}
-
-/** Resolves at the first login; an end before it is an error for the form. */
-function firstLogin(session) {
-  return new Promise((resolve, reject) => {
-    session.addEventListener("state", ({ detail: { state, text } }) => {
-      // Why it ended is told where one logs in.
-      setText(byId("connection"), state === "ended" ? "" : text);
-      if (state === "online") resolve();
-      if (state === "ended") reject(new Error(text));
-    });
-    session.start();
-  });
-}
-
-function showChat(session, chat, name) {
-  const main = byId("main");
-  main.replaceWith(pristine.cloneNode(true));
-  byId("main").hidden = false;
-  const conversation = conversationView(chat);
-  const find = finderOfPeople(name, session.me);
-  const drawContacts = contactsView(chat, open, () => conversation.address, find);
-  const drawRoom = roomsView(chat, () => conversation.address, find);
-  streamView(session);
-  showMe(session, chat, name);
-
-  function open(address) {
-    chat.contacts.read(address);
-    conversation.open(address);
-    draw();
-  }
-
-  function draw() {
-    keepFocus(() => {
-      conversation.draw();
-      drawContacts();
-      drawRoom();
-    });
-    const news = chat.contacts.all.reduce((sum, contact) => sum + newsOf(contact), 0);
-    document.title = news ? `(${news}) ${TITLE}` : TITLE;
-  }
-
-  const newsOf = ({ address, relation, unread }) => unread + (relation === "asks") + chat.rooms.applicants(address).length;
-
-  chat.addEventListener("changed", draw);
-  chat.addEventListener("notice", ({ detail: { text } }) => announce(text));
-  chat.addEventListener("arrived", ({ detail: { address, message } }) => {
-    if (address !== conversation.address || document.hidden) chat.contacts.arrived(address);
-    announce(`${chat.contacts.name(address)}: ${message.text}`);
-  });
-  const warn = (event) => chat.isWaiting && event.preventDefault();
-  addEventListener("beforeunload", warn);
-  session.addEventListener("state", ({ detail: { state, text } }) => {
-    if (state !== "ended") return;
-    removeEventListener("beforeunload", warn);
-    leave(text && chat.isWaiting ? `${text} ${LOST}` : text);
-  });
-  // Coming back to the page is reading.
-  document.onvisibilitychange = () => {
-    if (document.hidden || !conversation.address) return;
-    chat.contacts.read(conversation.address);
-    draw();
-  };
-  draw();
-}
-
-/** From what is written in a form to an address; the forms say whether names can be written. */
-function finderOfPeople(name, me) {
-  const find = finder(name, me);
-  if (find) return find;
-  for (const label of document.querySelectorAll(".whom")) setText(label, "Address of somebody");
-  return (address) => address;
-}
-
-function showMe(session, chat, name) {
-  setText(byId("my-name"), name);
-  setText(byId("my-address"), session.me);
-  giveInvitation(session.me);
-  onSubmit(byId("status-form"), (filled) => {
-    if (chat.setStatus(String(filled.get("status")).trim())) announce("Your friends see your status.");
-  });
-  byId("log-out").addEventListener("click", async () => {
-    const question = "Some of your messages still wait for the connection. They are lost if you log out now.";
-    if (!chat.isWaiting || (await ask(question, "Log out"))) session.end("");
-  });
-  takeInvitation();
-}
-
-/** Never by itself: what is being written would be lost. */
-function offerToLoad() {
-  const place = byId("other-version");
-  if (place.childElementCount > 0) return;
-  const text = "The server has another version of this page now. This one goes on working. ";
-  place.append(text, button("Load the other one", () => location.reload()));
-}
-
-/** `trouble`: why, where it was not one's own wish. */
-function leave(trouble) {
-  isIn = false;
-  withdrawQuestions();
-  // Whoever sits here next must find nothing to read.
-  byId("main").replaceWith(pristine.cloneNode(true));
-  document.title = TITLE;
-  document.onvisibilitychange = null;
-  showEntrance(trouble);
-  if (!trouble) announce("You are logged out.");
-}
-
+applyTheme();
 byId("not-started").remove();
-addEventListener("hashchange", () => (isIn ? invited() : showEntrance()));
-showEntrance();
+const saved = session.get();
+if (saved) resume(saved);
+else showEntrance();

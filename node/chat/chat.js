@@ -1,391 +1,359 @@
-// What happens between the account and others: turns frames into contacts and conversations, and wishes into frames.
-//
-// Events: `changed` (something to draw again), `arrived` ({address, message}: a new message of somebody else), `notice`
-// ({text}: something to tell), `answered` (the ack of a request of command 41). Frames of streams are not looked at here.
+// The state of one login: connects the SDK's events to threads, and user actions to the SDK. No DOM.
 
-import { Contacts, SYSTEM } from "./contacts.js";
-import { Conversation } from "./conversation.js";
-import { sentence } from "./errors.js";
-import { Rooms } from "./rooms.js";
-import { Business, Command, messageId } from "./wire.js";
+import { describe } from "./errors.js";
+import { excerpt } from "./format.js";
+import { People } from "./people.js";
+import { conversationId } from "./sdk/index.js";
+import { joinRequests } from "./storage.js";
+import { CHAT_MESSAGE, Thread } from "./thread.js";
 
-const NodesKind = Object.freeze({ ROSTER: 1, PROFILES: 4, CHANGE_PROFILE: 6, BLOCKED: 8 });
-const Kind = Object.freeze({ MESSAGE: 1, REVOKE: 2, BURN: 3, NOTICE: 4 });
-const To = Object.freeze({ PERSON: 2, ROOM: 3 });
-const FROM_SYSTEM = 1;
-const HistoryOf = Object.freeze({ PERSON: 1, ROOM: 2 });
-const Presence = Object.freeze({ ASKS: 1, ANSWERS: 2 });
-const PAGE = 20;
-const NANOSECONDS_PER_MILLISECOND = 1e6;
+/** @import { Client, Conversation, ConversationSummary, Events, Notice } from "./sdk/index.js" */
+/** @import { Item } from "./thread.js" */
 
-export class Chat extends EventTarget {
-  #session;
-  #profileName;
-  #conversations = new Map();
-  // Messages without an echo, by their id, in the order they were written.
-  #unanswered = new Map();
-  // Answers to questions for history do not say to which question; they come in its order.
-  #historyAsked = [];
-  #handlers;
-  // The last request of friendship, and how things were before it.
-  #hoped = null;
-  contacts = null;
-  rooms = null;
-  status = "";
+/** Messages from administrators. No account ID contains `|`. */
+export const SYSTEM = "|system";
+const PAGE_MESSAGES = 30;
+const TYPING_MS = 5000;
+const JOIN_REQUESTS_MAX = 200;
 
-  /** `profileName`: published as the account's name once logged in; for accounts that were just registered. */
-  constructor(session, profileName) {
-    super();
-    this.#session = session;
-    this.#profileName = profileName;
-    this.#handlers = new Map([
-      [Command.ACK, (ack) => this.#ack(ack)],
-      [Command.OFFLINE, (batch) => batch.messageList?.forEach((message) => this.#message(message, true))],
-      [Command.OFFLINE_END, () => this.#upToDate()],
-      [Command.HISTORY, (page) => this.#history(page)],
-      [Command.NODES, (nodes) => this.#nodes(nodes)],
-      [Command.MESSAGE, (message) => this.#message(message, false)],
-      [Command.PRESENCE, (presence) => this.#presence(presence)],
-    ]);
-    session.addEventListener("state", ({ detail }) => detail.state === "online" && this.#loggedIn());
-    session.addEventListener("refused", () => this.#tooLarge());
-    session.addEventListener("frame", ({ detail: { command, value } }) => {
-      this.#handlers.get(command)?.(value);
-      this.#emit("changed");
-    });
-  }
+/** A private message to a room's member belongs to the direct conversation. @param {Conversation} conversation */
+export const keyOf = (conversation) =>
+  conversationId(conversation.account === undefined ? conversation : { account: conversation.account });
 
-  conversation(address) {
-    let conversation = this.#conversations.get(address);
-    if (!conversation) {
-      conversation = new Conversation();
-      this.#conversations.set(address, conversation);
-    }
-    return conversation;
-  }
-
-  /** The account's own address. */
-  get me() {
-    return this.#session.me;
-  }
-
-  /** Whether there are messages that the server has not confirmed: they are nowhere but here. */
-  get isWaiting() {
-    return this.#unanswered.size > 0;
-  }
-
-  // Wishes
-
-  say(address, text) {
-    const message = { id: messageId(), mine: true, text, at: Date.now(), state: "waiting", since: performance.now() };
-    this.conversation(address).addUnsent(message);
-    this.#unanswered.set(message.id, { address, message });
-    this.#sendMessage(address, message);
-    this.#emit("changed");
-  }
-
-  takeBack(address, mid) {
-    this.#wish(Command.REVOKE, { ...this.#to(address), odType: Kind.REVOKE, mid });
-  }
-
-  burn(address, mid) {
-    this.#wish(Command.BURN, { ...this.#to(address), odType: Kind.BURN, mid });
-  }
-
-  /** Asks to be friends, or accepts who has asked; whether the request is on its way. */
-  befriend(address, text = "") {
-    const { relation, request } = this.contacts.at(address);
-    if (relation === "friend") {
-      this.#emit("notice", { text: "You are friends already." });
-      return false;
-    }
-    if (!this.#business(Business.ADD, { node: address, reqStr: text })) return false;
-    // Only a refusal is answered, so the rest is taken for granted until then.
-    this.#hoped = { address, relation, request };
-    this.contacts.relate(address, relation === "asks" ? "friend" : "asked");
-    this.#meet([address]);
-    const friends = `You and ${this.contacts.name(address)} are friends now.`;
-    this.#emit("notice", { text: relation === "asks" ? friends : "Asked. You can write to each other once they have accepted." });
-    this.#emit("changed");
-    return true;
-  }
-
-  /** Ends a friendship or a block, or declines a request. */
-  remove(address) {
-    this.#business(Business.REMOVE, { node: address });
-  }
-
-  block(address) {
-    this.#business(Business.BLOCK, { node: address });
-  }
-
-  older(address) {
-    const conversation = this.conversation(address);
-    this.#askHistory(address, conversation.oldest);
-  }
-
-  setStatus(text) {
-    this.status = text;
-    return this.#wish(Command.BROADCAST_PRESENCE, { show: 0, status: text });
-  }
-
-  #wish(command, value) {
-    const sent = this.#session.send(command, value);
-    if (!sent) this.#emit("notice", { text: "That needs the connection; try again once it is back." });
-    return sent;
-  }
-
-  #business(rtype, rest = {}) {
-    return this.#wish(Command.BUSINESS, { rtype, ...rest });
-  }
-
-  #sendMessage(address, message) {
-    const { id, text } = message;
-    const frame = { ...this.#to(address), odType: Kind.MESSAGE, id, dataString: text };
-    if (this.#session.send(Command.MESSAGE, frame)) message.state = "sent";
-  }
-
-  #to(address) {
-    const node = { node: address };
-    return this.rooms.has(address) ? { msType: To.ROOM, roomTid: node } : { msType: To.PERSON, toTid: node };
-  }
-
-  #emit(type, detail) {
-    this.dispatchEvent(Object.assign(new Event(type), { detail }));
-  }
-
-  // After a login
-
-  #loggedIn() {
-    this.contacts ??= new Contacts(this.#session.me);
-    this.rooms ??= new Rooms(this.#session.me, this.contacts, {
-      ask: (command, value) => this.#session.send(command, value),
-      wish: (command, value) => this.#wish(command, value),
-      tell: (text) => this.#emit("notice", { text }),
-      meet: (addresses) => this.#meet(addresses),
-    });
-    this.contacts.forgetPresence();
-    this.#historyAsked = [];
-    // First: a contact asks for the name once, as soon as this account sends it anything.
-    if (this.#profileName) {
-      const usermap = { [this.#session.me]: { nickName: this.#profileName } };
-      this.#wish(Command.NODES, { ntype: NodesKind.CHANGE_PROFILE, usermap });
-      this.#profileName = null;
-    }
-    // With the same ids: what was stored before the connection broke is not stored a second time.
-    for (const { address, message } of this.#unanswered.values()) this.#sendMessage(address, message);
-    this.#wish(Command.OFFLINE);
-    this.#emit("changed");
-  }
-
-  #upToDate() {
-    this.#business(Business.ROSTER);
-    this.#business(Business.BLOCKED_LIST);
-    this.rooms.list();
-    this.#wish(Command.BROADCAST_PRESENCE, { subStatus: Presence.ASKS, show: 0, status: this.status });
-    this.#askProfiles(this.contacts.addresses);
-    // What was said on other devices while this one was away.
-    for (const [address, { opened }] of this.#conversations) if (opened) this.#askHistory(address, 0);
-  }
-
-  /** So many messages before number `from`, or the newest with 0. */
-  #askHistory(address, from, wanted = PAGE) {
-    // What the server tells is in no history.
-    if (address === SYSTEM) return;
-    const rtype = this.rooms.has(address) ? HistoryOf.ROOM : HistoryOf.PERSON;
-    // The page begins with the message of that number.
-    const asked = { rtype, node: address, reqInt: from, reqInt2: from ? wanted + 1 : wanted };
-    if (this.#wish(Command.HISTORY, asked)) this.#historyAsked.push({ address, from, wanted });
-  }
-
-  // What the server says
-
-  #ack(ack) {
-    if (ack.timType === Command.MESSAGE) return this.#messageRefused(ack);
-    // The poll for members may have crossed the request to leave or end the room.
-    if (ack.timType === Command.BUSINESS && ack.t === Business.MEMBERS && !this.rooms.isLooking) return;
-    const answers = new Map([
-      [Command.HISTORY, () => this.#historyAsked.shift()],
-      [Command.BUSINESS, () => this.#businessAnswered(ack)],
-      [Command.NODES, () => ack.ok && this.rooms.changed()],
-      [Command.REVOKE, () => ack.ok && this.#gone(ack.n, ack.t2, Kind.REVOKE)],
-      [Command.BURN, () => ack.ok && this.#gone(ack.n, ack.t2, Kind.BURN)],
-    ]);
-    answers.get(ack.timType)?.();
-    const elsewhere = ack.timType === Command.VIRTUAL_ROOM || ack.timType === Command.STREAM;
-    // What rooms refuse is said twice, the second time without saying of what.
-    const isRepeated = ack.timType === Command.BUSINESS && !ack.t;
-    if (!ack.ok && !elsewhere && !isRepeated) this.#emit("notice", { text: sentence(ack) });
-  }
-
-  #businessAnswered(ack) {
-    const { ok, t, n } = ack;
-    this.#emit("answered", ack);
-    this.rooms.answered(ack);
-    if (!ok && t === Business.ADD) this.#forgetHope();
-    if (ok && t === Business.REMOVE) this.contacts.relate(n, "none");
-    if (ok && t === Business.BLOCK) this.contacts.relate(n, "blocked");
-  }
-
-  /** The last request was refused: things are as they were before it. */
-  #forgetHope() {
-    const { address, relation, request } = this.#hoped ?? {};
-    this.#hoped = null;
-    if (!address) return;
-    if (relation === "asks") this.contacts.asks(address, request);
-    else this.contacts.relate(address, relation);
-    // Where the refusal was "friends already".
-    this.#business(Business.ROSTER);
-  }
-
-  #messageRefused(ack) {
-    if (ack.ok) return;
-    const { address, message } = this.#unanswered.get(ack.t2) ?? {};
-    const isEarly = this.contacts.get(address)?.relation === "asked";
-    const text = isEarly ? `${this.contacts.name(address)} has not accepted your request yet.` : sentence(ack);
-    if (message) this.#refused(address, message, text);
-    this.#emit("notice", { text });
-  }
-
-  #refused(address, message, note) {
-    this.#unanswered.delete(message.id);
-    this.conversation(address).refused(message, note);
-  }
-
-  /** The largest message on its way was too large: sent again, it would end the next connection as well. */
-  #tooLarge() {
-    const waiting = [...this.#unanswered.values()];
-    const largest = Math.max(...waiting.map(({ message }) => message.text.length));
-    const refused = waiting.find(({ message }) => message.text.length === largest);
-    if (!refused) return;
-    this.#refused(refused.address, refused.message, "it is larger than this server takes");
-    this.#emit("changed");
-  }
-
-  #message(message, wasAway) {
-    if (message.msType === FROM_SYSTEM) return this.#systemSaid(message);
-    const from = message.fromTid?.node;
-    const mine = from === this.#session.me;
-    if (message.odType === Kind.NOTICE && message.roomTid) return this.rooms.notice(message);
-    const isInRoom = message.msType === To.ROOM;
-    const address = isInRoom ? message.roomTid?.node : mine ? message.toTid?.node : from;
-    if (!address) return;
-    if (isInRoom && !mine && !this.contacts.get(from)) this.#meet([from]);
-    if (message.odType === Kind.MESSAGE) this.#said(address, message, mine);
-    else if (message.odType === Kind.NOTICE) this.#notice(address, message, wasAway);
-    else if (!message.mid) return;
-    else this.#gone(address, message.mid, message.odType);
-  }
-
-  #said(address, message, mine) {
-    const own = this.#unanswered.get(message.id);
-    if (mine && own) {
-      this.#unanswered.delete(message.id);
-      own.message.took = Math.round(performance.now() - own.message.since);
-      return this.conversation(address).stored(own.message, message.mid);
-    }
-    const told = shown(message, mine);
-    if (!this.conversation(address).add(told) || mine) return;
-    this.contacts.at(address);
-    this.#emit("arrived", { address, message: told });
-  }
-
-  #systemSaid(message) {
-    if (message.odType !== Kind.MESSAGE) return;
-    this.contacts.meetSystem();
-    this.conversation(SYSTEM).complete = true;
-    // Where it has waited, the account itself stands as its sender.
-    this.#said(SYSTEM, { ...message, fromTid: null }, false);
-  }
-
-  #gone(address, mid, kind) {
-    const note = kind === Kind.BURN ? "burnt after reading" : "taken back";
-    this.conversation(address).remove(mid, note);
-  }
-
-  #notice(address, { bnType, dataString }) {
-    const { contacts } = this;
-    if (bnType === Business.ADD) {
-      const bothAsked = contacts.get(address)?.relation === "asked";
-      contacts.asks(address, dataString);
-      this.#askProfiles([address]);
-      // Then the second request has made friends of them, and who sent it is told nothing more.
-      if (bothAsked) return this.#business(Business.ROSTER);
-      this.#emit("notice", { text: "Somebody asks to be your friend." });
-    } else if (bnType === Business.FRIEND) {
-      contacts.relate(address, "friend");
-      this.#meet([address]);
-      this.#emit("notice", { text: `You and ${contacts.name(address)} are friends now.` });
-    } else if (bnType === Business.REMOVE || bnType === Business.BLOCK) {
-      const relation = contacts.get(address)?.relation;
-      if (relation === "asked") this.#emit("notice", { text: `${contacts.name(address)} has declined your request.` });
-      if (["friend", "asks", "asked"].includes(relation)) contacts.relate(address, "none");
-    }
-  }
-
-  #history(page) {
-    const asked = this.#historyAsked.shift();
-    if (!asked) return;
-    const conversation = this.conversation(asked.address);
-    const listed = page.messageList ?? [];
-    const reachesKnown = listed.some(({ mid }) => conversation.byNumber(mid));
-    for (const message of listed) {
-      if (message.odType === Kind.MESSAGE) conversation.add(shown(message, message.fromTid?.node === this.#session.me));
-    }
-    const lowest = listed.at(-1)?.mid ?? 0;
-    const older = listed.filter(({ mid }) => !asked.from || mid < asked.from).length;
-    if (asked.from === 0 && !reachesKnown) conversation.startAt(lowest);
-    if (older === 0) conversation.complete = true;
-    // A page ends early where messages are large.
-    else if (older < asked.wanted) this.#askHistory(asked.address, lowest, asked.wanted - older);
-  }
-
-  #nodes(nodes) {
-    const { ntype, nodelist, usermap } = nodes;
-    this.rooms.nodes(nodes);
-    if (ntype === NodesKind.ROSTER) {
-      const accepted = (nodelist ?? []).filter((address) => this.contacts.get(address)?.relation === "asks");
-      this.contacts.listed("friend", nodelist ?? []);
-      this.#askProfiles(nodelist ?? []);
-      this.#meet(accepted);
-    } else if (ntype === NodesKind.BLOCKED) {
-      this.contacts.listed("blocked", nodelist ?? []);
-      this.#askProfiles(nodelist ?? []);
-    } else if (ntype === NodesKind.PROFILES) {
-      for (const [address, { nickName }] of Object.entries(usermap ?? {})) {
-        if (this.contacts.get(address)) this.contacts.get(address).name = String(nickName ?? "");
-      }
-    }
-  }
-
-  #presence(presence) {
-    const address = presence.fromTid?.node;
-    if (!address || address === this.#session.me) return;
-    this.contacts.presence(address, presence);
-    if (presence.subStatus === Presence.ASKS && this.contacts.get(address).relation === "friend") {
-      this.#tellPresence(address, Presence.ANSWERS);
-    }
-  }
-
-  #tellPresence(address, subStatus) {
-    this.#wish(Command.PRESENCE, { subStatus, show: 0, status: this.status, toTid: { node: address } });
-  }
-
-  /** Names of people, and the presence of friends. */
-  #meet(addresses) {
-    for (const address of addresses) this.contacts.at(address);
-    this.#askProfiles(addresses);
-    for (const address of addresses) {
-      if (this.contacts.get(address)?.relation === "friend") this.#tellPresence(address, Presence.ASKS);
-    }
-  }
-
-  #askProfiles(nodelist) {
-    if (nodelist.length > 0) this.#wish(Command.NODES, { ntype: NodesKind.PROFILES, nodelist });
-  }
+/**
+ * Returns the summary of a conversation that the server does not list.
+ * @param {Conversation} conversation
+ * @param {Partial<ConversationSummary>} fields
+ * @returns {ConversationSummary}
+ */
+function unlisted(conversation, fields) {
+  const flags = { pinned: false, muted: false, moderator: false, closed: false, historyHidden: false };
+  return { key: "", conversation, timestamp: 0, unread: 0, readMid: 0, peerReadMid: 0, ...flags, ...fields };
 }
 
-function shown({ id, mid, dataString, timestamp, fromTid }, mine) {
-  const at = timestamp ? timestamp / NANOSECONDS_PER_MILLISECOND : null;
-  return { id, mid, mine, from: fromTid?.node, text: dataString ?? "", at, state: "stored" };
+export class Chat {
+  /** Whether the conversation list has been loaded. */
+  synced = false;
+  /** Why the conversation list could not be loaded. */
+  syncError = "";
+  /** The views' callbacks. */
+  on = {
+    change: () => {},
+    /** @param {string} _text */
+    notice: (_text) => {},
+    /** @param {string} _text */
+    message: (_text) => {},
+  };
+  /** @type {Map<string, {conversation: Conversation, thread: Thread}>} */
+  #threads = new Map();
+  /** Timers by conversation and account. @type {Map<string, Map<string, number>>} */
+  #typing = new Map();
+  /** @type {ConversationSummary | undefined} */
+  #system;
+  /** @type {[room: string, account: string, text: string][] | undefined} */
+  #joinRequests;
+  /** Accounts with this one's open friend request. A sync can end it before the notice arrives. @type {Set<string>} */
+  #asked = new Set();
+  #redrawQueued = false;
+
+  /** @param {Client} client It has `sync` set, and is not connected yet. */
+  constructor(client) {
+    this.client = client;
+    this.people = new People(client, () => this.changed());
+    /** @type {<Name extends keyof Events>(name: Name, handler: (event: Events[Name]) => void) => void} */
+    const on = (name, handler) =>
+      client.on(name, (event) => {
+        handler(event);
+        this.changed();
+      });
+    on("state", ({ state }) => state === "online" && this.#resync());
+    on("conversations", () => (this.syncError ? this.#resync() : this.#updateFriends()));
+    on("message", (message) => this.#received(message));
+    on("system", (message) => this.#receivedFromSystem(message));
+    on("edited", ({ conversation, mid, text, timestamp }) => this.#loaded(conversation)?.edit(mid, text, timestamp));
+    on("reaction", (change) => this.#reacted(change));
+    on("revoked", ({ conversation, mid }) => this.#loaded(conversation)?.erase(mid));
+    on("burned", ({ conversation, mid }) => this.#loaded(conversation)?.erase(mid));
+    on("read", ({ conversation, account, mid }) => this.#loaded(conversation)?.read(account, mid));
+    on("typing", ({ conversation, account }) => this.#setTyping(conversation, account, true));
+    on("notice", (notice) => this.#notice(notice));
+    on("error", (error) => this.synced && this.on.notice(describe(error)));
+  }
+
+  get me() {
+    return this.client.account;
+  }
+
+  /** The server's list, with system messages first and the notes to self at the latest last. */
+  get conversations() {
+    const listed = this.client.conversations;
+    const hasNotes = listed.some(({ conversation }) => conversation.account === this.me);
+    const notes = hasNotes ? [] : [unlisted({ account: this.me }, { contact: "self" })];
+    return [...(this.#system ? [this.#system] : []), ...listed, ...notes];
+  }
+
+  /** Whether any message exists only in this page. */
+  get hasUnsent() {
+    return [...this.#threads.values()].some(({ thread }) => thread.items.some(({ state }) => state === "sending"));
+  }
+
+  /** Schedules one redraw for any number of changes. */
+  changed() {
+    if (this.#redrawQueued) return;
+    this.#redrawQueued = true;
+    queueMicrotask(() => {
+      this.#redrawQueued = false;
+      if (this.client.state !== "closed") this.on.change();
+    });
+  }
+
+  /** @param {Conversation} conversation */
+  summary(conversation) {
+    const { account, room } = conversation;
+    /** @param {ConversationSummary} each */
+    const matches = ({ conversation: each }) =>
+      each.account === account && (account !== undefined || each.room === room);
+    return this.conversations.find(matches) ?? unlisted(conversation, account ? { contact: "none" } : {});
+  }
+
+  /** Returns the name and avatar of a conversation. @param {ConversationSummary} summary */
+  subject({ conversation: { account, room = "" }, topic }) {
+    if (account === undefined) return { id: room, name: topic || "Room", symbol: "group" };
+    if (account === this.me) return { id: account, name: "Notes to self", symbol: "bookmark" };
+    if (account === SYSTEM) return { id: account, name: "System", symbol: "info" };
+    return { id: account, name: this.people.name(account), online: this.people.online.has(account) };
+  }
+
+  /** @param {string} account */
+  author(account) {
+    return account === this.me ? "You" : account === SYSTEM ? "System" : this.people.name(account);
+  }
+
+  /** Returns a sentence about who is typing, or an empty string. @param {Conversation} conversation */
+  typing(conversation) {
+    const [first, ...others] = this.#typing.get(keyOf(conversation))?.keys() ?? [];
+    if (first === undefined) return "";
+    return others.length > 0 ? "Several people are typing…" : `${this.people.name(first)} is typing…`;
+  }
+
+  /** @param {Conversation} conversation */
+  thread(conversation) {
+    const entry = this.#threads.get(keyOf(conversation)) ?? { conversation, thread: new Thread() };
+    this.#threads.set(keyOf(conversation), entry);
+    return entry.thread;
+  }
+
+  /**
+   * Loads the newest page, or the one before the loaded messages.
+   * @param {Conversation} conversation
+   * @param {"newest" | "older"} which
+   */
+  async load(conversation, which) {
+    const thread = this.thread(conversation);
+    if (conversation.account === SYSTEM) thread.complete = true;
+    if (thread.loading || conversation.account === SYSTEM || (which === "older" && thread.complete)) return;
+    const before = which === "older" ? thread.oldest : undefined;
+    try {
+      await thread.load(before, this.client.historyPage(conversation, { before, limit: PAGE_MESSAGES }));
+    } finally {
+      this.changed();
+    }
+    if (before !== undefined || conversation.account !== undefined) return;
+    for (const [account, mid] of await this.client.receipts(conversation)) thread.read(account, mid);
+    this.changed();
+  }
+
+  /**
+   * Shows the message at once. The thread records whether it was stored.
+   * @param {Conversation} conversation
+   * @param {{text?: string, replyTo?: number, file?: File}} content
+   */
+  async send(conversation, { text, replyTo, file }) {
+    const thread = this.thread(conversation);
+    const upload = file && { file, percent: 0, abort: new AbortController() };
+    const item = thread.addUnsent({ from: this.me, text, replyTo, upload });
+    this.changed();
+    try {
+      const attachment = upload && (await this.#upload(conversation, upload));
+      thread.stored(item, await this.client.send(conversation, { text, replyTo, attachment }));
+    } catch (error) {
+      const note = describe(error, conversation.account === undefined ? "room" : "direct");
+      if (upload?.abort.signal.aborted) thread.discard(item);
+      else thread.failed(item, note);
+      if (item.state === "failed" && this.client.state !== "closed") this.on.message(`Not sent. ${note}`);
+    }
+    this.changed();
+  }
+
+  /**
+   * @param {Conversation} conversation
+   * @param {number} mid
+   * @param {string} text
+   */
+  async edit(conversation, mid, text) {
+    const { timestamp } = await this.client.edit(conversation, mid, { text });
+    this.thread(conversation).edit(mid, text, timestamp);
+    this.changed();
+  }
+
+  /**
+   * @param {Conversation} conversation
+   * @param {number} mid
+   * @param {string} text
+   */
+  async react(conversation, mid, text) {
+    this.#reacted(await this.client.react(conversation, mid, text));
+    this.changed();
+  }
+
+  /**
+   * Deletes a message for everyone. The protocol calls deleting a received direct message burning.
+   * @param {Conversation} conversation
+   * @param {Item} item
+   */
+  async erase(conversation, { mid, from }) {
+    if (from === this.me || conversation.account === undefined) await this.client.revoke(conversation, mid);
+    else await this.client.burn(conversation, mid);
+    this.thread(conversation).erase(mid);
+    this.changed();
+  }
+
+  /**
+   * @param {Conversation} conversation
+   * @param {number} mid
+   */
+  async markRead(conversation, mid) {
+    if (conversation.account !== SYSTEM) await this.client.markRead(conversation, mid);
+    else if (this.#system) this.#system = { ...this.#system, unread: 0, readMid: mid };
+    this.changed();
+  }
+
+  /** Waits for a change to contacts or rooms, and then for the list that shows it. @template T @param {Promise<T>} change */
+  async apply(change) {
+    const result = await change;
+    await this.client.syncConversations();
+    return result;
+  }
+
+  /** @param {string | undefined} room */
+  applicants(room) {
+    this.#joinRequests ??= joinRequests(this.me).get() ?? [];
+    return this.#joinRequests.filter(([of]) => of === room).map(([, account, text]) => ({ account, text }));
+  }
+
+  /**
+   * Records a join request, or removes it if `text` is undefined.
+   * @param {string} room
+   * @param {string} account
+   * @param {string} [text]
+   */
+  setApplicant(room, account, text) {
+    const stored = joinRequests(this.me);
+    const requests = (this.#joinRequests ?? stored.get() ?? []).filter(([of, by]) => of !== room || by !== account);
+    if (text !== undefined) requests.push([room, account, text.slice(0, 200)]);
+    this.#joinRequests = requests.slice(-JOIN_REQUESTS_MAX);
+    stored.set(requests.length > 0 ? this.#joinRequests : undefined);
+    this.changed();
+  }
+
+  /** Unloads a room's messages after this account has left it. @param {string} room */
+  unload(room) {
+    this.#threads.delete(keyOf({ room }));
+  }
+
+  /**
+   * @param {Conversation} conversation
+   * @param {NonNullable<Item["upload"]>} upload
+   */
+  #upload(conversation, upload) {
+    return this.client.upload(conversation, upload.file, {
+      signal: upload.abort.signal,
+      onProgress: (sent, total) => {
+        upload.percent = total > 0 ? Math.floor((100 * sent) / total) : 100;
+        this.changed();
+      },
+    });
+  }
+
+  /** @param {Conversation} conversation */
+  #loaded(conversation) {
+    return this.#threads.get(keyOf(conversation))?.thread;
+  }
+
+  async #resync() {
+    try {
+      await this.client.syncConversations();
+      this.#updateFriends();
+      Object.assign(this, { synced: true, syncError: "" });
+    } catch (error) {
+      this.syncError = describe(error);
+    }
+    this.changed();
+  }
+
+  #updateFriends() {
+    for (const { conversation, contact } of this.client.conversations) {
+      if (contact === "outgoing") this.#asked.add(conversation.account ?? "");
+      else if (contact !== "none") this.#asked.delete(conversation.account ?? "");
+    }
+    const friends = this.client.conversations.filter(({ contact }) => contact === "friend");
+    this.people.setFriends(
+      friends.flatMap(({ conversation }) => conversation.account ?? []),
+      this.synced,
+    );
+  }
+
+  /** @param {Events["message"]} message */
+  #received(message) {
+    const { conversation, from, odType } = message;
+    this.#loaded(conversation)?.add(message);
+    this.#setTyping(conversation, from, false);
+    if (from === this.me || odType !== CHAT_MESSAGE || this.summary(conversation).muted) return;
+    this.on.message(`${this.author(from)}: ${excerpt(message)}`);
+  }
+
+  /** @param {Events["system"]} message */
+  #receivedFromSystem(message) {
+    const conversation = { account: SYSTEM };
+    if (message.odType !== CHAT_MESSAGE) return;
+    // They have no history, so the order of arrival is the only one.
+    const preview = { ...message, conversation, from: SYSTEM, mid: this.thread(conversation).newest + 1 };
+    const unread = (this.#system?.unread ?? 0) + 1;
+    this.thread(conversation).add(preview);
+    this.#system = unlisted(conversation, { preview, unread, timestamp: message.timestamp });
+    this.on.notice(`System: ${excerpt(message)}`);
+  }
+
+  /** @param {Events["reaction"]} change */
+  #reacted({ conversation, mid, account, text, timestamp }) {
+    this.#loaded(conversation)?.react(mid, account, text, timestamp);
+  }
+
+  /**
+   * @param {Conversation} conversation
+   * @param {string} account
+   * @param {boolean} isTyping
+   */
+  #setTyping(conversation, account, isTyping) {
+    const key = keyOf(conversation);
+    const timers = this.#typing.get(key) ?? new Map();
+    clearTimeout(timers.get(account));
+    timers.delete(account);
+    const stop = () => this.#setTyping(conversation, account, false);
+    if (isTyping && account !== this.me) timers.set(account, setTimeout(stop, TYPING_MS));
+    if (timers.size > 0) this.#typing.set(key, timers);
+    else this.#typing.delete(key);
+    this.changed();
+  }
+
+  /** @param {Notice} notice */
+  #notice({ type, account, room, text = "" }) {
+    if (type === "joinRequest" && room && account) this.setApplicant(room, account, text);
+    if (type === "joinRejected") this.on.notice("Your request to join a room was declined.");
+    if (type === "removedFromRoom") this.on.notice("You were removed from a room.");
+    if (type === "friendRequest") this.on.message("You have a new friend request.");
+    if (type === "friendRemoved" && account && this.#asked.delete(account)) {
+      this.on.notice(`${this.people.name(account)} declined your friend request.`);
+    }
+  }
 }

@@ -1,170 +1,158 @@
-// Two people who talk in one page, for whoever sees the server for the first time. As both sides are here, it can also be told
-// when a message was delivered and read, which a client alone never learns.
-//
-// Events: `changed` (something to draw again).
+// The demo for first-time visitors: two ordinary clients side by side, with the messenger's own thread view.
 
-import { register } from "./account.js";
-import { Chat } from "./chat.js";
-import { SYSTEM } from "./contacts.js";
-import { keepPair, keptPair } from "./memory.js";
-import { Session } from "./session.js";
+import { announce, byId, drawAvatar, element, find, keepFocus, onSubmit, setText, template, toast } from "./dom.js";
+import { describe } from "./errors.js";
+import { loggedSocket } from "./frames_view.js";
+import { languagesView } from "./languages.js";
+import { createChat } from "./login.js";
+import { register, TimError } from "./sdk/index.js";
+import { checkServer, socketUrl } from "./server.js";
+import { demoAccounts, randomText } from "./storage.js";
+import { ThreadView } from "./thread_view.js";
 
-const NAMES = ["alice", "bob"];
-// Who waits longer is told that something is wrong.
-const PATIENCE_MS = 20_000;
-const DIGITS = "abcdefghijkmnpqrstuvwxyz23456789";
+/** @import { Chat } from "./chat.js" */
 
-function chance(length) {
-  return Array.from(crypto.getRandomValues(new Uint8Array(length)), (byte) => DIGITS[byte % DIGITS.length]).join("");
+/** Elsewhere, merely opening the page must not register accounts. */
+const LOOPBACK = ["localhost", "127.0.0.1", "[::1]"];
+
+/** One user's half of the demo. Until `attach`, it has a composer that is not connected to a client. */
+class Pane {
+  state = element("p", { className: "state", role: "status" }, "connects when you write");
+  #placeholder = template("thread");
+  field = find(this.#placeholder, "textarea", HTMLTextAreaElement);
+  /** Messages written before the accounts exist. @type {string[]} */
+  #early = [];
+  #lostAt = 0;
+
+  /**
+   * @param {string} name
+   * @param {() => void} start
+   */
+  constructor(name, start) {
+    const [avatar, titles] = [
+      element("span"),
+      element("div", { className: "titles" }, element("h2", {}, name), this.state),
+    ];
+    drawAvatar(avatar, { id: name, name });
+    this.name = name;
+    this.node = element(
+      "section",
+      { ariaLabel: name },
+      element("div", { className: "bar" }, avatar, titles),
+      this.#placeholder,
+    );
+    for (const control of this.#placeholder.querySelectorAll(".scroller > *, .attach")) control.remove();
+    find(this.#placeholder, ".scroller", HTMLElement).removeAttribute("tabindex");
+    const form = find(this.#placeholder, "form", HTMLFormElement);
+    this.field.ariaLabel = `Message as ${name}`;
+    this.field.addEventListener("input", start);
+    this.field.addEventListener("keydown", (event) => {
+      if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
+      event.preventDefault();
+      form.requestSubmit();
+    });
+    onSubmit(form, () => {
+      if (this.field.value.trim()) this.#early.push(this.field.value.trim());
+      form.reset();
+      start();
+    });
+  }
+
+  /** Shows the client's connection state. @param {Chat} chat */
+  watch({ client }) {
+    client.on("state", async ({ state, error }) => {
+      if (state === "reconnecting") this.#lostAt ||= performance.now();
+      if (state !== "online") return setText(this.state, state === "closed" && error ? describe(error) : `${state}…`);
+      const outage = this.#lostAt ? `, back after ${((performance.now() - this.#lostAt) / 1000).toFixed(1)} s` : "";
+      this.#lostAt = 0;
+      const node = await checkServer(client.server);
+      if (client.state !== "online") return;
+      setText(this.state, `online at ${node}${outage}`);
+      for (const each of document.querySelectorAll(".node-name")) setText(each, node);
+    });
+  }
+
+  /**
+   * @param {Chat} chat
+   * @param {string} account The other user.
+   */
+  attach(chat, account) {
+    const hadFocus = document.activeElement === this.field;
+    chat.thread({ account }).draft = this.field.value;
+    const view = new ThreadView(chat, { account }, `as ${this.name}`);
+    this.#placeholder.replaceWith(view.node);
+    if (hadFocus) view.field.focus();
+    chat.on = { change: () => keepFocus(() => view.draw()), notice: toast, message: announce };
+    for (const text of this.#early.splice(0)) chat.send({ account }, { text });
+    view.draw();
+    return view;
+  }
 }
 
-export class Demo extends EventTarget {
-  #registration;
-  #socket;
-  #watch;
-  #ready = null;
-  // When messages arrived at the other side, and whether they were seen there; by number.
-  #fates = new Map();
-  people = NAMES.map((name) => ({ name, session: null, chat: null }));
+/** Fills the view until `signal` is aborted. @param {AbortSignal} signal */
+export function demoView(signal) {
+  byId("view").replaceChildren(template("demo"));
+  const panes = [new Pane("alice", start), new Pane("bob", start)];
+  /** @type {Chat[]} */
+  let chats = [];
+  let isStarted = false;
+  const closeAll = () => {
+    for (const { client } of chats) client.close();
+  };
 
-  /** `registration`: where accounts are made; `socket`: where clients connect; `watch(person)` sees a session before it starts. */
-  constructor(registration, socket, watch) {
-    super();
-    this.#registration = registration;
-    this.#socket = socket;
-    this.#watch = watch;
-  }
-
-  /** Makes the two accounts, logs in and befriends them, once; throws an error for people, and may be called again then. */
-  begin() {
-    this.#ready ??= this.#begin().catch((refused) => {
-      this.#ready = null;
-      throw refused;
+  /** @param {{names: string[], password: string}} accounts */
+  async function logIn({ names, password }) {
+    signal.throwIfAborted();
+    closeAll();
+    chats = panes.map((pane, index) => {
+      const chat = createChat({ name: names[index] ?? "", password }, "demo", loggedSocket(pane.name));
+      pane.watch(chat);
+      return chat;
     });
-    return this.#ready;
+    await Promise.all(chats.map(({ client }) => client.connect()));
   }
 
-  end() {
-    for (const { session } of this.people) session?.end();
+  async function createAccounts() {
+    const [suffix, password] = [randomText(6), randomText(24)];
+    const names = panes.map(({ name }) => `${name}-${suffix}`);
+    await Promise.all(names.map((name) => register(socketUrl, { name, password })));
+    await logIn({ names, password });
+    // The second friend request accepts the first.
+    for (const [index, { client }] of chats.entries()) {
+      await client.updateProfile({ nickName: panes[index]?.name });
+      await client.addFriend(chats[1 - index]?.me ?? "");
+    }
+    demoAccounts.set({ names, password });
   }
 
-  other(person) {
-    return this.people.find((each) => each !== person);
-  }
-
-  messages(person) {
-    const address = this.other(person).session?.me;
-    return address ? person.chat.conversation(address).messages : [];
-  }
-
-  async say(person, text) {
-    await this.begin();
-    person.chat.say(this.other(person).session.me, text);
-  }
-
-  /** The message was shown to `person`. */
-  read(person, { mid }) {
-    const fate = this.#fates.get(mid);
-    if (!fate || fate.read) return;
-    fate.read = true;
-    this.#changed();
-  }
-
-  /** How far a message of `person` has come, one step each. */
-  steps(person, { state, mid, took, since, note }) {
-    if (state === "waiting") return ["waits for the connection"];
-    if (state === "refused") return ["sent", `refused: ${note}`];
-    if (state === "sent") return ["sent"];
-    const told = ["sent", took === undefined ? `stored as number ${mid}` : `stored as number ${mid} in ${took} ms`];
-    const fate = this.#fates.get(mid);
-    if (fate) told.push(since ? `delivered after ${Math.max(1, Math.round(fate.at - since))} ms` : "delivered");
-    if (fate?.read) told.push("read");
-    return told;
-  }
-
-  async #begin() {
-    const kept = keptPair();
-    let pair = kept ?? (await this.#makeAccounts());
+  async function start() {
+    if (isStarted) return;
+    isStarted = true;
     try {
-      await this.#logIn(pair);
-    } catch (refused) {
-      if (!kept) throw refused;
-      // The server has forgotten them: its data are new.
-      pair = await this.#makeAccounts();
-      await this.#logIn(pair);
+      const saved = demoAccounts.get();
+      // The saved accounts are rejected if the server's data was reset.
+      const recover = (/** @type {unknown} */ error) =>
+        error instanceof TimError && error.kind === "rejected" ? createAccounts() : Promise.reject(error);
+      await (saved ? logIn(saved).catch(recover) : createAccounts());
+      signal.throwIfAborted();
+      for (const [index, chat] of chats.entries()) {
+        const view = panes[index]?.attach(chat, chats[1 - index]?.me ?? "");
+        signal.addEventListener("abort", () => view?.close());
+      }
+    } catch (error) {
+      closeAll();
+      isStarted = false;
+      for (const { state } of panes) setText(state, describe(error, "login"));
     }
-    for (const person of this.people) {
-      const address = this.other(person).session.me;
-      person.chat.conversation(address).opened = true;
-      // What was said before the page was loaded anew. A login asks for that only if it is not over by now.
-      if (pair === kept) person.chat.older(address);
-    }
-    if (pair !== kept) await this.#befriend();
-    // Only then messages pass.
-    await this.#until(() => this.people.every((person) => this.#relation(person) === "friend"));
-    keepPair(pair);
   }
 
-  async #makeAccounts() {
-    const [mark, password] = [chance(6), chance(24)];
-    const names = NAMES.map((name) => `${name}-${mark}`);
-    await Promise.all(names.map((name) => register(this.#registration, name, password)));
-    return { names, password };
-  }
-
-  /** As two people do it: one asks, the other one accepts. */
-  async #befriend() {
-    const [alice, bob] = this.people;
-    alice.chat.befriend(bob.session.me);
-    await this.#until(() => this.#relation(bob) === "asks");
-    bob.chat.befriend(alice.session.me);
-  }
-
-  #logIn({ names, password }) {
-    this.end();
-    return Promise.all(this.people.map((person, place) => this.#online(person, names[place], password)));
-  }
-
-  #online(person, account, password) {
-    const session = new Session(this.#socket, account, password);
-    const chat = new Chat(session, person.name);
-    Object.assign(person, { session, chat });
-    this.#watch(person);
-    chat.addEventListener("changed", () => this.#changed());
-    chat.addEventListener("arrived", ({ detail: { address, message } }) => {
-      // What the server tells has numbers of its own.
-      if (address === SYSTEM) return;
-      this.#fates.set(message.mid, { at: performance.now(), read: false });
-    });
-    return new Promise((resolve, reject) => {
-      session.addEventListener("state", ({ detail: { state, text } }) => {
-        if (state === "online") resolve();
-        if (state === "ended") reject(new Error(text));
-      });
-      session.start();
-    });
-  }
-
-  /** What the other one is to `person`. */
-  #relation(person) {
-    return person.chat.contacts.get(this.other(person).session.me)?.relation;
-  }
-
-  #until(holds) {
-    return new Promise((resolve, reject) => {
-      const end = (settle, reason) => {
-        clearTimeout(timer);
-        this.removeEventListener("changed", look);
-        settle(reason);
-      };
-      const look = () => holds() && end(resolve);
-      const timer = setTimeout(end, PATIENCE_MS, reject, new Error("the server does not answer: write again to try anew"));
-      this.addEventListener("changed", look);
-      look();
-    });
-  }
-
-  #changed() {
-    this.dispatchEvent(new Event("changed"));
-  }
+  byId("demo-users").append(...panes.map(({ node }) => node));
+  languagesView(socketUrl);
+  signal.addEventListener("abort", closeAll);
+  const redraw = () => {
+    for (const chat of chats) chat.changed();
+  };
+  document.addEventListener("visibilitychange", redraw, { signal });
+  panes[0]?.field.focus({ preventScroll: true });
+  if (LOOPBACK.includes(location.hostname)) start();
 }

@@ -1,68 +1,201 @@
-// The few things done with elements. Text goes in as text only: names and messages may hold anything.
+// DOM helpers. Strings always become text nodes, never markup.
 
-export const byId = (id) => document.getElementById(id);
+const SVG = "http://www.w3.org/2000/svg";
+const TOAST_MS = 6000;
+const AVATAR_COLOURS = 7;
 
+/**
+ * @template {Element} T
+ * @param {ParentNode} root
+ * @param {string} selector
+ * @param {new () => T} type
+ */
+export function find(root, selector, type) {
+  const found = root.querySelector(selector);
+  if (!(found instanceof type)) throw new Error(`the page has no ${type.name} ${selector}`);
+  return found;
+}
+
+/** @param {string} id */
+export const byId = (id) => find(document, `#${id}`, HTMLElement);
+
+/** @param {string} id */
+export const input = (id) => find(document, `#${id}`, HTMLInputElement);
+
+/** @param {string} name */
+export function template(name) {
+  const { content } = find(document, `#${name}-template`, HTMLTemplateElement);
+  return find(document.importNode(content, true), "*", HTMLElement);
+}
+
+/**
+ * @template {keyof HTMLElementTagNameMap} Tag
+ * @param {Tag} tag
+ * @param {Partial<HTMLElementTagNameMap[Tag]>} properties
+ * @param {...(Node | string)} children
+ * @returns {HTMLElementTagNameMap[Tag]}
+ */
 export function element(tag, properties = {}, ...children) {
-  const made = Object.assign(document.createElement(tag), properties);
-  made.append(...children);
-  return made;
+  const created = Object.assign(document.createElement(tag), properties);
+  created.append(...children);
+  return created;
 }
 
-export function button(label, act, properties = {}) {
-  const made = element("button", { type: "button", textContent: label, ...properties });
-  made.addEventListener("click", act);
-  return made;
+/**
+ * @param {Node | string} label
+ * @param {() => unknown} action
+ * @param {Partial<HTMLButtonElement>} properties
+ */
+export function button(label, action, properties = {}) {
+  const created = element("button", { type: "button", ...properties }, label);
+  created.addEventListener("click", () => action());
+  return created;
 }
 
-/** Writes only what is different: a screen reader reads again whatever is touched. */
+/**
+ * @param {string} name A symbol in index.html.
+ * @param {string} [label] Without one, the icon is decorative.
+ */
+export function icon(name, label) {
+  const [svg, use] = [document.createElementNS(SVG, "svg"), document.createElementNS(SVG, "use")];
+  use.setAttribute("href", `#${name}`);
+  svg.append(use);
+  return Object.assign(svg, label ? { role: "img", ariaLabel: label } : { ariaHidden: "true" });
+}
+
+/** Returns a class name for the colour of an account or room. @param {string} id */
+export const colourOf = (id) =>
+  `colour-${[...id].reduce((sum, character) => (sum * 31 + character.charCodeAt(0)) >>> 0, 0) % AVATAR_COLOURS}`;
+
+/**
+ * Draws an initial or an icon into `target`.
+ * @param {HTMLElement} target
+ * @param {{id: string, name: string, symbol?: string, online?: boolean}} subject
+ */
+export function drawAvatar(target, { id, name, symbol, online }) {
+  target.className = `avatar ${colourOf(id)}${online ? " online" : ""}`;
+  target.ariaHidden = "true";
+  const [initial = ""] = name.trim();
+  render(target, [symbol, initial], () => [symbol ? icon(symbol) : initial.toUpperCase()]);
+}
+
+/**
+ * Changes the text only if it differs, because screen readers repeat whatever is touched.
+ * @param {Node} node
+ * @param {string} text
+ */
 export function setText(node, text) {
   if (node.textContent !== text) node.textContent = text;
 }
 
+/** @type {WeakMap<Element, string>} */
+const rendered = new WeakMap();
+
 /**
- * Makes the children of `list` follow `items`, reusing elements by key, so that focus and selection stay where they are.
- * `create(item)` makes an element, `update(element, item)` brings it up to date.
+ * Rebuilds the children of `target` if `inputs` have changed since the last call.
+ * @param {Element} target
+ * @param {unknown} inputs
+ * @param {() => (Node | string)[]} build
  */
-export function follow(list, items, keyOf, create, update) {
-  const wanted = new Set(items.map(keyOf));
-  const present = new Map();
-  for (const child of [...list.children]) {
-    if (wanted.has(child.followKey)) present.set(child.followKey, child);
-    else child.remove();
-  }
-  items.forEach((item, index) => {
-    const key = keyOf(item);
-    const child = present.get(key) ?? Object.assign(create(item), { followKey: key });
-    // Moving an element takes the focus from it, so nothing is moved that is in place.
-    if (list.children[index] !== child) list.insertBefore(child, list.children[index] ?? null);
-    update(child, item);
+export function render(target, inputs, build) {
+  const signature = JSON.stringify([inputs]);
+  if (rendered.get(target) === signature) return;
+  rendered.set(target, signature);
+  target.replaceChildren(...build());
+}
+
+/**
+ * Returns a function that makes the children of `list` match its argument. Rows are reused by key, so focus and
+ * selection survive.
+ * @template Item
+ * @param {Element} list
+ * @param {(item: Item) => string} keyOf
+ * @param {(item: Item) => {node: HTMLElement, update: (item: Item) => void}} create
+ * @returns {(items: Item[]) => void}
+ */
+export function keyedList(list, keyOf, create) {
+  /** @type {Map<string, ReturnType<typeof create>>} */
+  const rows = new Map();
+  return (items) => {
+    const wanted = new Set(items.map(keyOf));
+    for (const [key, { node }] of rows) if (!wanted.has(key) && rows.delete(key)) node.remove();
+    let next = list.firstElementChild;
+    for (const item of items) {
+      const row = rows.get(keyOf(item)) ?? create(item);
+      rows.set(keyOf(item), row);
+      if (row.node === next) next = next.nextElementSibling;
+      else list.insertBefore(row.node, next);
+      row.update(item);
+    }
+  };
+}
+
+/**
+ * Runs `change`. If that removes or hides the focused element, the nearest control gets the focus.
+ * @param {() => void} change
+ */
+export function keepFocus(change) {
+  const focused = document.activeElement;
+  const ancestors = [];
+  for (let each = focused?.parentElement; each; each = each.parentElement) ancestors.push(each);
+  change();
+  const now = document.activeElement;
+  if (!(focused instanceof HTMLElement) || focused === document.body) return;
+  if (now !== document.body && now?.checkVisibility()) return;
+  const candidates = ancestors.flatMap((each) => [...each.querySelectorAll("a[href], button, input, textarea")]);
+  const nearest = [focused, ...candidates].find((each) => each.checkVisibility());
+  if (nearest instanceof HTMLElement) nearest.focus({ preventScroll: true });
+}
+
+/**
+ * Lets the up and down arrows move the focus between the matches of `selector`.
+ * @param {HTMLElement} root
+ * @param {string} selector
+ */
+export function arrowKeys(root, selector) {
+  root.addEventListener("keydown", (event) => {
+    if (event.key !== "ArrowDown" && event.key !== "ArrowUp") return;
+    const all = [...root.querySelectorAll(selector)].filter((each) => each.checkVisibility());
+    const index = document.activeElement ? all.indexOf(document.activeElement) : -1;
+    const next = all[index + (event.key === "ArrowDown" ? 1 : -1)];
+    if (index < 0 || !(next instanceof HTMLElement)) return;
+    event.preventDefault();
+    next.focus();
   });
 }
 
-/** Changes the page; where that takes away what had the focus, the nearest thing around it gets it, and not the whole page. */
-export function keepFocus(change) {
-  const focused = document.activeElement;
-  if (focused === document.body) return change();
-  const around = [];
-  for (let each = focused.parentElement; each; each = each.parentElement) around.push(each);
-  change();
-  const isLost = document.activeElement === document.body || !document.activeElement.checkVisibility();
-  if (!isLost) return;
-  const takesFocus = (each) => each.tabIndex >= 0 && each.checkVisibility();
-  for (const place of around) {
-    const near = [place, ...place.querySelectorAll("button, input, [tabindex='0']")].find(takesFocus);
-    if (near) return near.focus();
-  }
+/**
+ * @param {HTMLElement} form
+ * @param {(event: SubmitEvent) => unknown} action
+ */
+export function onSubmit(form, action) {
+  form.addEventListener("submit", (event) => {
+    event.preventDefault();
+    action(event);
+  });
 }
 
-/** Tells a screen reader, and whoever looks. */
+/** Notifies screen readers only. @param {string} text */
 export function announce(text) {
   byId("announcements").textContent = text;
 }
 
-export function onSubmit(form, act) {
-  form.addEventListener("submit", (event) => {
-    event.preventDefault();
-    act(new FormData(form));
-  });
+let toastTimer = 0;
+
+/** Shows a short notice. Screen readers can still reach it after it has disappeared. @param {string} text */
+export function toast(text) {
+  const notice = Object.assign(byId("toast"), { textContent: text, className: text ? "toast" : "" });
+  clearTimeout(toastTimer);
+  toastTimer = setTimeout(() => notice.classList.replace("toast", "unseen"), TOAST_MS);
+}
+
+/** Copies a link, and returns the notice to show. @param {string} link */
+export async function copyLink(link) {
+  try {
+    await navigator.clipboard.writeText(link);
+    return "The link is copied.";
+  } catch {
+    // The clipboard needs HTTPS.
+    return `Copy this link: ${link}`;
+  }
 }

@@ -1,5 +1,7 @@
-// A surface to draw on, with pointer or arrow keys, and the form in which strokes travel: pairs of 16-bit numbers, fractions of
-// width and height, so that surfaces of different sizes show the same.
+// A canvas for drawing with the pointer or the arrow keys. A point is two 16-bit fractions of the width and height, so
+// canvases of any size show the same picture.
+
+/** @typedef {[x: number, y: number]} Point */
 
 const SCALE = 0xffff;
 const KEY_STEP = SCALE / 40;
@@ -7,8 +9,10 @@ const KEY_STEP = SCALE / 40;
 const SEND_EVERY_MS = 80;
 const LINE_WIDTH = 3;
 
+/** @type {Record<string, Point>} */
 const STEPS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
 
+/** @param {Point[]} points */
 export function encodePoints(points) {
   const view = new DataView(new ArrayBuffer(points.length * 4));
   points.forEach(([x, y], index) => {
@@ -18,51 +22,62 @@ export function encodePoints(points) {
   return new Uint8Array(view.buffer);
 }
 
+/** @param {Uint8Array} bytes @returns {Point[]} */
 export function decodePoints(bytes) {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const count = Math.floor(bytes.byteLength / 4);
   return Array.from({ length: count }, (_, index) => [view.getUint16(index * 4), view.getUint16(index * 4 + 2)]);
 }
 
+/** @param {HTMLCanvasElement} canvas @param {Point[]} points */
 export function drawStroke(canvas, points) {
   const context = canvas.getContext("2d");
-  const places = points.map(([x, y]) => [(x / SCALE) * canvas.width, (y / SCALE) * canvas.height]);
+  if (!context) return;
   // The text colour of the surface, which follows the theme.
   context.strokeStyle = getComputedStyle(canvas).color;
   context.lineWidth = LINE_WIDTH;
   context.lineCap = "round";
   context.beginPath();
-  context.moveTo(...places[0]);
-  places.forEach((place) => context.lineTo(...place));
+  for (const [x, y] of points) context.lineTo((x / SCALE) * canvas.width, (y / SCALE) * canvas.height);
   context.stroke();
 }
 
+/** @param {number} value */
 const within = (value) => Math.max(0, Math.min(SCALE, Math.round(value)));
 
-/** Draws what a person draws on `canvas`, and hands strokes to `send`, a few times a second. */
+/**
+ * Draws the user's strokes, and passes them to `send` in batches.
+ * @param {HTMLCanvasElement} canvas
+ * @param {(points: Point[]) => unknown} send
+ */
 export function drawable(canvas, send) {
+  /** @type {Point[]} */
   let points = [];
+  /** @type {Point} */
   let pen = [SCALE / 2, SCALE / 2];
-  let timer = null;
+  let timer = 0;
 
   function flush() {
-    timer = null;
+    timer = 0;
     if (points.length > 1) send(points);
     // The next piece begins where this one ends.
     points = points.slice(-1);
   }
 
+  /** @param {Point} place */
   function lineTo(place) {
     drawStroke(canvas, [points.at(-1) ?? place, place]);
     points.push(place);
     pen = place;
-    timer ??= setTimeout(flush, SEND_EVERY_MS);
+    timer ||= setTimeout(flush, SEND_EVERY_MS);
   }
 
+  /** @param {Point} place */
   function begin(place) {
     points = [place];
   }
 
+  /** @param {PointerEvent} event @returns {Point} */
   const placeOf = ({ offsetX, offsetY }) => [
     within((offsetX / canvas.clientWidth) * SCALE),
     within((offsetY / canvas.clientHeight) * SCALE),
@@ -72,7 +87,10 @@ export function drawable(canvas, send) {
     canvas.setPointerCapture(event.pointerId);
     begin(placeOf(event));
   });
-  canvas.addEventListener("pointermove", (event) => canvas.hasPointerCapture(event.pointerId) && lineTo(placeOf(event)));
+  canvas.addEventListener(
+    "pointermove",
+    (event) => canvas.hasPointerCapture(event.pointerId) && lineTo(placeOf(event)),
+  );
   canvas.addEventListener("pointerup", () => {
     clearTimeout(timer);
     flush();

@@ -1,6 +1,6 @@
-// What to paste into a terminal to run an example client against this server: what `tim url --for LANGUAGE` prints, too.
+// The commands that run an example client against this server. `tim url --for LANGUAGE` prints the same ones.
 
-import { byId, element, setText } from "./dom.js";
+import { byId, element, find, setText } from "./dom.js";
 
 const LANGUAGES = [
   { name: "JavaScript", folder: "javascript", once: "npm ci", run: "node client.mjs" },
@@ -9,13 +9,13 @@ const LANGUAGES = [
   { name: "Rust", folder: "rust", run: "cargo run -p tim-client --example client --" },
 ];
 
-/** Lets people choose a language; `socket` is where clients connect. */
+/** @param {string} socket The server's WebSocket URL. */
 export function languagesView(socket) {
-  const choice = byId("language");
-  choice.replaceChildren(...LANGUAGES.map(({ name }, place) => element("option", { value: place, textContent: name })));
+  const choice = find(document, "#language", HTMLSelectElement);
+  choice.replaceChildren(...LANGUAGES.map(({ name }) => element("option", {}, name)));
 
   function show() {
-    const { folder, once, run } = LANGUAGES[choice.value];
+    const { folder, once, run } = LANGUAGES[choice.selectedIndex] ?? {};
     const begin = [`cd examples/clients/${folder}`, `export URLS=${socket}`];
     const lines = [
       ...begin,

@@ -1,5 +1,5 @@
-// From somebody's name to the address, which servers make of it alike unless they are configured otherwise. Whether this one
-// does is seen from the account that is logged in: its name and its address are both known.
+// Derives an account's address from its name, as a server with the default salt does. The logged-in account, whose name
+// and address are both known, shows whether this server does.
 
 const SALT = "#@*=+-<>?:|$&()%$#{]aQkLIPM79643028U'TRKF_}";
 const DIGITS = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz";
@@ -13,6 +13,7 @@ const POLYNOMIAL_8 = 0x07;
 // What the check byte depends on besides the number, in place.
 const CHECK_SEED = 0x10n << 40n;
 
+/** @param {Uint8Array} bytes */
 function crc64(bytes) {
   let remainder = BITS_64;
   for (const byte of bytes) {
@@ -22,7 +23,7 @@ function crc64(bytes) {
   return remainder ^ BITS_64;
 }
 
-/** The number with its lowest byte replaced by the check byte of the seven others. */
+/** The number with its lowest byte replaced by the check byte of the seven others. @param {bigint} number */
 function checked(number) {
   const masked = number ^ CHECK_SEED;
   let remainder = 0;
@@ -33,7 +34,7 @@ function checked(number) {
   return (number & ~0xffn) | BigInt(remainder);
 }
 
-/** The address of whoever has registered that name. */
+/** @param {string} name */
 export function addressOf(name) {
   let number = checked(crc64(new TextEncoder().encode(name + SALT)));
   let address = "";
@@ -44,6 +45,7 @@ export function addressOf(name) {
   return address;
 }
 
+/** @param {string} text */
 function isAddress(text) {
   if (!ADDRESS.test(text)) return false;
   const number = [...text].reduce((sum, digit) => sum * 58n + BigInt(DIGITS.indexOf(digit)), 0n);
@@ -51,9 +53,11 @@ function isAddress(text) {
 }
 
 /**
- * Makes addresses of what people write, on a server where the account `name` has the address `me`; nothing where only
- * addresses can be written. A text that can be an address is one: nobody is given to others by taking a name that looks
- * like somebody else's address.
+ * Returns a function that turns a name or address into an address, or null if this server's salt is secret. Valid
+ * addresses win, so that registering another account's address as a name does not impersonate it.
+ * @param {string} name The logged-in account's name.
+ * @param {string} me Its address.
+ * @returns {((text: string) => string) | null}
  */
 export function finder(name, me) {
   if (me === name) return (text) => text;

@@ -1,83 +1,60 @@
-// A live stream through a virtual room: whoever creates it pushes text and strokes, whoever has its id sees them at once.
-// Nothing of it is stored.
+// Live drawing through a virtual room. Its creator pushes strokes and text, and anyone with its ID can watch.
 
-import { byId, element, onSubmit, setText } from "./dom.js";
-import { decodePoints, drawStroke, drawable, encodePoints } from "./drawing.js";
-import { sentence } from "./errors.js";
-import { Command, fromBase64, toBase64 } from "./wire.js";
+import { byId, element, find, input, onSubmit, setText } from "./dom.js";
+import { decodePoints, drawable, drawStroke, encodePoints } from "./drawing.js";
+import { describe } from "./errors.js";
 
-const Operation = Object.freeze({ CREATE: 1, SUBSCRIBE: 5, UNSUBSCRIBE: 6 });
-const Data = Object.freeze({ TEXT: 1, STROKE: 2 });
+/** @import { Client } from "./sdk/index.js" */
+
+const Data = { Text: 1, Stroke: 2 };
 const LINES_MAX = 50;
 
-export function streamView(session) {
-  const canvas = byId("stream-canvas");
-  const state = byId("stream-state");
-  const address = byId("stream-subscribe").elements.room;
-  let own = null;
-  let watched = null;
-  let strokes = 0;
+/** Returns the function that opens the dialog. @param {Client} client */
+export function streamView(client) {
+  const dialog = find(document, "#stream", HTMLDialogElement);
+  const canvas = find(dialog, "canvas", HTMLCanvasElement);
+  const [state, lines] = [byId("stream-state"), byId("stream-lines")];
+  let [own, watched, strokes] = ["", "", 0];
+  /** @param {unknown} error */
+  const report = (error) => setText(state, describe(error, "stream"));
 
-  const ask = (rtype, node) => session.send(Command.VIRTUAL_ROOM, { rtype, ...(node && { node }) });
-
-  function push(dtype, bytes) {
-    if (!own) return;
-    session.send(Command.STREAM, { id: 0, VNode: own, dtype, body: toBase64(bytes), fromNode: "" });
+  /** @param {string} text */
+  function addLine(text) {
+    lines.append(element("li", { dir: "auto" }, text));
+    if (lines.children.length > LINES_MAX) lines.firstElementChild?.remove();
   }
 
-  function line(who, text) {
-    const lines = byId("stream-lines");
-    lines.append(element("li", { dir: "auto", textContent: `${who}: ${text}` }));
-    if (lines.children.length > LINES_MAX) lines.firstElementChild.remove();
+  async function create() {
+    own = await client.createVirtualRoom();
+    setText(byId("stream-id"), own);
+    byId("stream-push").hidden = false;
+    setText(state, "Your stream is live. Share its ID, then draw or write.");
   }
 
-  function answered(ack) {
-    if (!ack.ok) return setText(state, sentence(ack));
-    if (ack.t === Operation.CREATE) {
-      own = ack.n;
-      byId("stream-push").hidden = false;
-      setText(byId("stream-id"), own);
-      setText(state, "Your stream is open. Give others its id; draw or write.");
-    } else if (ack.t === Operation.SUBSCRIBE) {
-      watched = ack.n;
-      setText(state, "You are watching this stream.");
-    }
+  /** @param {string} room */
+  async function watch(room) {
+    await client.subscribe(room);
+    const previous = watched;
+    watched = room;
+    setText(state, "You are watching this stream.");
+    if (previous && previous !== room) await client.unsubscribe(previous);
   }
 
-  function received({ VNode, dtype, body }) {
-    if (VNode !== watched || !body) return;
-    const bytes = fromBase64(body);
-    if (dtype === Data.TEXT) return line("They", new TextDecoder().decode(bytes));
-    const points = dtype === Data.STROKE ? decodePoints(bytes) : [];
-    if (points.length === 0) return;
-    drawStroke(canvas, points);
-    strokes += 1;
-    // All that can be told of a picture to who does not see it.
-    canvas.ariaDescription = `strokes seen: ${strokes}`;
-  }
-
-  session.addEventListener("frame", ({ detail: { command, value } }) => {
-    if (command === Command.STREAM) received(value);
-    const concerns = command === Command.ACK && [Command.VIRTUAL_ROOM, Command.STREAM].includes(value.timType);
-    if (concerns) answered(value);
+  client.on("stream", ({ room, dtype, data }) => {
+    if (room !== watched) return;
+    if (dtype === Data.Text) addLine(`Host: ${new TextDecoder().decode(data)}`);
+    if (dtype !== Data.Stroke) return;
+    drawStroke(canvas, decodePoints(data));
+    canvas.ariaDescription = `Strokes received: ${++strokes}`;
   });
-  // A subscription ends with its connection.
-  session.addEventListener("state", ({ detail }) => {
-    if (detail.state === "online" && watched) ask(Operation.SUBSCRIBE, watched);
+  byId("stream-create").addEventListener("click", () => create().catch(report));
+  onSubmit(byId("stream-subscribe"), () => watch(input("stream-watched").value.trim()).catch(report));
+  onSubmit(byId("stream-push"), () => {
+    const field = input("stream-text");
+    if (!client.pushStream(own, new TextEncoder().encode(field.value), Data.Text)) return report("You are offline.");
+    addLine(`You: ${field.value}`);
+    field.value = "";
   });
-
-  byId("stream-create").addEventListener("click", () => ask(Operation.CREATE));
-  onSubmit(byId("stream-subscribe"), () => {
-    const room = address.value.trim();
-    if (watched && watched !== room) ask(Operation.UNSUBSCRIBE, watched);
-    if (room) ask(Operation.SUBSCRIBE, room);
-  });
-  onSubmit(byId("stream-push"), (filled) => {
-    const text = String(filled.get("text"));
-    if (!text) return;
-    push(Data.TEXT, new TextEncoder().encode(text));
-    line("You", text);
-    byId("stream-push").reset();
-  });
-  drawable(canvas, (points) => push(Data.STROKE, encodePoints(points)));
+  drawable(canvas, (points) => own && client.pushStream(own, encodePoints(points), Data.Stroke));
+  return () => dialog.showModal();
 }

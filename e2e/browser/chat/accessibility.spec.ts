@@ -1,5 +1,6 @@
 import { expect, test } from "../support/fixtures.ts";
-import { choose, friends, isStored, LOGIN, openStream, receives, register, say, users } from "./steps.ts";
+import type { Tab } from "../support/tab.ts";
+import { actOn, createRoom, friends, LOGIN, openStream, press, receives, say, users } from "./steps.ts";
 
 const THEMES = [{ colorScheme: "light" }, { colorScheme: "dark" }, { forcedColors: "active" }] as const;
 
@@ -23,90 +24,87 @@ function lowContrast(): string[] {
     .map((each) => `${contrast(each)} ${each.outerHTML}`);
 }
 
-test("every theme has enough contrast and no animation, and 320 pixels are wide enough", async ({ open }) => {
-  const [alice, bob] = await friends(open);
-  await say(alice, "hello");
-  await isStored(alice);
-  await say(bob, "hello");
-  await receives(alice, "hello");
-  for (const media of [...THEMES, { reducedMotion: "reduce" } as const]) {
-    await alice.emulate(media);
-    expect(await alice.page.evaluate(lowContrast), JSON.stringify(media)).toEqual([]);
-    expect(await alice.page.evaluate(() => document.getAnimations().length)).toBe(0);
+async function audit(tab: Tab, themes: readonly (typeof THEMES)[number][] = THEMES): Promise<void> {
+  for (const media of themes) {
+    await tab.emulate(media);
+    expect(await tab.accessibilityViolations(), JSON.stringify(media)).toEqual([]);
+    expect(await tab.page.evaluate(lowContrast), JSON.stringify(media)).toEqual([]);
   }
-  const demo = await open("chat");
-  await demo.shows("#people-here .about", "online at");
-  for (const { page } of [alice, demo]) {
-    await page.setViewportSize({ width: 320, height: 640 });
-    expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(320);
-  }
-});
+  await tab.page.setViewportSize({ width: 320, height: 640 });
+  const overflows = () => [...document.querySelectorAll("html, main")].some((each) => each.scrollWidth > 320);
+  expect(await tab.page.evaluate(overflows)).toBe(false);
+  expect(await tab.page.evaluate(() => document.getAnimations().length)).toBe(0);
+  await tab.page.setViewportSize({ width: 1280, height: 800 });
+}
 
-test("no state of the page violates an axe rule", async ({ open }) => {
+test("every view passes axe in every theme, and fits 320 pixels", async ({ open }) => {
   const [login, demo] = await Promise.all([open(LOGIN), open("chat")]);
-  await demo.enter(null, "hello");
-  await demo.shows("#people-here .theirs .text", "hello");
-  await demo.click("summary", "The frames");
-  await demo.click("summary", "The same in your language");
+  await demo.enter("#demo-users section:first-child textarea", "hello");
+  await demo.shows(".theirs .text", "hello");
+  await demo.click("summary", "Protocol frames");
+  await demo.click("summary", "Example clients");
+  login.expectsWebSocket = false;
+  await audit(demo);
+
   const [alice, bob] = await friends(open);
-  await say(alice, "hello");
-  await receives(bob, "hello");
-  await alice.click("#messages .mine button", "Take back");
-  await bob.shows("#messages li", "This message was taken back");
-  await say(bob, "hello as well");
-  await receives(alice, "hello as well");
-  await alice.click("#rooms summary", "Rooms");
-  await alice.at("#topic").fill("the team");
-  await alice.click("#room-new-form button", "Make the room");
-  await choose(alice, "the team");
-  await alice.shows("#room-members li", "alice");
+  await say(alice, "see http://chat.example/");
+  await actOn(bob, "see", "👍");
+  await actOn(bob, "see", "Reply");
+  await say(bob, "thanks");
+  await receives(alice, "thanks");
+  await createRoom(bob, "the team");
+  await say(alice, "unread");
+  await bob.shows(".badge", "1");
   await openStream(bob);
   await login.at("#name").fill("alice");
   await login.enter("#password", "wrong");
-  await login.shows("#login-error", "Name or password is wrong");
-  for (const media of THEMES) {
-    for (const tab of [login, demo, alice, bob]) {
-      await tab.emulate(media);
-      expect(await tab.accessibilityViolations(), JSON.stringify(media)).toEqual([]);
-    }
-  }
+  await login.shows("#login .error", "The name or password is wrong");
+  for (const tab of [login, alice]) await audit(tab);
+  await audit(bob, [THEMES[0]]);
+  await press(bob, "Close");
+  await audit(bob);
+
   // The check can fail.
-  alice.verify();
-  alice.expectedProblems.push(/FormInputWithNoLabel/);
-  await alice.at("label[for=text]").evaluate((label) => label.remove());
-  expect(await alice.accessibilityViolations()).toContainEqual(expect.stringMatching(/^label:/));
+  await alice.at("#new").evaluate((button) => button.removeAttribute("aria-label"));
+  expect(await alice.accessibilityViolations()).toContainEqual(expect.stringMatching(/^button-name:/));
 });
 
 test("everything works by keyboard, and errors are sentences", async ({ open }) => {
   await users(open, ["taken"]);
   const tab = await open(LOGIN);
-  const { keyboard } = tab.page;
+  const keys = async (...all: string[]) => {
+    for (const key of all) await tab.page.keyboard.press(key);
+  };
   await tab.enter(null, "taken", "Tab");
   await tab.enter(null, "wrong");
-  await tab.shows("#login-error", "Name or password is wrong, or the account is blocked. (4105");
+  await tab.shows("#login .error", "The name or password is wrong, or the account is blocked. (4102");
   await expect(tab.at("#password")).toBeFocused();
-  for (const key of ["Tab", "Tab", "Enter"]) await keyboard.press(key);
-  await tab.shows("#login-error", "This name is taken: log in, or choose another one. (4101");
-  await register(tab, "free");
-  await expect(tab.at("#address")).toBeFocused();
-  await tab.enter(null, "nonsense");
-  await tab.shows("#announcements", "There is no account with this name or address. (4106");
+  await keys("Tab", "Tab", "Enter");
+  await tab.shows("#login .error", "This name is taken. Log in, or choose another name. (4101");
+  await tab.at("#name").fill("free");
+  await keys("Tab", "Tab", "Tab", "Enter");
+  await expect(tab.at("#chats-title")).toBeFocused();
 
-  // Each control has a name, is reached with Tab, and shows that it has the focus.
+  await keys("Tab", "Tab", "ArrowDown", "Enter");
+  await tab.shows("#peer", "Notes to self");
+  for (const text of ["first", "second"]) await tab.enter(null, text);
+  await expect(tab.at(".messages > [data-state=sent]")).toHaveCount(2);
+  await keys("ArrowUp");
+  await tab.enter(null, " note");
+  await expect(tab.at(".text")).toHaveText(["first", "second note"]);
+  await keys("Shift+Tab", "Shift+Tab", "ArrowUp", "Enter", "Enter");
+  await expect(tab.at(".messages > :first-child .reactions")).toHaveText("👍 1");
+  await expect(tab.at(".more").first()).toBeFocused();
+
+  // Tab reaches each control, and each shows that it has the focus.
   const unreached = await tab.page.evaluateHandle(() => {
-    const all = document.querySelectorAll<HTMLInputElement>(
-      "a, button, input, textarea, canvas, ol[tabindex], summary",
-    );
-    const controls = new Set([...all].filter((each) => each.checkVisibility()));
-    document.addEventListener("focusin", ({ target }) => controls.delete(target as HTMLInputElement));
+    const all = document.querySelectorAll<HTMLElement>("a, button, input, textarea, [tabindex]");
+    const controls = new Set([...all].filter((each) => each.tabIndex >= 0 && each.checkVisibility()));
+    document.addEventListener("focusin", ({ target }) => controls.delete(target as HTMLElement));
     return controls;
   });
-  const names = await unreached.evaluate((controls) =>
-    [...controls].map((each) => (each.labels?.[0]?.textContent || each.ariaLabel || each.textContent).trim()),
-  );
-  expect(names).not.toContain("");
-  for (let presses = 0; presses <= names.length; presses++) {
-    await keyboard.press("Tab");
+  for (let presses = await unreached.evaluate(({ size }) => size + 1); presses > 0; presses--) {
+    await keys("Tab");
     // After the last control, the focus leaves the page.
     const outline = ({ activeElement, body } = document) =>
       activeElement === body || getComputedStyle(activeElement ?? body).outlineStyle;

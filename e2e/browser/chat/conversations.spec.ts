@@ -1,121 +1,161 @@
+import { readFile } from "node:fs/promises";
 import { expect, test } from "../support/fixtures.ts";
+import type { Tab } from "../support/tab.ts";
 import {
+  actOn,
   choose,
+  confirmInDetails,
   friends,
-  isStored,
+  hasReceipt,
   logIn,
   logOut,
-  numbered,
+  message,
   openStream,
+  press,
   push,
   receives,
   register,
-  requestFriend,
-  revisit,
+  reload,
   say,
   setStatus,
+  toggle,
   watch,
 } from "./steps.ts";
 
-for (const tls of [false, true]) {
-  test.describe(tls ? "with TLS" : "without TLS", () => {
-    test.use({ clusterOptions: { tls } });
+test.describe("with TLS", () => {
+  test.use({ clusterOptions: { tls: true } });
 
-    test("two users meet, chat, revoke, burn and part", async ({ open, cluster }) => {
-      expect(cluster.url.startsWith("https:")).toBe(tls);
-      const [alice, bob] = await friends(open);
-      await say(alice, "hello bob 哈");
-      await receives(bob, "hello bob 哈");
-      await bob.shows("#announcements", "alice: hello bob 哈");
-      await isStored(alice);
-      await say(bob, "hello alice");
-      await receives(alice, "hello alice");
+  test("two users chat, delete messages, go offline and part", async ({ open, cluster }) => {
+    expect(cluster.url).toMatch(/^https:/);
+    const [alice, bob] = await friends(open);
+    await say(alice, "hello bob 哈");
+    await receives(bob, "hello bob 哈");
+    await bob.shows("#announcements", "alice: hello bob 哈");
+    await say(bob, "hello alice");
+    await actOn(alice, "hello bob", "Delete", "Delete");
+    await actOn(alice, "hello alice", "Delete", "Delete");
+    for (const tab of [alice, bob]) {
+      await expect(tab.at(".text")).toHaveText(Array(2).fill("This message was deleted."));
+      await expect(tab.at("#conversations")).not.toContainText("hello");
+    }
 
-      await alice.click("#messages .mine button", "Take back");
-      for (const tab of [alice, bob]) {
-        await tab.shows("#messages li", "This message was taken back");
-        await expect(tab.at("#messages")).not.toContainText("hello bob");
-      }
-      await alice.click("#messages .theirs button", "Burn");
-      await alice.shows("dialog", "nobody can bring it back");
-      await bob.shows("#messages .mine .text", "hello alice");
-      await alice.click("dialog button", "Burn it");
-      for (const tab of [alice, bob]) await tab.shows("#messages li", "This message was burnt after reading");
+    await setStatus(bob, "at the sea");
+    await alice.shows("#peer-state", "online · at the sea");
+    await logOut(bob);
+    await alice.shows("#peer-state", "offline");
+    await say(alice, "while you were away");
+    await hasReceipt(alice, "while you were away", "Sent");
+    await expect(bob.at("#name")).toHaveValue("bob");
+    await logIn(bob, "bob");
+    await bob.shows(".badge", "1 unread");
+    await choose(bob, "alice");
+    await receives(bob, "while you were away");
 
-      await setStatus(bob, "at the sea");
-      await alice.shows("#contacts .about", "online: at the sea");
-      await logOut(bob);
-      await alice.shows("#contacts .about", "offline");
-      await say(alice, "while you were away");
-      await isStored(alice);
-      await expect(bob.at("#name")).toHaveValue("bob");
-      await logIn(bob, "bob");
-      await bob.shows("#contacts .unread", "1 new");
-      await choose(bob, "alice");
-      await receives(bob, "while you were away");
-
-      await bob.click("#remove", "Remove");
-      await expect(bob.at("#contacts > *")).toHaveCount(0);
-      await say(alice, "still there?");
-      await alice.shows("#messages [data-state=refused] .meta", "you are not in this room. (4105");
-    });
+    await confirmInDetails(bob, "Block");
+    await bob.shows("#conversations .preview", "Blocked");
+    await say(alice, "still there?");
+    await alice.shows("[data-state=failed] .note", "Not sent.");
+    await press(bob, "Unblock");
+    await bob.shows("#actions button", "Add friend");
   });
-}
+});
 
-test("long messages arrive and are in the history", async ({ open }) => {
+test("replies, edits, reactions, receipts and preferences are live and survive a reload", async ({ open }) => {
   const [alice, bob] = await friends(open);
-  for (const length of [200, 5_000, 70_000]) {
-    const text = `${length} ${"x".repeat(length)}`;
-    await say(alice, text);
-    await receives(bob, text);
+  // The indicator disappears by itself, so the page records it.
+  const typing = await bob.at(".typing").evaluateHandle((line) => ({
+    text: new Promise((resolve) =>
+      new MutationObserver(() => resolve(line.textContent)).observe(line, { childList: true }),
+    ),
+  }));
+  await alice.at("textarea").fill("lunch at one?");
+  expect(await typing.evaluate(({ text }) => text)).toBe("alice is typing…");
+  await say(alice, "lunch at one?");
+  await actOn(bob, "lunch", "👍");
+  await actOn(bob, "lunch", "Reply");
+  await say(bob, "gladly");
+  await actOn(alice, "lunch", "Edit");
+  await say(alice, "lunch at two?");
+  await alice.click(".reactions button", "👍");
+  const long = "x".repeat(70_000);
+  await say(alice, long);
+  await toggle(bob, "Mute notifications");
+  await bob.page.getByRole("img", { name: "Muted" }).waitFor();
+
+  async function showsAll(tab: Tab): Promise<void> {
+    await expect(tab.at(".text")).toHaveText(["lunch at two?", "gladly", long]);
+    await expect(message(tab, "lunch at two?")).toContainText(/edited.*👍 2/);
+    await expect(message(tab, "gladly").locator(".quote")).toContainText("lunch at two?");
+    await expect(tab.at(".day").first()).toHaveText(/Today|Yesterday/);
+    await hasReceipt(tab, tab === alice ? "lunch" : "gladly", "Read");
   }
-  await revisit(bob, "bob");
+  for (const tab of [alice, bob]) await showsAll(tab);
+  await reload(alice);
+  await showsAll(alice);
+
+  await choose(bob, "Notes to self");
+  await say(bob, "buy bread");
+  await expect(bob.at("#conversations .name")).toHaveText(["Notes to self", "alice"]);
+  await toggle(bob, "Pin to the top");
+  await bob.page.getByRole("img", { name: "Pinned" }).waitFor();
+  await say(alice, "are you there?");
+  await bob.shows(".badge.quiet", "1 unread");
+  await reload(bob);
+  await bob.shows(".badge.quiet", "1 unread");
+  await bob.shows(".mine .text", "buy bread");
+  await expect(bob.at("#conversations .name")).toHaveText(["Notes to self", "alice"]);
+  await expect(bob.page).toHaveTitle("TimCluster chat");
+  await hasReceipt(alice, "are you there?", "Sent");
   await choose(bob, "alice");
-  await receives(bob, "5000 x");
+  await hasReceipt(alice, "are you there?", "Read");
+  await expect(bob.at(".badge")).toHaveCount(0);
+
+  await confirmInDetails(bob, "Remove friend");
+  await alice.shows("#peer-state", "not a friend");
 });
 
-test("history comes in pages, and a block ends a friendship", async ({ open, cluster }) => {
-  const [alice, bob] = await friends(open);
-  for (const text of numbered(25)) await say(alice, text);
-  await receives(bob, "message 25.");
-  await expect(alice.at("#messages [data-state=stored]")).toHaveCount(25);
+test.describe("with attachments", () => {
+  test.use({ clusterOptions: { attachments: true } });
 
-  await revisit(bob, "bob");
-  await choose(bob, "alice");
-  await receives(bob, "message 25.");
-  await expect(bob.at("#messages > *")).toHaveCount(20);
-  // A reconnect requests the newest page, which does not tell how many are before it.
-  await cluster.kill();
-  await bob.shows("#connection", "Reconnecting");
-  await cluster.start();
-  await bob.shows("#connection", "Online");
-  await bob.shows("#contacts .about", "online");
-  await bob.click("#older", "Older");
-  await expect(bob.at("#messages .text")).toHaveText(numbered(25));
-
-  await bob.click("#block", "Block");
-  await bob.shows("#contacts .about", "blocked");
-  await say(alice, "let me in");
-  await alice.shows("#messages [data-state=refused] .meta", "(4105");
-  await bob.click("#contacts button", "Unblock");
-  await expect(bob.at("#contacts > *")).toHaveCount(0);
-  // A refused request leaves no contact behind.
-  await requestFriend(bob, await bob.text("#my-address"));
-  await bob.shows("#announcements", "your own address cannot be added either. (4105");
-  expect(await bob.at("#contacts > *").count()).toBe(0);
+  test("pictures are shown, other files are downloaded, and an oversized one is refused", async ({ open }) => {
+    const [alice, bob] = await friends(open);
+    const picture = await alice.page.screenshot({ clip: { x: 0, y: 0, width: 64, height: 48 } });
+    const script = Buffer.from('<svg xmlns="http://www.w3.org/2000/svg"><script>alert(1)</script></svg>');
+    await alice.at("[type=file]").setInputFiles([
+      { name: "corner.png", mimeType: "image/png", buffer: picture },
+      { name: "<b>.svg", mimeType: "image/svg+xml", buffer: script },
+      { name: "large.bin", mimeType: "application/octet-stream", buffer: Buffer.alloc(4 * 2 ** 20 + 1) },
+    ]);
+    await expect(message(alice, "large.bin").locator(".note")).toContainText(/Not sent\..*TIM-P/);
+    await expect(bob.at(".picture img")).toHaveJSProperty("naturalWidth", 64);
+    await press(bob, "corner.png");
+    await expect(bob.at(".viewer img")).toHaveJSProperty("naturalWidth", 64);
+    await press(bob, "Close");
+    const download = bob.page.waitForEvent("download");
+    await bob.click(".download", "<b>.svg");
+    expect(await readFile(await (await download).path())).toEqual(script);
+    await expect(bob.at(".messages > *")).toHaveCount(2);
+  });
 });
 
-test("names, statuses, messages and streams never become markup", async ({ open }) => {
+test("users' text never becomes markup, and only web addresses become links", async ({ open }) => {
   const hostile = `<img src=x onerror="document.title='owned'"><script>document.title='owned'</script>`;
   const [mallory, bob] = await friends(open, ["<b onclick=1>mallory</b>", "bob"]);
   await say(mallory, hostile);
   await receives(bob, hostile);
+  await say(
+    mallory,
+    'javascript:alert(1) data:text/html,x http://bank.example@chat.example (http://chat.example/a?b="c).',
+  );
+  await expect(bob.at(".text a")).toHaveText(["http://chat.example/a?b="]);
+  await expect(bob.at(".text a")).toHaveAttribute("href", "http://chat.example/a?b=");
+  await expect(bob.at(".text a")).toHaveAttribute("rel", "noopener noreferrer");
   await setStatus(mallory, hostile);
-  await bob.shows("#contacts .about", hostile);
+  await bob.shows("#peer-state", hostile);
   await watch(bob, await openStream(mallory));
   await push(mallory, bob, hostile);
   for (const tab of [mallory, bob]) {
-    expect(await tab.at("img, b, body script").count()).toBe(0);
+    expect(await tab.at("main img, b, body script").count()).toBe(0);
     expect(await tab.page.title()).not.toBe("owned");
     tab.verify();
   }

@@ -1,5 +1,5 @@
 import { test } from "../support/fixtures.ts";
-import { LOGIN, register } from "./steps.ts";
+import { choose, hasReceipt, LOGIN, register, say } from "./steps.ts";
 
 test.use({ clusterOptions: { secondDataCenter: true } });
 
@@ -8,7 +8,9 @@ test("the page fails over to another data centre", async ({ open, cluster }) => 
   const route = tab.page.waitForResponse(/\/route\?/).then((response) => response.json());
   await register(tab, "alice");
   const { dataCenters } = await route;
-  tab.expectedUrls.push(...dataCenters.map(({ url }: { url: string }) => url));
+  tab.expectedUrls.push(
+    ...dataCenters.flatMap(({ url }: { url: string }) => [url, new URL("/", url.replace("ws", "http")).href]),
+  );
   // After each login the page asks its own server for a newer version.
   tab.expectedProblems.push(/net::ERR_CONNECTION_REFUSED/);
 
@@ -16,4 +18,7 @@ test("the page fails over to another data centre", async ({ open, cluster }) => 
   await cluster.kill();
   await elsewhere;
   await tab.shows("#connection", "Online");
+  await choose(tab, "Notes to self");
+  await say(tab, "from the west");
+  await hasReceipt(tab, "from the west", "Sent");
 });

@@ -1,98 +1,97 @@
-import { expect, type Open, test } from "../support/fixtures.ts";
+import { expect, test } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
-import { choose, LOGIN, openStream, push, receives, revisit, say, users, watch } from "./steps.ts";
+import {
+  actOn,
+  choose,
+  confirmInDetails,
+  createRoom,
+  hasReceipt,
+  openDetails,
+  openStream,
+  pick,
+  press,
+  push,
+  receives,
+  reload,
+  say,
+  startNew,
+  submit,
+  toggle,
+  users,
+  watch,
+} from "./steps.ts";
 
-/** Returns two users. The first has a private room open, and the second has entered its ID. */
-async function usersAndRoom(open: Open): Promise<Tab[]> {
+async function manageBob(tab: Tab, ...buttons: string[]): Promise<void> {
+  await openDetails(tab);
+  await press(tab, "Manage bob");
+  for (const name of buttons) await pick(tab, name);
+}
+
+test("a join request survives a reload, and the owner hands the room over", async ({ open }) => {
   const [alice, bob] = await users(open);
-  for (const tab of [alice, bob]) await tab.click("#rooms summary", "Rooms");
-  await alice.at("#topic").fill("the team");
-  await alice.click(".choice", "Private");
-  await alice.click("#room-new-form button", "Make the room");
-  await choose(alice, "the team");
-  await alice.shows("#peer", "the team");
-  await bob.at("#room-id").fill(await alice.text("#room-address"));
-  return [alice, bob];
-}
+  const room = await createRoom(alice, "the team");
+  await startNew(bob, "Join a room");
+  await submit(bob, room, "it is bob");
+  await alice.shows("#conversations .preview", "1 join request");
+  await reload(alice);
+  await expect(alice.page).toHaveTitle(/^\(1\)/);
+  await openDetails(alice);
+  await alice.shows("#applicants li", "it is bob");
+  await press(alice, "Accept bob");
+  await alice.shows("#members li", "bob");
+  await expect(alice.at(".badge")).toHaveCount(0);
+  await press(alice, "Close details");
 
-async function leave(tab: Tab): Promise<void> {
-  await tab.click("#room-leave", "Leave the room");
-  await tab.shows("#announcements", "You have left the room.");
-}
-
-test("users join a room, chat and leave", async ({ open }) => {
-  const [alice, bob] = await usersAndRoom(open);
-  await bob.at("#room-text").fill("it is bob");
-  await bob.click("#room-join-form button", "Join");
-  await alice.shows("#room-applicants span", "bob asks to join: it is bob");
-  await alice.click("#room-applicants button", "Let in");
   await choose(bob, "the team");
-  for (const tab of [alice, bob]) {
-    for (const name of ["alice", "bob"]) await tab.shows("#room-members li", name);
-  }
   await say(bob, "hello, everybody");
   await receives(alice, "hello, everybody");
-  await alice.shows("#messages .theirs .meta", "bob");
-  await say(alice, "a word too much");
-  await receives(bob, "a word too much");
-  await alice.click("#messages .mine button", "Take back");
-  await receives(bob, "This message was taken back.");
+  await alice.shows(".author", "bob");
+  await hasReceipt(bob, "hello, everybody", "Read by alice");
 
-  await revisit(alice, "alice");
-  await choose(alice, "the team");
-  await receives(alice, "hello, everybody");
-  await leave(bob);
-  await bob.hides("#conversation");
-  await expect(alice.at("#room-members > *")).toHaveCount(1);
+  await manageBob(alice, "Make owner", "Make owner");
+  await alice.shows("#members li", /alice.*Manager/);
+  await confirmInDetails(alice, "Leave room");
+  await alice.shows("#toast", "You have left the room.");
+  await alice.hides("#conversation");
+  await bob.shows("#peer-state", "1 member");
+  await confirmInDetails(bob, "Delete room");
+  await bob.shows("#toast", "The room was deleted.");
+  await expect(bob.at("#conversations .name")).toHaveText(["Notes to self"]);
 });
 
-test("a join request survives a reload, and a founder hands over or ends the room", async ({ open }) => {
-  const [alice, bob] = await usersAndRoom(open);
-  await revisit(alice, "alice");
-  await bob.click("#room-join-form button", "Join");
-  await alice.shows("#contacts .unread", "1 asking to join");
-  expect(await alice.page.title()).toMatch(/^\(1\)/);
-  await revisit(alice, "alice");
-  await alice.shows("#contacts .unread", "1 asking to join");
-  await choose(alice, "the team");
-  await alice.click("#room-applicants button", "Let in");
-  await alice.shows("#room-members li", "bob");
-  await expect(alice.at("#contacts .unread")).toBeEmpty();
-
-  await alice.shows("#room-founder", "Hand it over");
-  await alice.hides("#room-leave");
-  await alice.hides("#room-end");
-  await alice.click("#room-members button", "Hand over");
-  await alice.click("dialog button", "Hand it over");
-  await leave(alice);
+test("an owner hides history, deletes messages, mutes, closes, renames and bans", async ({ open }) => {
+  const [alice, bob] = await users(open);
+  await createRoom(alice, "the team");
+  await toggle(alice, "Hide history");
+  await say(alice, "before bob");
+  await hasReceipt(alice, "before bob", "Sent");
+  await openDetails(alice);
+  await press(alice, "Add a member");
+  await submit(alice, "bob");
   await choose(bob, "the team");
-  await bob.click("#room-end", "End the room");
-  await bob.click("dialog button", "End it");
-  await bob.shows("#announcements", "The room has ended.");
-  await bob.hides("#conversation");
-});
+  await press(alice, "Close details");
+  await say(bob, "spam");
+  await actOn(alice, "spam", "Delete", "Delete");
+  await expect(bob.at(".text")).toHaveText(["This message was deleted."]);
 
-test("a poll for members that crosses the end of the room shows no error", async ({ open }) => {
-  const tab = await open(LOGIN);
-  tab.expectsWebSocket = false;
-  // The page's model runs on a fake session, which fixes the order of events.
-  const notices = await tab.page.evaluate(async (directory) => {
-    const { Chat } = await import(`${directory}/chat.js`);
-    const { Command, Business } = await import(`${directory}/wire.js`);
-    const session = Object.assign(new EventTarget(), { me: "alice", send: () => true });
-    const emit = (type: string, detail: object) => session.dispatchEvent(new CustomEvent(type, { detail }));
-    const ack = (value: object) =>
-      emit("frame", { command: Command.ACK, value: { timType: Command.BUSINESS, ...value } });
-    const chat = new Chat(session);
-    const texts: string[] = [];
-    chat.addEventListener("notice", ({ detail }: CustomEvent) => texts.push(detail.text));
-    emit("state", { state: "online" });
-    chat.rooms.look("room");
-    ack({ ok: true, t: Business.END_ROOM, n: "room" });
-    ack({ ok: false, t: Business.MEMBERS, error: { code: 4106 } });
-    return texts;
-  }, "./chat");
-  expect(notices).toEqual(["The room has ended."]);
+  await manageBob(alice, "Mute for 1 hour");
+  await bob.shows(".restriction", "You are muted until");
+  await bob.hides(".composer");
+  await manageBob(alice, "Unmute");
+  await expect(bob.at(".composer")).toBeVisible();
+  await toggle(alice, "Close the room");
+  await bob.shows(".restriction", "This room is closed.");
+  await toggle(alice, "Close the room");
+  await expect(bob.at(".composer")).toBeVisible();
+
+  await openDetails(alice);
+  await press(alice, "Rename");
+  await submit(alice, "the crew");
+  await bob.shows("#peer", "the crew");
+  await manageBob(alice, "Ban", "Ban");
+  await bob.hides("#conversation");
+  await press(alice, "Add back bob");
+  await bob.shows("#conversations .name", "the crew");
 });
 
 test("a stream carries text, and strokes drawn by mouse and by keyboard", async ({ open }) => {
@@ -114,7 +113,6 @@ test("a stream carries text, and strokes drawn by mouse and by keyboard", async 
   for (let presses = 0; presses < 3; presses++) await source.press("ArrowRight");
   await expect.poll(strokes).toBeGreaterThan(before);
 
-  await watcher.at("#room").fill("nonsense");
-  await watcher.click("#stream-subscribe button", "Watch");
-  await watcher.shows("#stream-state", "This is not the id of a stream. (4104");
+  await watcher.enter("#stream-watched", "nonsense");
+  await watcher.shows("#stream-state", "This is not a stream ID. (4104");
 });

@@ -1,30 +1,31 @@
 // Steps that the chat page's tests share.
 
-import type { Open } from "../support/fixtures.ts";
+import { expect, type Open } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
 
 export const LOGIN = "chat#login";
-export const NO_LOGIN_INTERVAL = "[sessions]\nlogin_interval_seconds = 0\n";
 
 async function authenticate(tab: Tab, name: string, button: string): Promise<void> {
   await tab.at("#name").fill(name);
   await tab.at("#password").fill("secret");
-  await tab.click("#login-form button", button);
-  await tab.shows("#connection", "Online");
+  await tab.click("#login button", button);
+  await tab.shows("#conversations", "Notes to self");
 }
 
 export const logIn = (tab: Tab, name: string) => authenticate(tab, name, "Log in");
+export const register = (tab: Tab, name: string) => authenticate(tab, name, "Register");
+export const addressOf = (tab: Tab) => tab.text("#my-address");
 
-/** Returns the new account's address. */
-export async function register(tab: Tab, name: string): Promise<string> {
-  await authenticate(tab, name, "Register");
-  return tab.text("#my-address");
-}
+/** Presses the button with exactly this accessible name. */
+export const press = (tab: Tab, name: string) => tab.page.getByRole("button", { name, exact: true }).click();
 
-/** Loads the page again, which leaves it only what the server and the browser's storage hold. */
-export async function revisit(tab: Tab, name: string): Promise<void> {
-  await tab.goto("chat");
-  await logIn(tab, name);
+/** Presses a button in the topmost menu, form or confirmation. */
+export const pick = (tab: Tab, name: string) =>
+  tab.at("dialog[open]").last().getByRole("button", { name, exact: true }).click();
+
+export async function reload(tab: Tab): Promise<void> {
+  await tab.page.reload();
+  await tab.shows("#connection", "Online");
 }
 
 /** Registers each name in a tab of its own. */
@@ -38,63 +39,104 @@ export function users(open: Open, names = ["alice", "bob"]): Promise<Tab[]> {
   );
 }
 
-export async function requestFriend(tab: Tab, address: string): Promise<void> {
-  await tab.at("#address").fill(address);
-  await tab.click("#add-form button", "Ask to be friends");
+/** Fills the open form's text fields in order, and submits it. */
+export async function submit(tab: Tab, ...values: string[]): Promise<void> {
+  const fields = tab.at("dialog[open] input:not([type])");
+  for (const [index, value] of values.entries()) await fields.nth(index).fill(value);
+  await fields.first().press("Enter");
 }
 
-/** Returns two new friends, each with the other's conversation open. */
+export async function startNew(tab: Tab, action: string): Promise<void> {
+  await press(tab, "New chat");
+  await pick(tab, action);
+}
+
+export async function requestFriend(tab: Tab, ...values: string[]): Promise<void> {
+  await startNew(tab, "Add a friend");
+  await submit(tab, ...values);
+}
+
+/** Returns two new friends, each with their conversation open. */
 export async function friends(open: Open, names = ["alice", "bob"]): Promise<Tab[]> {
   const [alice, bob] = await users(open, names);
-  await alice.at("#add-text").fill("it is me");
-  await requestFriend(alice, await bob.text("#my-address"));
-  await bob.shows("#contacts .about", "asks to be your friend: it is me");
-  await bob.click("#contacts button", "Accept");
-  return Promise.all(
-    [alice, bob].map(async (tab, index) => {
-      const peer = names[1 - index];
-      await tab.shows("#contacts .name", peer);
-      await tab.shows("#contacts .about", "online");
-      await choose(tab, peer);
-      await tab.shows("#peer", peer);
-      return tab;
-    }),
-  );
+  await requestFriend(alice, await addressOf(bob));
+  await bob.click("#requests button", "Accept");
+  await choose(bob, names[0]);
+  for (const tab of [alice, bob]) await tab.shows("#peer-state", "online");
+  return [alice, bob];
 }
 
-export const choose = (tab: Tab, contact: string) => tab.click("#contacts .choose", contact);
-export const say = (tab: Tab, text: string) => tab.enter("#text", text);
-export const receives = (tab: Tab, text: string) => tab.shows("#messages .theirs .text", text);
-export const isStored = (tab: Tab) => tab.shows("#messages .mine .meta", "stored as number");
+export async function choose(tab: Tab, name: string): Promise<void> {
+  await tab.click("#conversations a", name);
+  await tab.shows("#peer", name);
+}
+
+export const say = (tab: Tab, text: string) => tab.enter("#conversation textarea", text);
+export const receives = (tab: Tab, text: string) => tab.shows(".theirs .text", text);
+export const message = (tab: Tab, hasText: string) =>
+  tab.at(".messages > li").filter({ has: tab.page.locator(".text, .media", { hasText }) });
+export const hasReceipt = (tab: Tab, text: string, receipt: string | RegExp) =>
+  expect(message(tab, text).locator(".receipt")).toHaveAttribute("title", receipt);
 export const numbered = (count: number) => Array.from({ length: count }, (_, index) => `message ${index + 1}.`);
 
+/** Opens a message's menu and presses the buttons in turn. */
+export async function actOn(tab: Tab, text: string, ...buttons: string[]): Promise<void> {
+  await message(tab, text).locator(".more").click();
+  for (const name of buttons) await pick(tab, name);
+}
+
+/** Opens the details panel if it is closed. At the tests' width it replaces the thread. */
+export async function openDetails(tab: Tab): Promise<void> {
+  if (await tab.at("#details").isHidden()) await press(tab, "Details");
+}
+
+/** Runs an action of the details panel that needs a confirmation. */
+export async function confirmInDetails(tab: Tab, name: string): Promise<void> {
+  await openDetails(tab);
+  await tab.click("#actions button", name);
+  await pick(tab, name);
+}
+
+export async function toggle(tab: Tab, name: string): Promise<void> {
+  await openDetails(tab);
+  await tab.page.getByRole("switch", { name }).click();
+  await press(tab, "Close details");
+}
+
+export async function createRoom(tab: Tab, topic: string): Promise<string> {
+  await startNew(tab, "Create a room");
+  await submit(tab, topic);
+  await tab.shows("#peer", topic);
+  await openDetails(tab);
+  return tab.text("#details-id");
+}
+
 export async function logOut(tab: Tab): Promise<void> {
-  await tab.click("#log-out", "Log out");
-  await tab.shows("#announcements", "You are logged out.");
+  await press(tab, "Account and settings");
+  await pick(tab, "Log out");
+  await tab.shows("#toast", "You are logged out.");
 }
 
 export async function setStatus(tab: Tab, text: string): Promise<void> {
-  await tab.at("#status").fill(text);
-  await tab.click("#status-form button", "Set");
+  await press(tab, "Account and settings");
+  await tab.enter("#status", text);
+  await pick(tab, "Close");
 }
 
 /** Returns the stream's ID. */
 export async function openStream(tab: Tab): Promise<string> {
-  await tab.click("#stream summary", "Live stream");
-  await tab.click("#stream-create", "Open a stream");
-  await tab.shows("#stream-state", "Your stream is open");
+  await startNew(tab, "Live drawing");
+  await pick(tab, "Start a stream");
   return tab.text("#stream-id");
 }
 
 export async function watch(tab: Tab, stream: string): Promise<void> {
-  await tab.click("#stream summary", "Live stream");
-  await tab.at("#room").fill(stream);
-  await tab.click("#stream-subscribe button", "Watch");
+  await startNew(tab, "Live drawing");
+  await tab.enter("#stream-watched", stream);
   await tab.shows("#stream-state", "You are watching");
 }
 
 export async function push(streamer: Tab, watcher: Tab, text: string): Promise<void> {
-  await streamer.at("#stream-text").fill(text);
-  await streamer.click("#stream-push button", "Push");
+  await streamer.enter("#stream-text", text);
   await watcher.shows("#stream-lines li", text);
 }

@@ -23,8 +23,9 @@ const SCRIPT: &str = "text/javascript; charset=utf-8";
 const TEXT: &str = "text/plain; charset=utf-8";
 
 /// What a browser may do on the page. `'self'` of `connect-src` covers the WebSocket of the same host and port.
-const POLICY: &str = "default-src 'self'; connect-src 'self'; script-src 'self'; style-src 'self'; object-src 'none'; \
-     base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
+const POLICY: &str = "default-src 'self'; connect-src 'self'; img-src 'self'; script-src 'self'; style-src 'self'; \
+     object-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
+     trusted-types 'none'";
 
 /// Sent with each file. Browsers keep the files and ask each time whether they are still the ones: a page must not be put
 /// together of two versions after an upgrade.
@@ -59,37 +60,52 @@ macro_rules! files {
 const FILES: &[File] = files![
     "/chat" HTML "index.html",
     "/chat/app.css" STYLE "app.css",
+    "/chat/thread.css" STYLE "thread.css",
     "/chat/icon.svg" IMAGE "icon.svg",
     "/chat/threat-model.txt" TEXT "../../docs/explanation/threat-model.md",
-    "/chat/about.js" SCRIPT "about.js",
-    "/chat/account.js" SCRIPT "account.js",
     "/chat/app.js" SCRIPT "app.js",
-    "/chat/backoff.js" SCRIPT "backoff.js",
+    "/chat/attachment_view.js" SCRIPT "attachment_view.js",
     "/chat/chat.js" SCRIPT "chat.js",
-    "/chat/contacts.js" SCRIPT "contacts.js",
-    "/chat/contacts_view.js" SCRIPT "contacts_view.js",
-    "/chat/conversation.js" SCRIPT "conversation.js",
-    "/chat/conversation_view.js" SCRIPT "conversation_view.js",
+    "/chat/composer.js" SCRIPT "composer.js",
     "/chat/demo.js" SCRIPT "demo.js",
-    "/chat/demo_view.js" SCRIPT "demo_view.js",
+    "/chat/details_view.js" SCRIPT "details_view.js",
+    "/chat/dialogs.js" SCRIPT "dialogs.js",
     "/chat/dom.js" SCRIPT "dom.js",
     "/chat/drawing.js" SCRIPT "drawing.js",
     "/chat/errors.js" SCRIPT "errors.js",
+    "/chat/format.js" SCRIPT "format.js",
+    "/chat/forms.js" SCRIPT "forms.js",
     "/chat/frames_view.js" SCRIPT "frames_view.js",
-    "/chat/invitation.js" SCRIPT "invitation.js",
     "/chat/languages.js" SCRIPT "languages.js",
-    "/chat/login_view.js" SCRIPT "login_view.js",
-    "/chat/memory.js" SCRIPT "memory.js",
+    "/chat/list_view.js" SCRIPT "list_view.js",
+    "/chat/login.js" SCRIPT "login.js",
+    "/chat/message_view.js" SCRIPT "message_view.js",
+    "/chat/messenger_view.js" SCRIPT "messenger_view.js",
     "/chat/names.js" SCRIPT "names.js",
-    "/chat/question.js" SCRIPT "question.js",
-    "/chat/request_form.js" SCRIPT "request_form.js",
-    "/chat/rooms.js" SCRIPT "rooms.js",
-    "/chat/rooms_view.js" SCRIPT "rooms_view.js",
-    "/chat/route.js" SCRIPT "route.js",
-    "/chat/scrolling.js" SCRIPT "scrolling.js",
-    "/chat/session.js" SCRIPT "session.js",
+    "/chat/navigation.js" SCRIPT "navigation.js",
+    "/chat/people.js" SCRIPT "people.js",
+    "/chat/server.js" SCRIPT "server.js",
+    "/chat/settings_view.js" SCRIPT "settings_view.js",
+    "/chat/storage.js" SCRIPT "storage.js",
     "/chat/stream_view.js" SCRIPT "stream_view.js",
-    "/chat/wire.js" SCRIPT "wire.js",
+    "/chat/thread.js" SCRIPT "thread.js",
+    "/chat/thread_view.js" SCRIPT "thread_view.js",
+    "/chat/sdk/attachments.js" SCRIPT "sdk/attachments.js",
+    "/chat/sdk/client.js" SCRIPT "sdk/client.js",
+    "/chat/sdk/connection.js" SCRIPT "sdk/connection.js",
+    "/chat/sdk/conversation_list.js" SCRIPT "sdk/conversation_list.js",
+    "/chat/sdk/errors.js" SCRIPT "sdk/errors.js",
+    "/chat/sdk/extension.js" SCRIPT "sdk/extension.js",
+    "/chat/sdk/failover.js" SCRIPT "sdk/failover.js",
+    "/chat/sdk/http.js" SCRIPT "sdk/http.js",
+    "/chat/sdk/inbox.js" SCRIPT "sdk/inbox.js",
+    "/chat/sdk/index.js" SCRIPT "sdk/index.js",
+    "/chat/sdk/messenger.js" SCRIPT "sdk/messenger.js",
+    "/chat/sdk/model.js" SCRIPT "sdk/model.js",
+    "/chat/sdk/outbox.js" SCRIPT "sdk/outbox.js",
+    "/chat/sdk/session.js" SCRIPT "sdk/session.js",
+    "/chat/sdk/synchronizer.js" SCRIPT "sdk/synchronizer.js",
+    "/chat/sdk/wire.js" SCRIPT "sdk/wire.js",
 ];
 
 /// What tells one version of the whole page from another: one that was loaded before an upgrade sees by it that there is
@@ -161,19 +177,26 @@ pub(crate) fn router() -> Router<Arc<Edge>> {
     })
 }
 
-/// Returns the policy with the origins of these WebSocket URLs added to `connect-src`.
+/// Returns the policy for a page that may fail over to these WebSocket URLs. It uses their HTTP origins for attachments.
 fn policy_with(urls: impl Iterator<Item = String>) -> HeaderValue {
-    let origin = |url: String| {
+    let origins = |url: String| {
         let url: Uri = url.parse().ok()?;
         let scheme = url.scheme_str().filter(|scheme| ["ws", "wss"].contains(scheme))?;
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte);
         let authority = url
             .authority()
             .filter(|text| text.as_str().bytes().all(is_plain))?;
-        Some(format!(" {scheme}://{authority}"))
+        let http = scheme.replace("ws", "http");
+        Some((
+            format!(" {scheme}://{authority}"),
+            format!(" {http}://{authority}"),
+        ))
     };
-    let sources: String = urls.filter_map(origin).collect();
-    let policy = POLICY.replace("connect-src 'self'", &format!("connect-src 'self'{sources}"));
+    let (sockets, http): (String, String) = urls.filter_map(origins).unzip();
+    let policy = POLICY.replace(
+        "connect-src 'self'; img-src 'self'",
+        &format!("connect-src 'self'{sockets}{http}; img-src 'self'{http}"),
+    );
     HeaderValue::try_from(policy).unwrap_or(HeaderValue::from_static(POLICY))
 }
 
@@ -215,7 +238,13 @@ mod tests {
             "https://b/",
         ];
         let policy = policy_with(urls.into_iter().map(str::to_owned));
-        let expected = POLICY.replace("connect-src 'self'", "connect-src 'self' wss://west.example:8443");
+        let (socket, http) = ("wss://west.example:8443", "https://west.example:8443");
+        let expected = POLICY
+            .replace(
+                "connect-src 'self'",
+                &format!("connect-src 'self' {socket} {http}"),
+            )
+            .replace("img-src 'self'", &format!("img-src 'self' {http}"));
         assert_eq!(policy, expected);
     }
 

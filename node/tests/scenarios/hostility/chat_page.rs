@@ -5,20 +5,21 @@ use crate::support::{Cluster, http};
 use std::collections::BTreeMap;
 
 /// All files together, without compression.
-const PAGE_BYTES_MAX: usize = 150_000;
+const PAGE_BYTES_MAX: usize = 250_000;
 
 fn policy(headers: &BTreeMap<String, String>) -> Vec<&str> {
     headers["content-security-policy"].split("; ").collect()
 }
 
-/// Addresses of the same folder that a file names.
-fn linked(text: &str) -> Vec<String> {
-    let quoted = text.split(['"', '\'']);
-    let names = quoted.filter_map(|name| name.strip_prefix("./").or_else(|| name.strip_prefix("chat/")));
-    names
-        .filter(|name| name.contains('.'))
-        .map(|name| format!("/chat/{name}"))
-        .collect()
+/// Returns the paths of the files that the file at `path` links to.
+fn linked(path: &str, text: &str) -> Vec<String> {
+    let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
+    let resolve = |name: &str| match name.strip_prefix("./") {
+        Some(name) => Some(format!("{directory}/{name}")),
+        None => name.starts_with("chat/").then(|| format!("/{name}")),
+    };
+    let paths = text.split(['"', '\'']).filter_map(resolve);
+    paths.filter(|path| path.contains('.')).collect()
 }
 
 #[tokio::test]
@@ -59,7 +60,7 @@ async fn the_page_and_all_it_links_to_come_with_type_policy_and_tag() {
             assert!(!text.contains(forbidden), "{path}: {forbidden}");
         }
         assert!(!text.contains("https://"), "{path} names another host");
-        wanted.extend(linked(&text));
+        wanted.extend(linked(&path, &text));
         let head = http::exchange(port, "HEAD", &path, &[]).await.unwrap();
         assert_eq!((head.code, head.body.len()), (200, 0), "{path}");
         for name in ["etag", "content-type", "content-security-policy"] {
@@ -75,7 +76,7 @@ async fn the_page_and_all_it_links_to_come_with_type_policy_and_tag() {
         );
         sizes.insert(path, text.len());
     }
-    assert!(sizes.contains_key("/chat/wire.js"), "{sizes:?}");
+    assert!(sizes.contains_key("/chat/sdk/wire.js"), "{sizes:?}");
     let total: usize = sizes.values().sum();
     assert!(total < PAGE_BYTES_MAX, "{sizes:?}");
     let beside = http::exchange(port, "GET", "/chat/", &[]).await.unwrap();

@@ -1,0 +1,106 @@
+// Modal dialogs: confirmations, small forms, menus and the picture viewer.
+
+import { arrowKeys, button, byId, element, icon, onSubmit, setText } from "./dom.js";
+import { describe } from "./errors.js";
+
+/** @typedef {{label: string, run: () => unknown, danger?: boolean, pressed?: boolean}} Action */
+/** @typedef {{name: string, label: string, value?: string, optional?: boolean, checkbox?: boolean}} Field */
+
+const MENU_MARGIN_PX = 8;
+
+/**
+ * The dialog belongs to the current view, so a logout removes it.
+ * @param {string} className
+ * @param {string} label
+ * @param {...Node} children
+ */
+function show(className, label, ...children) {
+  const dialog = element("dialog", { className, ariaLabel: label }, ...children);
+  dialog.addEventListener("close", () => dialog.remove());
+  byId("view").append(dialog);
+  dialog.showModal();
+  return dialog;
+}
+
+/**
+ * @param {string} question
+ * @param {string} label The confirming button.
+ * @returns {Promise<boolean>}
+ */
+export function confirmed(question, label) {
+  const [no, yes] = [element("button", {}, "Cancel"), element("button", { value: "yes", className: "danger" }, label)];
+  const buttons = element("p", { className: "buttons" }, no, yes);
+  const form = element("form", { method: "dialog", className: "fields" }, element("p", {}, question), buttons);
+  const dialog = show("", question, form);
+  return new Promise((resolve) => dialog.addEventListener("close", () => resolve(dialog.returnValue === "yes")));
+}
+
+/**
+ * Shows a form. If `submit` fails, the form stays open with its input and shows the error.
+ * @param {{title: string, label: string, fields: Field[], context?: string}} form
+ * @param {(value: (name: string) => string) => Promise<unknown>} submit
+ */
+export function showForm({ title, label, fields, context }, submit) {
+  const labels = fields.map(({ name, label, value = "", optional, checkbox }) => {
+    if (checkbox) return element("label", { className: "switch" }, label, element("input", { name, type: "checkbox" }));
+    const properties = { name, value, required: !optional, maxLength: 200, autocapitalize: "none", spellcheck: false };
+    return element("label", {}, label, element("input", properties));
+  });
+  const error = element("p", { className: "error", role: "alert" });
+  const ok = element("button", { className: "primary" }, label);
+  const cancel = button("Cancel", () => dialog.close());
+  const buttons = element("p", { className: "buttons" }, cancel, ok);
+  const form = element("form", { className: "fields", autocomplete: "off" }, element("h2", {}, title));
+  form.append(...labels, error, buttons);
+  const dialog = show("", title, form);
+  onSubmit(form, async () => {
+    if (form.ariaBusy) return;
+    const values = new FormData(form);
+    form.ariaBusy = "true";
+    setText(error, "");
+    try {
+      await submit((name) => String(values.get(name) ?? "").trim());
+      dialog.close();
+    } catch (cause) {
+      setText(error, describe(cause, context));
+    }
+    form.ariaBusy = null;
+  });
+}
+
+/**
+ * Shows actions next to `anchor`, or at the bottom of a phone's screen.
+ * @param {HTMLElement} anchor
+ * @param {Action[]} actions
+ * @param {Action[]} reactions A row above the actions.
+ */
+export function showMenu(anchor, actions, reactions = []) {
+  /** @param {Action} action */
+  const choice = ({ label, run, danger, pressed }) => {
+    const choose = () => {
+      dialog.close();
+      run();
+    };
+    return button(label, choose, { className: danger ? "danger" : "", ariaPressed: pressed?.toString() ?? null });
+  };
+  const row = element("div", { className: "emoji", hidden: reactions.length === 0 }, ...reactions.map(choice));
+  const options = element("div", { className: "options" }, ...actions.map(choice));
+  const { left, top, bottom } = anchor.getBoundingClientRect();
+  const dialog = show("menu", anchor.ariaLabel ?? "Actions", row, options);
+  const { offsetWidth: width, offsetHeight: height } = dialog;
+  const y = bottom + height + MENU_MARGIN_PX < innerHeight ? bottom : Math.max(MENU_MARGIN_PX, top - height);
+  dialog.style.setProperty("--x", `${Math.min(left, innerWidth - width - MENU_MARGIN_PX)}px`);
+  dialog.style.setProperty("--y", `${y}px`);
+  dialog.addEventListener("click", ({ target }) => target === dialog && dialog.close());
+  arrowKeys(dialog, "button");
+}
+
+/**
+ * @param {string} url
+ * @param {string} name
+ */
+export function showPicture(url, name) {
+  const close = button(icon("close"), () => dialog.close(), { className: "icon", ariaLabel: "Close" });
+  const dialog = show("viewer", name, close, element("img", { src: url, alt: name }));
+  dialog.addEventListener("click", () => dialog.close());
+}

@@ -1,0 +1,56 @@
+// Formats times, sizes and message text. No DOM.
+
+const DAY_MS = 86_400_000;
+const LINK = /\bhttps?:\/\/[^\s<>"\p{Cf}]+/giu;
+
+export const clock = new Intl.DateTimeFormat(undefined, { timeStyle: "short" });
+export const dateAndTime = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
+const weekday = new Intl.DateTimeFormat(undefined, { weekday: "short" });
+const shortDate = new Intl.DateTimeFormat(undefined, { dateStyle: "short" });
+const longDate = new Intl.DateTimeFormat(undefined, { dateStyle: "long" });
+
+/** @param {number} time */
+const midnight = (time) => new Date(time).setHours(0, 0, 0, 0);
+
+/** Counts calendar days in the local time zone. @param {number} time */
+export const daysAgo = (time) => Math.round((midnight(Date.now()) - midnight(time)) / DAY_MS);
+
+/** @param {number} time */
+export const dayLabel = (time) => ["Today", "Yesterday"][daysAgo(time)] ?? longDate.format(time);
+
+/** @param {number} time */
+export function listTime(time) {
+  const days = daysAgo(time);
+  return (days < 1 ? clock : days < 7 ? weekday : shortDate).format(time);
+}
+
+/** @param {number} bytes */
+export function fileSize(bytes) {
+  const power = Math.min(3, Math.floor(Math.log10(Math.max(bytes, 1)) / 3));
+  return `${Number((bytes / 1000 ** power).toFixed(1))} ${["B", "kB", "MB", "GB"][power]}`;
+}
+
+/** One line that stands for a message. @param {{text?: string, attachment?: {name?: string}}} message */
+export const excerpt = ({ text, attachment }) =>
+  text?.slice(0, 200).replace(/\s+/g, " ") || attachment?.name || "Message without text";
+
+/**
+ * Splits text into plain parts and HTTP or HTTPS links. A link's text is its target, and one with a user name is
+ * left as text, because the name can pose as the host.
+ * @param {string} text
+ * @returns {{text: string, isLink: boolean}[]}
+ */
+export function splitLinks(text) {
+  const parts = [];
+  let end = 0;
+  for (const { 0: match, index } of text.matchAll(LINK)) {
+    const punctuation = match.includes("(") ? ".,;:!?']" : ".,;:!?'])";
+    let length = match.length;
+    while (punctuation.includes(match.charAt(length - 1))) length--;
+    const link = match.slice(0, length);
+    if (!URL.canParse(link) || new URL(link).username || new URL(link).password) continue;
+    parts.push({ text: text.slice(end, index), isLink: false }, { text: link, isLink: true });
+    end = index + length;
+  }
+  return [...parts, { text: text.slice(end), isLink: false }];
+}

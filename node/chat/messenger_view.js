@@ -1,0 +1,116 @@
+// The logged-in page: the sidebar, the open conversation and its details.
+
+import { keyOf, SYSTEM } from "./chat.js";
+import { DetailsView } from "./details_view.js";
+import { showMenu } from "./dialogs.js";
+import { announce, byId, drawAvatar, keepFocus, setText, template, toast } from "./dom.js";
+import { forms } from "./forms.js";
+import { listView } from "./list_view.js";
+import { clearHash, parameter, select, selected } from "./navigation.js";
+import { settingsView } from "./settings_view.js";
+import { streamView } from "./stream_view.js";
+import { ThreadView } from "./thread_view.js";
+
+/** @import { Chat } from "./chat.js" */
+/** @import { Conversation, ConversationSummary } from "./sdk/index.js" */
+
+const TITLE = document.title;
+
+/** @type {(chat: Chat, summary: ConversationSummary) => string} */
+function stateText(chat, { conversation: { account }, contact, members }) {
+  if (account === undefined) return members === undefined ? "" : members === 1 ? "1 member" : `${members} members`;
+  if (contact === "outgoing") return "friend request sent";
+  if (contact === "incoming") return "wants to be your friend";
+  if (contact === "none") return chat.synced ? "not a friend" : "";
+  if (contact !== "friend") return "";
+  const status = chat.people.online.get(account);
+  return status === undefined ? "offline" : status ? `online · ${status}` : "online";
+}
+
+/**
+ * Fills the view until `signal` is aborted.
+ * @param {Chat} chat
+ * @param {string} name The login name.
+ * @param {AbortSignal} signal
+ */
+export function messengerView(chat, name, signal) {
+  byId("view").replaceChildren(template("messenger"));
+  const form = forms(chat, name);
+  const [drawList, details, showStream] = [listView(chat), new DetailsView(chat, form), streamView(chat.client)];
+  /** @type {{conversation: Conversation, view: ThreadView} | undefined} */
+  let open;
+  settingsView(chat, name);
+
+  function navigate() {
+    const [friend, room, conversation] = [parameter("add"), parameter("join"), selected()];
+    if (!conversation) clearHash();
+    if (open && conversation && keyOf(open.conversation) === keyOf(conversation)) return;
+    const previous = open;
+    previous?.view.close();
+    open = conversation && { conversation, view: new ThreadView(chat, conversation) };
+    details.show(undefined);
+    if (open) byId("conversation").append(open.view.node);
+    draw();
+    // Focusing the composer would open a phone's keyboard.
+    const canType = matchMedia("(pointer: fine)").matches && open?.view.field.checkVisibility();
+    (canType && open ? open.view.field : byId(open ? "peer" : "chats-title")).focus();
+    if (friend) form.addFriend(friend);
+    if (room) form.joinRoom(room);
+  }
+
+  function draw() {
+    const summary = open && chat.summary(open.conversation);
+    if (summary?.conversation.room !== undefined && chat.synced && !summary.key) {
+      chat.unload(summary.conversation.room);
+      clearHash();
+      return navigate();
+    }
+    byId("messenger").dataset.pane = details.isOpen ? "details" : open ? "conversation" : "list";
+    byId("conversation").hidden = !open;
+    byId("placeholder").hidden = Boolean(open);
+    if (summary) drawHeader(chat, summary, details.isOpen);
+    details.draw();
+    open?.view.draw();
+    drawList();
+    const news = chat.conversations.reduce((sum, { conversation, contact, muted, unread }) => {
+      return sum + (contact === "incoming" ? 1 : muted ? 0 : unread) + chat.applicants(conversation.room).length;
+    }, 0);
+    document.title = news > 0 ? `(${news}) ${TITLE}` : TITLE;
+  }
+
+  function toggleDetails() {
+    details.show(details.isOpen ? undefined : open?.conversation);
+    draw();
+    byId(details.isOpen ? "details-title" : "show-details").focus();
+  }
+
+  byId("new").addEventListener("click", () =>
+    showMenu(byId("new"), [
+      { label: "Add a friend", run: () => form.addFriend() },
+      { label: "Create a room", run: () => form.createRoom() },
+      { label: "Join a room", run: () => form.joinRoom() },
+      { label: "Live drawing", run: showStream },
+    ]),
+  );
+  byId("back").addEventListener("click", () => select());
+  for (const id of ["show-details", "hide-details"]) byId(id).addEventListener("click", toggleDetails);
+  byId("details").addEventListener("keydown", ({ key }) => key === "Escape" && toggleDetails());
+  addEventListener("hashchange", navigate, { signal });
+  addEventListener("beforeunload", (event) => chat.hasUnsent && event.preventDefault(), { signal });
+  document.addEventListener("visibilitychange", () => chat.changed(), { signal });
+  signal.addEventListener("abort", () => {
+    open?.view.close();
+    document.title = TITLE;
+  });
+  chat.on = { change: () => keepFocus(draw), notice: toast, message: announce };
+  navigate();
+}
+
+/** @type {(chat: Chat, summary: ConversationSummary, hasDetails: boolean) => void} */
+function drawHeader(chat, summary, hasDetails) {
+  const subject = chat.subject(summary);
+  drawAvatar(byId("peer-avatar"), subject);
+  setText(byId("peer"), subject.name);
+  setText(byId("peer-state"), stateText(chat, summary));
+  Object.assign(byId("show-details"), { hidden: subject.id === SYSTEM, ariaExpanded: String(hasDetails) });
+}

@@ -1,0 +1,30 @@
+// The page's location after `#`: the open conversation, or an invitation.
+
+/** @import { Conversation } from "./sdk/index.js" */
+
+/** @param {"account" | "room" | "add" | "join"} name */
+export const parameter = (name) => new URLSearchParams(location.hash.slice(1)).get(name) || undefined;
+
+/** @param {Conversation} conversation */
+export const hashOf = ({ account, room = "" }) =>
+  account === undefined ? `#room=${encodeURIComponent(room)}` : `#account=${encodeURIComponent(account)}`;
+
+/** @returns {Conversation | undefined} */
+export function selected() {
+  const [account, room] = [parameter("account"), parameter("room")];
+  return account ? { account } : room ? { room } : undefined;
+}
+
+/** Adds a history entry, so that the browser's back button works. @param {Conversation} [conversation] */
+export function select(conversation) {
+  location.hash = conversation ? hashOf(conversation) : "";
+}
+
+/** Removes the location without a history entry or an event. */
+export const clearHash = () => history.replaceState(null, "", location.pathname + location.search);
+
+/**
+ * @param {"add" | "join"} kind A friend request or a room.
+ * @param {string} id
+ */
+export const invitation = (kind, id) => new URL(`#${kind}=${encodeURIComponent(id)}`, location.href).href;

@@ -1,0 +1,185 @@
+// Generated from node/sdk by: npm run sdk --prefix node/chat. Do not edit.
+import { get, put } from "./attachments.js";
+import { TimError } from "./errors.js";
+import { toHistoryMessage, toSummary, toTarget, } from "./extension.js";
+import { httpUrl } from "./http.js";
+import { asContent, conversationId, OdType, toEdit, toMessage, toReactionChange, toWire, } from "./model.js";
+import { Session } from "./session.js";
+import { Synchronizer } from "./synchronizer.js";
+import { Command, toMillis } from "./wire.js";
+const PAGE_SIZE = 100;
+const TYPING_INTERVAL_MS = 3000;
+const CONTENT_WITHHELD = "tim.content_withheld";
+export class Messenger extends Session {
+    #hasExtensions;
+    #synchronizer;
+    #lastRequestId = 0;
+    #lastTyping;
+    constructor({ sync, ...options }) {
+        const extensions = Boolean(options.extensions || sync);
+        super({ ...options, extensions });
+        this.#hasExtensions = extensions;
+        this.#synchronizer = new Synchronizer({
+            fetch: (token) => this.#request("conversations", { token, limit: PAGE_SIZE }),
+            changed: (items) => this.notify(["conversations", items]),
+            failed: (error) => this.notify(["error", error]),
+        }, typeof sync === "object" ? sync : undefined);
+        this.on("state", ({ state }) => state === "online" && this.#synchronizer.setAccount(this.account));
+        if (sync)
+            this.#syncOnEvents(this.#synchronizer);
+    }
+    get conversations() {
+        return this.#synchronizer.list.items;
+    }
+    syncConversations() {
+        return this.#synchronizer.sync();
+    }
+    exportConversations() {
+        return this.#synchronizer.list.save();
+    }
+    async conversationPage({ token, limit } = {}) {
+        const page = await this.#request("conversations", { token, limit });
+        const conversations = (page.conversations ?? []).map((wire) => toSummary(wire, this.account));
+        return { conversations, removed: page.removed ?? [], token: page.token ?? "", more: page.more ?? false };
+    }
+    async historyPage(conversation, { before, limit } = {}) {
+        const { messages = [], more = false } = await this.#request("history", {
+            ...toTarget(conversation),
+            mid: before,
+            limit,
+        });
+        return { messages: messages.map((item) => toHistoryMessage(item, this.account)), more };
+    }
+    async edit(conversation, mid, content) {
+        const { text, data, extend } = asContent(content);
+        const edit = toEdit(await this.#annotate(conversation, OdType.Edit, { text, data, extend }, mid));
+        this.#synchronizer.edited(conversation, mid);
+        const { [CONTENT_WITHHELD]: _, ...keys } = edit.extend ?? {};
+        return { ...edit, extend: Object.keys(keys).length > 0 ? keys : undefined };
+    }
+    async react(conversation, mid, text) {
+        return toReactionChange(await this.#annotate(conversation, OdType.Reaction, { text }, mid));
+    }
+    async markRead(conversation, mid) {
+        await this.#request("read", { ...toTarget(conversation), mid });
+        this.#synchronizer.read(conversation, this.account, mid, this.account);
+    }
+    async receipts(conversation) {
+        const positions = new Map();
+        let page = {};
+        do {
+            page = await this.#request("receipts", { ...toTarget(conversation), token: page.token, limit: PAGE_SIZE });
+            for (const { account, mid } of page.receipts ?? [])
+                positions.set(account, mid);
+        } while (page.more);
+        return positions;
+    }
+    async setPreferences(conversation, { pinned, muted }) {
+        await this.#request("preferences", { ...toTarget(conversation), pinned, muted });
+        this.#synchronizer.predict(conversation, (summary) => ({
+            pinned: pinned ?? summary.pinned,
+            muted: muted ?? summary.muted,
+        }));
+    }
+    sendTyping(conversation) {
+        if (this.state !== "online")
+            return false;
+        const [id, at] = [conversationId(conversation), performance.now()];
+        if (this.#lastTyping?.id === id && at - this.#lastTyping.at < TYPING_INTERVAL_MS)
+            return true;
+        this.#lastTyping = { id, at };
+        return this.post(Command.Extension, { id: ++this.#lastRequestId, op: "typing", ...toTarget(conversation) });
+    }
+    async muteMember(room, account, seconds) {
+        await this.#request("muteMember", { room, account, seconds });
+    }
+    async configureRoom(room, { closed, historyHidden }) {
+        await this.#request("configureRoom", { room, closed, historyHidden });
+    }
+    async devices() {
+        const { devices = [] } = await this.#request("devices");
+        return devices.map((device) => ({ ...device, lastLogin: toMillis(device.lastLogin) }));
+    }
+    async removeDevice(device) {
+        await this.#request("removeDevice", { device });
+    }
+    async limits() {
+        return required((await this.#request("info")).limits, "limits");
+    }
+    async upload(conversation, file, options = {}) {
+        options.signal?.throwIfAborted();
+        const blob = file instanceof Uint8Array ? new Blob([file]) : file;
+        const { name = blob.name || "file", mediaType = blob.type.replace(/\s*;.*/, "") } = options;
+        const { url, expiresAt: _, ...attachment } = await this.#access("upload", { ...toTarget(conversation), name, mediaType, size: blob.size });
+        await put(url, blob, options, this.timeoutMs);
+        return attachment;
+    }
+    downloadUrl(conversation, mid) {
+        return this.#access("download", { ...toTarget(conversation), mid });
+    }
+    async download(conversation, mid, options = {}) {
+        const { url, size } = await this.downloadUrl(conversation, mid);
+        return get(url, size, options, this.timeoutMs);
+    }
+    async submit(to, odType, content, mid) {
+        const payload = { ...toWire(to, odType, content), mid, id: 1 + Math.floor(Math.random() * 2 ** 52) };
+        const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
+        const message = toMessage(echo, this.account);
+        this.#synchronizer.message(message, this.account);
+        return message;
+    }
+    async complete(event) {
+        if (event[0] !== "edited" || !event[1].extend?.[CONTENT_WITHHELD])
+            return event;
+        const { conversation, mid } = event[1];
+        try {
+            const [message] = (await this.historyPage(conversation, { before: mid + 1, limit: 1 })).messages;
+            if (message?.mid !== mid)
+                return undefined;
+            const { editedAt: timestamp = event[1].timestamp, editedAtNs: timestampNs = event[1].timestampNs } = message;
+            return ["edited", { ...toEdit(message), timestamp, timestampNs }];
+        }
+        catch (error) {
+            if (error instanceof TimError && error.kind === "rejected" && !error.temporary)
+                return undefined;
+            throw error;
+        }
+    }
+    #annotate(to, odType, content, mid) {
+        if (!this.#hasExtensions)
+            throw new TimError("unsupported", "edits and reactions need the option extensions: true");
+        requireIntegers({ mid });
+        return this.submit(to, odType, content, mid);
+    }
+    async #request(op, fields = {}) {
+        requireIntegers(fields);
+        const payload = { id: ++this.#lastRequestId, op, ...fields };
+        const [response] = await this.call({ kind: "extension", command: Command.Extension, payload });
+        return response;
+    }
+    async #access(op, fields) {
+        const { path, expiresAt, ...attachment } = required((await this.#request(op, fields)).attachment, "attachment");
+        return { ...attachment, url: httpUrl(this.url, `./${path.replace(/^\//, "")}`), expiresAt: toMillis(expiresAt) };
+    }
+    #syncOnEvents(synchronizer) {
+        this.on("state", ({ state }) => (state === "online" ? synchronizer.start() : synchronizer.stop()));
+        this.on("message", (message) => synchronizer.message(message, this.account));
+        this.on("edited", ({ conversation, mid }) => synchronizer.edited(conversation, mid));
+        this.on("read", ({ conversation, account, mid }) => synchronizer.read(conversation, account, mid, this.account));
+        for (const name of ["changed", "notice", "revoked", "burned"])
+            this.on(name, () => synchronizer.invalidate());
+    }
+}
+function requireIntegers(fields) {
+    for (const [name, value] of Object.entries(fields)) {
+        const max = name === "limit" ? 2 ** 31 - 1 : Number.MAX_SAFE_INTEGER;
+        if (typeof value === "number" && !(Number.isInteger(value) && value >= 0 && value <= max)) {
+            throw new RangeError(`${name} must be an integer from 0 to ${max}; got ${value}`);
+        }
+    }
+}
+function required(value, name) {
+    if (value === undefined)
+        throw new TimError("unsupported", `the server's response has no ${name}`);
+    return value;
+}

@@ -1,0 +1,35 @@
+// The server that delivered this page: its addresses, its settings and its version of the page.
+
+import { button, byId } from "./dom.js";
+
+/** @typedef {{registration: boolean, nodes: {name: string, mark: number}[], page?: string}} About */
+
+/** Relative to the page, so that it works under a proxy's path prefix. */
+export const socketUrl = new URL("tim", location.href).href.replace(/^http/, "ws");
+
+/** @returns {Promise<About>} */
+async function fetchAbout() {
+  try {
+    return await (await fetch("chat/about", { signal: AbortSignal.timeout(10_000) })).json();
+  } catch {
+    return { registration: false, nodes: [] };
+  }
+}
+
+export const about = await fetchAbout();
+
+/**
+ * Call this after each login, because an upgrade ends every connection. It offers a reload if the server has another
+ * version of the page, and returns the name of the client's node.
+ * @param {string | undefined} mark The node's number in the login response.
+ */
+export async function checkServer(mark) {
+  const { page, nodes } = await fetchAbout();
+  const banner = byId("other-version");
+  if (about.page && page && page !== about.page && !banner.hasChildNodes()) {
+    // Reloading automatically would discard drafts.
+    const reload = button("Reload", () => location.reload());
+    banner.append("A new version of this page is available. ", reload);
+  }
+  return nodes.find((node) => String(node.mark) === mark)?.name ?? "a node";
+}

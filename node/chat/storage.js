@@ -1,0 +1,61 @@
+// The page's data in the browser. It never includes a user's password or messages.
+
+/**
+ * @template T
+ * @param {"localStorage" | "sessionStorage"} area
+ * @param {string} key
+ * @returns {{get: () => T | undefined, set: (value: T | undefined) => void}}
+ */
+function slot(area, key) {
+  // Storage can be disabled or full. The page works without it.
+  return {
+    get() {
+      try {
+        return JSON.parse(window[area].getItem(key) ?? "null") ?? undefined;
+      } catch {
+        return undefined;
+      }
+    },
+    set(value) {
+      try {
+        if (value === undefined) window[area].removeItem(key);
+        else window[area].setItem(key, JSON.stringify(value));
+      } catch {}
+    },
+  };
+}
+
+/** @template T @typedef {ReturnType<typeof slot<T>>} Slot */
+
+/** @type {Slot<string>} */
+export const lastName = slot("localStorage", "tim.name");
+/** @type {Slot<string>} */
+export const theme = slot("localStorage", "tim.theme");
+/** @type {Slot<string>} */
+const device = slot("localStorage", "tim.device");
+/** The login that a reload resumes. @type {Slot<{name: string, token: string}>} */
+export const session = slot("sessionStorage", "tim.session");
+/** The demo's temporary accounts. @type {Slot<{names: string[], password: string}>} */
+export const demoAccounts = slot("sessionStorage", "tim.pair");
+
+/**
+ * Open join requests, which the server delivers only once.
+ * @param {string} account
+ * @returns {Slot<[room: string, account: string, text: string][]>}
+ */
+export const joinRequests = (account) => slot("localStorage", `tim.applicants.${account}`);
+
+/** @param {number} length */
+export function randomText(length) {
+  const alphabet = "abcdefghijkmnpqrstuvwxyz23456789";
+  return Array.from(crypto.getRandomValues(new Uint8Array(length)), (byte) => alphabet[byte % alphabet.length]).join(
+    "",
+  );
+}
+
+/** Returns this browser profile's device ID. */
+export function deviceId() {
+  const id = device.get() ?? `web-${randomText(12)}`;
+  device.set(id);
+  return id;
+}
