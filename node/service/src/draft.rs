@@ -5,7 +5,7 @@ use crate::error::Error;
 use crate::principal::Principal;
 use bytes::Bytes;
 use tim_core::conversation::{Operation, RoomOperation, Submission};
-use tim_core::id::{AccountId, ContentHash, ConversationId, RoomId};
+use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey, RoomId};
 use tim_core::placement;
 use tim_node_runtime::random;
 use tim_node_runtime::session::Envelope;
@@ -50,7 +50,7 @@ impl Draft {
         let client_id = body.client_id();
         let sealed = Envelope::seal(
             *body.0,
-            &from.address,
+            &from.address_for(operation),
             Some(address(from, &to)),
             operation.target(),
         );
@@ -74,6 +74,12 @@ impl Draft {
 
     pub(crate) fn with_client_id(mut self, client_id: Option<i64>) -> Self {
         self.submission.client_id = client_id;
+        self
+    }
+
+    /// Replaces the random key, if the message must have a particular one.
+    pub(crate) fn with_key(mut self, key: Option<MessageKey>) -> Self {
+        self.submission.key = key.unwrap_or(self.submission.key);
         self
     }
 

@@ -1,17 +1,19 @@
 //! Reads stored messages: history, and what has not been delivered yet.
 
 use crate::error::Error;
+use crate::messenger::{Chat, Visibility};
 use crate::principal::Principal;
 use crate::service::Service;
 use std::collections::HashSet;
 use std::sync::Arc;
-use tim_core::conversation::{Entry, Refusal};
-use tim_core::id::{AccountId, Mid, RoomId};
+use tim_core::conversation::Entry;
+use tim_core::id::{AccountId, ConversationId, Mid, RoomId};
 use tim_core::placement;
 use tim_node_runtime::databases::Waiting;
+use tim_wire::extension::TimHistoryItem;
 
 /// Maximum messages in one page.
-const PAGE_MESSAGES_MAX: u32 = 100;
+pub(crate) const PAGE_MESSAGES_MAX: u32 = 100;
 /// Maximum undelivered messages read from one conversation.
 const WAITING_MAX: u32 = 1_000;
 
@@ -46,28 +48,68 @@ impl Asked {
                 .min(PAGE_MESSAGES_MAX),
         }
     }
+
+    pub(crate) fn up_to(newest: Option<Mid>, limit: u32) -> Self {
+        Self {
+            newest,
+            not_after_ns: None,
+            limit,
+        }
+    }
+}
+
+/// Whether an undelivered entry is listed by tim's admin APIs, which cannot opt in to the extensions.
+fn is_listed(entry: &Entry, account: &AccountId) -> bool {
+    entry.shown_to(account) && !entry.kind.is_extension()
 }
 
 impl Service {
-    /// Returns a page of entries, newest first.
-    pub async fn history(&self, viewer: &AccountId, of: &Of, asked: Asked) -> Result<Vec<Entry>, Error> {
+    /// Returns a page of messages with their latest content, newest first.
+    pub async fn history(
+        &self,
+        viewer: &AccountId,
+        of: &Of,
+        asked: Asked,
+        with_reactions: bool,
+    ) -> Result<Vec<TimHistoryItem>, Error> {
         let conversation = match of {
             Of::Peer(peer) => placement::direct_conversation(viewer, peer),
-            Of::Room(room) if !self.is_member(room, viewer).await? => return Err(Refusal::NotAMember.into()),
             Of::Room(room) | Of::AnyRoom(room) => placement::room_conversation(room),
         };
-        let databases = &self.runtime.databases;
+        let visibility = match of {
+            Of::Room(room) => self.readable(viewer, &Chat::Room(room.clone())).await?,
+            Of::Peer(_) | Of::AnyRoom(_) => Visibility::all(),
+        };
+        let entries = self.history_page(&conversation, &visibility, asked).await?;
+        self.annotate(&conversation, viewer, &entries, with_reactions)
+            .await
+    }
+
+    /// Returns the stored messages of a page, without their edits.
+    pub(crate) async fn history_page(
+        &self,
+        conversation: &ConversationId,
+        visibility: &Visibility,
+        asked: Asked,
+    ) -> Result<Vec<Entry>, Error> {
+        let (databases, windows) = (&self.runtime.databases, visibility.windows());
         Ok(databases
-            .history(&conversation, asked.newest, asked.not_after_ns, asked.limit)
+            .history_within(
+                conversation,
+                asked.newest,
+                asked.not_after_ns,
+                asked.limit,
+                windows,
+            )
             .await?)
     }
 
-    /// Returns the entries that the principal's device class has not confirmed, oldest first.
+    /// Returns the entries that the principal's device class has not confirmed, oldest first. Edits and reactions are skipped.
     pub async fn undelivered(&self, principal: &Principal) -> Result<Vec<Arc<Entry>>, Error> {
         let waiting = self.waiting(principal).await?.into_iter();
         let entries = waiting.flat_map(|waiting| waiting.entries);
         let mut entries: Vec<_> = entries
-            .filter(|entry| entry.shown_to(&principal.account))
+            .filter(|entry| is_listed(entry, &principal.account))
             .collect();
         // Timestamps follow the order of history, and the sort is stable.
         entries.sort_by_key(|entry| entry.timestamp_ns);
@@ -79,7 +121,7 @@ impl Service {
         let Principal { account, class, .. } = principal;
         for waiting in self.waiting(principal).await? {
             let is_confirmed =
-                |entry: &&Arc<Entry>| !entry.shown_to(account) || ids.contains(&entry.wire_id());
+                |entry: &&Arc<Entry>| !is_listed(entry, account) || ids.contains(&entry.wire_id());
             if let Some(last) = waiting.entries.iter().take_while(is_confirmed).last() {
                 let moved = (waiting.cursor, last.seq);
                 self.runtime

@@ -16,6 +16,13 @@ pub(crate) async fn list_both(databases: &Databases, from: &AccountId, to: &Acco
     Ok(())
 }
 
+/// Lists an account's conversation with itself.
+pub(crate) async fn list_own(databases: &Databases, owner: &AccountId) -> Result<(), Error> {
+    let conversation = placement::direct_conversation(owner, owner);
+    let what = Listed::Direct(owner.clone());
+    list(databases, owner, ListedConversation { conversation, what }).await
+}
+
 pub(crate) async fn list_room(databases: &Databases, owner: &AccountId, room: &RoomId) -> Result<(), Error> {
     let (conversation, what) = (placement::room_conversation(room), Listed::Room(room.clone()));
     list(databases, owner, ListedConversation { conversation, what }).await

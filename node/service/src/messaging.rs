@@ -3,7 +3,8 @@
 use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
-use crate::listing::list_both;
+use crate::listing::{list_both, list_own};
+use crate::messenger::Chat;
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::authorisation::{self, Basis};
@@ -19,14 +20,28 @@ impl Service {
         from: &Principal,
         (to, within): (AccountId, Option<RoomId>),
         operation: Operation,
-        body: Body,
+        mut body: Body,
     ) -> Result<Draft, Error> {
+        if matches!(operation, Operation::Edit(_) | Operation::React(_)) {
+            self.require_messenger()?;
+        }
         let burnt = match operation {
             Operation::Burn(mid) if !from.is_administered => Some(mid),
             _ => None,
         };
-        let vouched = self.authorise(from, &to, within.as_ref(), burnt).await?;
-        let mut draft = Draft::direct(from, to, operation, body);
+        let vouched = if to == from.account {
+            self.require_messenger()?;
+            Box::pin(list_own(&self.runtime.databases, &to)).await?;
+            true
+        } else {
+            self.authorise(from, &to, within.as_ref(), burnt).await?
+        };
+        if let Some(room) = within.filter(|_| operation.erases().is_none()) {
+            Box::pin(self.writable_room(&room, &from.account)).await?;
+        }
+        let chat = || Chat::Peer(to.clone());
+        let key = self.attachment_key(from, chat, &mut body).await?;
+        let mut draft = Draft::direct(from, to, operation, body).with_key(key);
         draft.submission.vouched = vouched;
         self.if_available(draft)
     }
@@ -114,11 +129,22 @@ impl Service {
         if !self.accounts.align_room(&room).await? {
             return Err(Error::NoSuchRoom(None));
         }
+        if !matches!(operation, RoomOperation::Message | RoomOperation::Revoke(_)) {
+            self.require_messenger()?;
+        }
+        if matches!(operation, RoomOperation::Edit(_)) {
+            let found = Box::pin(self.room(&room)).await?;
+            if found.is_some_and(|room| room.settings.history_hidden) {
+                body.withhold_content();
+            }
+        }
+        let chat = || Chat::Room(room.clone());
+        let key = self.attachment_key(from, chat, &mut body).await?;
         body.0.room_tid = Some(Tid::of(room.as_str()));
-        let client_id = body.client_id();
-        let sealed = Envelope::seal(*body.0, &from.address, None, Operation::Room(operation).target());
+        let (client_id, in_room) = (body.client_id(), Operation::Room(operation));
+        let sealed = Envelope::seal(*body.0, &from.address_for(in_room), None, in_room.target());
         let draft = Draft::in_room(from, (room, from.account.clone()), operation, sealed);
-        self.if_available(draft.with_client_id(client_id))
+        self.if_available(draft.with_client_id(client_id).with_key(key))
     }
 
     pub(crate) async fn notify(&self, from: &Principal, to: AccountId, body: Body) -> Result<Draft, Error> {

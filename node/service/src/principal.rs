@@ -1,6 +1,8 @@
 //! On whose behalf a command runs.
 
+use std::borrow::Cow;
 use std::sync::Arc;
+use tim_core::conversation::{Operation, RoomOperation};
 use tim_core::id::{AccountId, DeviceClass};
 use tim_node_runtime::session::Sender;
 use tim_wire::Tid;
@@ -36,6 +38,17 @@ impl Principal {
         Self {
             is_administered: true,
             ..Self::user(account, &sender, DeviceClass(0))
+        }
+    }
+
+    /// The sender's address in an entry. A reaction names only the account, because its body is copied into the message's
+    /// annotations.
+    pub(crate) fn address_for(&self, operation: Operation) -> Cow<'_, Tid> {
+        match operation {
+            Operation::React(_) | Operation::Room(RoomOperation::React(_)) => {
+                Cow::Owned(Tid::of(self.account.as_str()))
+            }
+            _ => Cow::Borrowed(&self.address),
         }
     }
 

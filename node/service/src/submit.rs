@@ -82,7 +82,7 @@ impl Service {
         Ok(Prepared::Store(draft))
     }
 
-    async fn commit(&self, draft: Draft) -> Result<Outcome, Error> {
+    pub(crate) async fn commit(&self, draft: Draft) -> Result<Outcome, Error> {
         draft.check_size()?;
         let Draft { submission, room } = self.if_available(draft)?;
         let operation = submission.operation;

@@ -1,6 +1,7 @@
 //! The service's rules, tested in process on a real database.
 
 mod harness;
+mod messenger;
 
 use crate::outbox::{self, Consumer, Delivery, Limits, Waiting};
 use crate::{Body, Command, Error, Outcome, Prepared, Principal, Service, Transient};
@@ -101,10 +102,6 @@ fn membership(room: &RoomId, operation: RoomOperation, target: Option<&Principal
 async fn users_need_friendship_and_their_messages_need_no_lookup() {
     let (service, _directory) = harness::start(NodeConfig::default()).await;
     let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
-    assert_eq!(
-        send(&service, &alice, &alice, None).await,
-        Err(Refusal::OwnAccount.into())
-    );
     roster(&service, &alice, &bob, Operation::AddFriend).await;
     assert_eq!(
         send(&service, &alice, &bob, None).await,

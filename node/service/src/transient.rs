@@ -35,6 +35,9 @@ impl Service {
             Receiver::Account(to) => self.authorise(from, to, within.as_ref(), None).await?,
             Receiver::Room(_) => false,
         };
+        if let Some(room) = &within {
+            Box::pin(self.writable_room(room, &from.account)).await?;
+        }
         Ok(Relay { to, vouched, content })
     }
 
@@ -48,7 +51,7 @@ impl Service {
                 (now, Arc::new(sessions), Vec::new())
             }
             Receiver::Room(room) => {
-                let members = self.room_of_member(room, &from.account).await?.members;
+                let members = self.writable_room(room, &from.account).await?.members;
                 let Audience { since, sessions } = self.audiences.of(runtime, room, members).await?;
                 let own = runtime.look_up(&from.account).await.into_iter();
                 (since, sessions, own.map(|own| own.origin_id()).collect())
@@ -62,7 +65,12 @@ impl Service {
         })
     }
 
-    async fn check_relations(&self, from: &AccountId, to: &AccountId, vouched: bool) -> Result<(), Error> {
+    pub(crate) async fn check_relations(
+        &self,
+        from: &AccountId,
+        to: &AccountId,
+        vouched: bool,
+    ) -> Result<(), Error> {
         let conversation = placement::direct_conversation(from, to);
         let state = self.runtime.databases.conversation_state(&conversation).await?;
         if vouched {

@@ -3,7 +3,7 @@
 use super::Databases;
 use std::sync::Arc;
 use tim_catalogue::Report;
-use tim_core::conversation::{Room, Standing};
+use tim_core::conversation::{Room, RoomMember, Standing};
 use tim_core::id::{AccountId, ConversationId, Epoch, RoomId};
 use tim_core::placement;
 use tim_store::{Database, Listed, StandingQuery};
@@ -79,6 +79,16 @@ impl Databases {
         self.standings_of(asked.collect()).await
     }
 
+    /// Returns an account's row in a room, if it has one.
+    pub async fn room_member(
+        &self,
+        room: &RoomId,
+        account: &AccountId,
+    ) -> Result<Option<RoomMember>, Report> {
+        let asked = vec![(placement::room_conversation(room), account.clone())];
+        Ok(self.member_rows(asked).await?.pop().flatten())
+    }
+
     /// Whether an account takes part in a room.
     pub async fn is_member(&self, room: &RoomId, account: &AccountId) -> Result<bool, Report> {
         let found = self.standings(room, std::slice::from_ref(account)).await?;
@@ -105,27 +115,31 @@ impl Databases {
     }
 
     async fn standings_of(&self, asked: Vec<(ConversationId, AccountId)>) -> Result<Vec<Standing>, Report> {
-        let found = self
-            .of_each(
-                &asked,
-                |(conversation, _)| &conversation.0[..],
-                |database, asked| async move {
-                    let queries: Vec<StandingQuery> = asked
-                        .into_iter()
-                        .map(|((conversation, account), epoch)| StandingQuery {
-                            conversation,
-                            epoch,
-                            account,
-                        })
-                        .collect();
-                    database.standings(&queries).await
-                },
-            )
-            .await?;
-        let standing = |row: Option<tim_core::conversation::RoomMember>| row.map(|row| row.standing);
-        Ok(found
-            .into_iter()
-            .map(|row| standing(row).unwrap_or_default())
+        let rows = self.member_rows(asked).await?.into_iter();
+        Ok(rows
+            .map(|row| row.map(|row| row.standing).unwrap_or_default())
             .collect())
+    }
+
+    async fn member_rows(
+        &self,
+        asked: Vec<(ConversationId, AccountId)>,
+    ) -> Result<Vec<Option<RoomMember>>, Report> {
+        self.of_each(
+            &asked,
+            |(conversation, _)| &conversation.0[..],
+            |database, asked| async move {
+                let queries: Vec<StandingQuery> = asked
+                    .into_iter()
+                    .map(|((conversation, account), epoch)| StandingQuery {
+                        conversation,
+                        epoch,
+                        account,
+                    })
+                    .collect();
+                database.standings(&queries).await
+            },
+        )
+        .await
     }
 }

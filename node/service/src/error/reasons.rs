@@ -105,8 +105,9 @@ fn of_conversation(refusal: Refusal) -> Explanation {
         ),
         Refusal::NotTheirs => object(
             "not_theirs",
-            "the account is not allowed to erase this message",
-            "the sender can revoke it with command 92; the recipient can burn it with command 93",
+            "the account is not allowed to erase or edit this message",
+            "only the sender can edit it; the sender, or a room member of a higher rank, can revoke it with \
+             command 92; the recipient can burn it with command 93",
         ),
         Refusal::NotAMember => rule(
             "not_a_member",
@@ -163,6 +164,21 @@ fn of_conversation(refusal: Refusal) -> Explanation {
             "no_such_room",
             "no room has this ID",
             "use the room ID, n in the response to command 41 with rtype 8",
+        ),
+        Refusal::Muted => rule(
+            "muted",
+            "the account is muted in the room",
+            "wait until the mute ends, or ask a manager to end it",
+        ),
+        Refusal::RoomClosed => rule(
+            "room_closed",
+            "the room is closed",
+            "ask a manager or an administrator to reopen it",
+        ),
+        Refusal::TooManyAnnotations => rule(
+            "too_many_annotations",
+            "the message has reached its limit of 100 edits or of reactions from 1000 accounts",
+            "send a new message instead",
         ),
         // Only the border gateway gets these, and it handles them itself.
         Refusal::MissingDependency | Refusal::AlreadyReplicated => rule(

@@ -3,9 +3,11 @@
 use super::{account, room};
 use crate::command::{Body, Command, Transient};
 use crate::error::Error;
+use crate::messenger::sanitize;
 use tim_core::conversation::{Entry, Operation, RoomOperation};
 use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
 use tim_node_runtime::session::{Envelope, Receiver};
+use tim_wire::extension::message::{EDIT, REACTION};
 use tim_wire::structs::{message_kind, operation};
 use tim_wire::{IdScheme, Tid, TimMessage};
 
@@ -33,16 +35,18 @@ pub fn message_command(ids: &IdScheme, mut message: TimMessage) -> Result<Comman
     }
 }
 
-fn direct(ids: &IdScheme, message: TimMessage) -> Result<Command, Error> {
+fn direct(ids: &IdScheme, mut message: TimMessage) -> Result<Command, Error> {
     let invalid = |problem: &str| Error::Invalid(format!("message.odType: {}; {problem}", message.od_type));
     let operation = match message.od_type {
         operation::STREAM => None,
         operation::NORMAL => Some(Operation::Message),
         operation::REVOKE => Some(Operation::Revoke(target(&message)?)),
         operation::BURN => Some(Operation::Burn(target(&message)?)),
+        EDIT => Some(Operation::Edit(target(&message)?)),
+        REACTION => Some(Operation::React(target(&message)?)),
         operation::APPLICATION_FIRST.. => Some(Operation::Application),
         operation::BUSINESS => return Err(invalid("only the server can send notices")),
-        _ => return Err(invalid("valid: 1, 2, 3, 5, 31 to 127")),
+        _ => return Err(invalid("valid: 1, 2, 3, 5, 20, 21, 31 to 127")),
     };
     let to = account(ids, message.to_node(), "message.to")?;
     let within = message
@@ -54,6 +58,7 @@ fn direct(ids: &IdScheme, message: TimMessage) -> Result<Command, Error> {
         Some(Operation::Burn(_)) => within.and_then(Result::ok),
         _ => within.transpose()?,
     };
+    sanitize(&mut message)?;
     let body = Body(Box::new(message));
     Ok(match operation {
         Some(operation) => Command::SendDirect {
@@ -77,15 +82,19 @@ fn to_room(ids: &IdScheme, mut message: TimMessage) -> Result<Command, Error> {
     let operation = match message.od_type {
         operation::NORMAL => Some(RoomOperation::Message),
         operation::REVOKE => Some(RoomOperation::Revoke(target(&message)?)),
+        EDIT => Some(RoomOperation::Edit(target(&message)?)),
+        REACTION => Some(RoomOperation::React(target(&message)?)),
+        operation::APPLICATION_FIRST.. => Some(RoomOperation::Application),
         operation::STREAM => None,
         other => {
             return Err(Error::Invalid(format!(
-                "message.odType: {other}; valid in a room: 1, 2, 5"
+                "message.odType: {other}; valid in a room: 1, 2, 5, 20, 21, 31 to 127"
             )));
         }
     };
     let tid = message.room_tid.as_ref().ok_or(Error::RoomNotNamed)?;
     let room = room(ids, Some(&tid.node), "message.roomTid", Error::InvalidId)?;
+    sanitize(&mut message)?;
     let body = Body(Box::new(message));
     Ok(match operation {
         Some(operation) => Command::SendToRoom {
@@ -101,13 +110,11 @@ fn to_room(ids: &IdScheme, mut message: TimMessage) -> Result<Command, Error> {
     })
 }
 
-/// The number of the message to revoke or burn.
+/// The number of the message to revoke, burn, edit or react to.
 fn target(message: &TimMessage) -> Result<Mid, Error> {
     let number = message.mid.and_then(|mid| u64::try_from(mid).ok());
     number.filter(|number| *number > 0).map(Mid).ok_or_else(|| {
-        Error::Invalid(
-            "message.mid: missing; the number of the message to revoke or burn is required".to_owned(),
-        )
+        Error::Invalid("message.mid: missing; the number of the target message is required".to_owned())
     })
 }
 

@@ -1,0 +1,70 @@
+//! Who may read a conversation, and who may write to it.
+
+use super::Chat;
+use crate::error::Error;
+use crate::principal::Principal;
+use crate::service::Service;
+use std::sync::Arc;
+use tim_core::conversation::{Refusal, Room, RoomMember, Windows};
+use tim_core::id::{AccountId, RoomId, Seq};
+use tim_node_runtime::clock;
+
+/// The entries of a conversation that an account may read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Visibility(Option<Windows>);
+
+impl Visibility {
+    pub fn all() -> Self {
+        Self(None)
+    }
+
+    /// Everything, or only the periods of membership if the room hides its history.
+    pub fn of(room: &Room, member: &RoomMember) -> Self {
+        Self(room.settings.history_hidden.then(|| member.windows.clone()))
+    }
+
+    pub fn shows(&self, seq: Seq) -> bool {
+        self.0.as_ref().is_none_or(|windows| windows.contains(seq))
+    }
+
+    /// Returns the readable ranges, or `None` if nothing is hidden.
+    pub(crate) fn windows(&self) -> Option<&Windows> {
+        self.0.as_ref()
+    }
+}
+
+impl Service {
+    /// Returns what an account may read. Only members may read a room; former friends keep their history.
+    pub async fn readable(&self, account: &AccountId, chat: &Chat) -> Result<Visibility, Error> {
+        let Chat::Room(room) = chat else {
+            return Ok(Visibility::all());
+        };
+        let room = self.room(room).await?.ok_or(Refusal::NotAMember)?;
+        Ok(Visibility::of(&room, &self.member(&room, account).await?))
+    }
+
+    /// Applies the checks that a message would have to pass, for an operation that stores no entry.
+    pub async fn require_writable(&self, principal: &Principal, chat: &Chat) -> Result<(), Error> {
+        match chat {
+            Chat::Room(room) => self.writable_room(room, &principal.account).await.map(drop),
+            Chat::Peer(peer) if *peer == principal.account => Ok(()),
+            Chat::Peer(peer) => {
+                let vouched = self.authorise(principal, peer, None, None).await?;
+                self.check_relations(&principal.account, peer, vouched).await
+            }
+        }
+    }
+
+    /// Returns a room if it is open and the account is a member that is not muted.
+    pub(crate) async fn writable_room(&self, room: &RoomId, account: &AccountId) -> Result<Arc<Room>, Error> {
+        let room = self.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
+        room.may_speak(&self.member(&room, account).await?, clock::wall_ms())?;
+        Ok(room)
+    }
+
+    async fn member(&self, room: &Room, account: &AccountId) -> Result<RoomMember, Error> {
+        let row = self.runtime.databases.room_member(&room.id, account).await?;
+        let member = row.filter(|row| row.standing.is_member());
+        member.ok_or_else(|| Refusal::NotAMember.into())
+    }
+}

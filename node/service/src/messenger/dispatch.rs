@@ -1,0 +1,145 @@
+//! Validates the fields of a command 98 request and calls its use case.
+
+use super::Chat;
+use crate::error::Error;
+use crate::principal::Principal;
+use crate::service::Service;
+use crate::tim;
+use tim_core::conversation::RoomConfiguration;
+use tim_core::id::{Mid, RoomId};
+use tim_wire::IdScheme;
+use tim_wire::extension::{TimRequest, TimResponse, op};
+
+/// The page size of a request without a `limit`.
+const LIMIT_DEFAULT: u32 = 50;
+
+const OPS: [&str; 13] = [
+    op::INFO,
+    op::CONVERSATIONS,
+    op::HISTORY,
+    op::READ,
+    op::RECEIPTS,
+    op::PREFERENCES,
+    op::TYPING,
+    op::MUTE_MEMBER,
+    op::CONFIGURE_ROOM,
+    op::UPLOAD,
+    op::DOWNLOAD,
+    op::DEVICES,
+    op::REMOVE_DEVICE,
+];
+
+/// Returns the name of an operation for telemetry, which must not hold a client's own text.
+pub fn op_name(op: &str) -> &'static str {
+    OPS.into_iter().find(|known| *known == op).unwrap_or("unknown")
+}
+
+impl Service {
+    /// Runs a request of command 98. Pages end before the response exceeds `bytes_max`.
+    pub async fn extension(
+        &self,
+        principal: &Principal,
+        request: TimRequest,
+        bytes_max: usize,
+    ) -> Result<TimResponse, Error> {
+        self.require_messenger()?;
+        let (ids, token) = (&self.runtime.ids, request.token.as_deref());
+        let chat = || chat(ids, &request);
+        let mut response = TimResponse::default();
+        match request.op.as_str() {
+            op::INFO => response.limits = Some(self.limits(principal).await?),
+            op::CONVERSATIONS => {
+                let page = self.conversations(principal, token, limit(&request)?, bytes_max);
+                response = page.await?;
+            }
+            op::HISTORY => {
+                let (chat, limit) = (chat()?, limit(&request)?);
+                let before = request.mid.map(|_| mid(&request)).transpose()?;
+                let page = self.message_history(principal, &chat, before, limit, bytes_max);
+                response = page.await?;
+            }
+            op::READ => self.mark_read(principal, &chat()?, mid(&request)?).await?,
+            op::RECEIPTS => {
+                let limit = super::receipts::limit_within(limit(&request)?, bytes_max);
+                response = self.receipts(principal, &chat()?, token, limit).await?;
+            }
+            op::PREFERENCES => {
+                self.set_preferences(principal, &chat()?, request.pinned, request.muted)
+                    .await?;
+            }
+            op::TYPING => self.typing(principal, &chat()?).await?,
+            op::MUTE_MEMBER => {
+                let room = room(ids, &request)?;
+                let member = tim::account(ids, request.account.as_deref(), "request.account")?;
+                let seconds = required(request.seconds, "seconds")?;
+                self.mute_member(principal, &room, &member, seconds).await?;
+            }
+            op::CONFIGURE_ROOM => {
+                let change = RoomConfiguration {
+                    closed: request.closed,
+                    history_hidden: request.history_hidden,
+                };
+                self.configure_room(principal, &room(ids, &request)?, change)
+                    .await?;
+            }
+            op::UPLOAD => {
+                let (chat, name) = (chat()?, required(request.name.as_deref(), "name")?);
+                let media_type = request.media_type.as_deref().unwrap_or_default();
+                let upload = self.begin_upload(principal, &chat, name, media_type, size(&request)?);
+                response.attachment = Some(upload.await?);
+            }
+            op::DOWNLOAD => {
+                response.attachment = Some(self.download(principal, &chat()?, mid(&request)?).await?);
+            }
+            op::DEVICES => response.devices = Some(self.devices(principal).await?),
+            op::REMOVE_DEVICE => {
+                let device = required(request.device.as_deref(), "device")?;
+                self.remove_device(principal, device).await?;
+            }
+            _ => return Err(invalid("op", &format!("unknown; valid: {}", OPS.join(", ")))),
+        }
+        response.id = Some(request.id);
+        Ok(response)
+    }
+}
+
+fn invalid(field: &str, problem: &str) -> Error {
+    Error::Invalid(format!("request.{field}: {problem}"))
+}
+
+fn required<T>(value: Option<T>, field: &str) -> Result<T, Error> {
+    value.ok_or_else(|| invalid(field, "missing; this op requires it"))
+}
+
+fn chat(ids: &IdScheme, request: &TimRequest) -> Result<Chat, Error> {
+    match (&request.peer, &request.room) {
+        (Some(peer), None) => tim::account(ids, Some(peer), "request.peer").map(Chat::Peer),
+        (None, Some(_)) => room(ids, request).map(Chat::Room),
+        _ => Err(invalid("peer", "this op requires exactly one of peer and room")),
+    }
+}
+
+fn room(ids: &IdScheme, request: &TimRequest) -> Result<RoomId, Error> {
+    let room = required(request.room.as_deref(), "room")?;
+    tim::room(ids, Some(room), "request.room", Error::Invalid)
+}
+
+fn mid(request: &TimRequest) -> Result<Mid, Error> {
+    match required(request.mid, "mid")? {
+        mid @ 1.. => Ok(Mid(mid.cast_unsigned())),
+        mid => Err(invalid("mid", &format!("{mid}; must be positive"))),
+    }
+}
+
+fn limit(request: &TimRequest) -> Result<u32, Error> {
+    match request.limit {
+        None => Ok(LIMIT_DEFAULT),
+        Some(limit @ 1..) => Ok(limit.cast_unsigned()),
+        Some(limit) => Err(invalid("limit", &format!("{limit}; must be positive"))),
+    }
+}
+
+fn size(request: &TimRequest) -> Result<u64, Error> {
+    let size = required(request.size, "size")?;
+    u64::try_from(size).map_err(|_| invalid("size", &format!("{size}; must not be negative")))
+}

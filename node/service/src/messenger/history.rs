@@ -1,0 +1,172 @@
+//! History with edits and reactions.
+
+use super::{Chat, Visibility, merge_edit};
+use crate::error::Error;
+use crate::history::{Asked, PAGE_MESSAGES_MAX};
+use crate::principal::Principal;
+use crate::service::Service;
+use crate::tim::stored_message;
+use tim_core::conversation::{Annotations, Entry};
+use tim_core::id::{AccountId, ConversationId, Mid};
+use tim_node_runtime::session::Envelope;
+use tim_store::Annotated;
+use tim_wire::extension::{TimHistoryItem, TimReaction, TimResponse};
+use tim_wire::{Encoding, WireStruct as _};
+
+/// A page ends once its edits and reactions exceed this size.
+const ANNOTATION_BYTES_MAX: usize = 1 << 20;
+/// An upper bound for the bytes of a response around its messages.
+const RESPONSE_OVERHEAD_BYTES: usize = 64;
+
+impl Service {
+    /// Returns the messages older than `before`, newest first. The first one is returned even if it exceeds `bytes_max`.
+    pub async fn message_history(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        before: Option<Mid>,
+        limit: u32,
+        bytes_max: usize,
+    ) -> Result<TimResponse, Error> {
+        let viewer = &principal.account;
+        let visibility = self.readable(viewer, chat).await?;
+        let (conversation, limit) = (chat.conversation(viewer), limit.min(PAGE_MESSAGES_MAX));
+        let mut entries = self.older(&conversation, &visibility, before, limit + 1).await?;
+        let found = entries.len();
+        entries.truncate(limit as usize);
+        let mut messages = self.annotate(&conversation, viewer, &entries, true).await?;
+        messages.truncate(fitting(&messages, bytes_max));
+        let last = messages.last().and_then(|item| item.message.mid);
+        let more = match last.map(|mid| Mid(mid.cast_unsigned())) {
+            None => false,
+            Some(_) if messages.len() < found => true,
+            // The store also ends a page by size, so a short page need not be the last.
+            last => !self.older(&conversation, &visibility, last, 1).await?.is_empty(),
+        };
+        Ok(TimResponse {
+            messages: Some(messages),
+            more: Some(more),
+            ..TimResponse::default()
+        })
+    }
+
+    async fn older(
+        &self,
+        conversation: &ConversationId,
+        visibility: &Visibility,
+        before: Option<Mid>,
+        limit: u32,
+    ) -> Result<Vec<Entry>, Error> {
+        let newest = match before {
+            Some(Mid(0 | 1)) => return Ok(Vec::new()),
+            before => before.map(|before| Mid(before.0 - 1)),
+        };
+        self.history_page(conversation, visibility, Asked::up_to(newest, limit))
+            .await
+    }
+
+    /// Decodes messages and applies their edits. The result ends early if the annotations are large, and omits damaged messages.
+    pub(crate) async fn annotate(
+        &self,
+        conversation: &ConversationId,
+        viewer: &AccountId,
+        mut entries: &[Entry],
+        with_reactions: bool,
+    ) -> Result<Vec<TimHistoryItem>, Error> {
+        let (mut items, mut bytes) = (Vec::with_capacity(entries.len()), 0);
+        while !entries.is_empty() && bytes < ANNOTATION_BYTES_MAX {
+            let keys: Vec<_> = entries.iter().map(|entry| (*conversation, entry.seq)).collect();
+            let databases = &self.runtime.databases;
+            let found = databases.annotations(&keys, ANNOTATION_BYTES_MAX).await?;
+            let (done, rest) = entries.split_at(found.len().clamp(1, entries.len()));
+            for (entry, mut annotated) in done.iter().zip(found) {
+                if !with_reactions {
+                    annotated.annotations.reactions.clear();
+                }
+                let reactions = annotated.annotations.reactions.values();
+                bytes += reactions.map(|reaction| reaction.body.len()).sum::<usize>();
+                bytes += annotated.edit.as_ref().map_or(0, |edit| edit.body.len());
+                items.extend(item(entry, &annotated, viewer));
+            }
+            entries = rest;
+        }
+        Ok(items)
+    }
+}
+
+fn item(entry: &Entry, annotated: &Annotated, viewer: &AccountId) -> Option<TimHistoryItem> {
+    let Some(original) = stored_message(entry, viewer, false) else {
+        tracing::warn!(
+            seq = entry.seq.0,
+            "omitting an unreadable stored message from history"
+        );
+        return None;
+    };
+    let edit = annotated.edit.as_ref();
+    let edit = edit.and_then(|edit| stored_message(edit, viewer, false));
+    let reactions = reactions(&annotated.annotations);
+    Some(TimHistoryItem {
+        edited_at: edit.as_ref().and_then(|edit| edit.timestamp),
+        message: match edit {
+            Some(edit) => merge_edit(original, edit),
+            None => original,
+        },
+        reactions: (!reactions.is_empty()).then_some(reactions),
+    })
+}
+
+/// Oldest first. Removed reactions are included, so that a client can discard an older one that is delivered later.
+fn reactions(annotations: &Annotations) -> Vec<TimReaction> {
+    let decoded = annotations.reactions.iter().filter_map(|(account, reaction)| {
+        let message = Envelope::open(&reaction.body).ok()?.message().ok()?;
+        Some(TimReaction {
+            account: account.as_str().to_owned(),
+            text: message.data_string.unwrap_or_default(),
+            timestamp: reaction.timestamp_ns,
+        })
+    });
+    let mut reactions: Vec<_> = decoded.collect();
+    reactions.sort_by_key(|reaction| reaction.timestamp);
+    reactions
+}
+
+/// Returns how many items fit a response, but at least one. They are measured as JSON, which is the longer encoding.
+fn fitting(items: &[TimHistoryItem], bytes_max: usize) -> usize {
+    let mut bytes = RESPONSE_OVERHEAD_BYTES;
+    let fit = items.iter().take_while(|item| {
+        bytes += item.encode_payload(Encoding::Json).len() + 1;
+        bytes <= bytes_max
+    });
+    fit.count().max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tim_wire::TimMessage;
+    use tim_wire::extension::response_frame;
+
+    #[test]
+    fn page_fits_the_frame_limit_in_both_encodings() {
+        let item = TimHistoryItem {
+            message: TimMessage {
+                data_string: Some("\"".repeat(50)),
+                ..TimMessage::direct("bob", 1)
+            },
+            ..TimHistoryItem::default()
+        };
+        let items = vec![item; 10];
+        assert_eq!((fitting(&items, 0), fitting(&items, usize::MAX)), (1, 10));
+        for bytes_max in 300..700 {
+            let response = TimResponse {
+                id: Some(i64::MIN),
+                more: Some(false),
+                messages: Some(items[..fitting(&items, bytes_max)].to_vec()),
+                ..TimResponse::default()
+            };
+            for encoding in Encoding::ALL {
+                assert!(response_frame(&response, encoding).len() <= bytes_max);
+            }
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Moderation: muting members, closing and deleting rooms, and deleting messages.
+
+use super::Chat;
+use crate::command::Command;
+use crate::draft::Draft;
+use crate::error::Error;
+use crate::principal::Principal;
+use crate::service::Service;
+use crate::tim::stored_message;
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt};
+use tim_core::conversation::{
+    Operation, Rank, Refusal, RoomBody, RoomConfiguration, RoomMute, RoomOperation, Standing,
+};
+use tim_core::id::{AccountId, ContentHash, Mid, RoomId};
+use tim_node_runtime::clock;
+use tim_node_runtime::session::Envelope;
+use tim_wire::structs::{message_kind, operation::REVOKE};
+use tim_wire::{Tid, TimMessage};
+
+/// The longest mute: 100 years. Its end must fit Unix nanoseconds.
+const MUTE_SECONDS_MAX: i64 = 100 * 365 * 86_400;
+/// Removals that are in flight while a room is deleted: enough for a group commit.
+const REMOVALS_AT_ONCE: usize = 64;
+
+impl Service {
+    /// Stops a member from sending for `seconds`; 0 ends the mute. The principal is a manager or [`Principal::system`].
+    pub async fn mute_member(
+        &self,
+        principal: &Principal,
+        room: &RoomId,
+        member: &AccountId,
+        seconds: i64,
+    ) -> Result<(), Error> {
+        let until_ms = match seconds {
+            0 => 0,
+            1..=MUTE_SECONDS_MAX => clock::wall_ms() + seconds * 1_000,
+            _ => {
+                return Err(Error::Invalid(format!(
+                    "request.seconds: {seconds}; valid: 1 to {MUTE_SECONDS_MAX}, or 0 to end the mute"
+                )));
+            }
+        };
+        let body = RoomMute { until_ms }.to_body();
+        self.moderate(principal, (room, member), RoomOperation::Mute, body)
+            .await
+    }
+
+    /// Changes the settings that are given. The principal is a manager or [`Principal::system`].
+    pub async fn configure_room(
+        &self,
+        principal: &Principal,
+        room: &RoomId,
+        change: RoomConfiguration,
+    ) -> Result<(), Error> {
+        if change.closed.is_none() && change.history_hidden.is_none() {
+            let detail = "request.closed: missing; set closed, historyHidden or both";
+            return Err(Error::Invalid(detail.to_owned()));
+        }
+        let target = (room, &principal.account);
+        self.moderate(principal, target, RoomOperation::Configure, change.to_body())
+            .await
+    }
+
+    async fn moderate(
+        &self,
+        principal: &Principal,
+        (room, target): (&RoomId, &AccountId),
+        operation: RoomOperation,
+        body: Bytes,
+    ) -> Result<(), Error> {
+        self.require_messenger()?;
+        let found = self.room(room).await?.ok_or(Error::NoSuchRoom(Some(operation)))?;
+        // The home decides. This check keeps other accounts out of the queue that administrators share.
+        if principal.account != AccountId::system() && found.rank(&principal.account) < Rank::Manager {
+            return Err(Refusal::NotAllowed.into());
+        }
+        let sealed = (body, ContentHash::default());
+        let draft = Draft::in_room(principal, (room.clone(), target.clone()), operation, sealed);
+        Box::pin(self.commit(draft)).await.map(drop)
+    }
+
+    /// Erases a message for an administrator, as if its author had revoked it. `account` is the other side of a [`Chat::Peer`].
+    pub async fn delete_message(&self, account: &AccountId, chat: &Chat, mid: Mid) -> Result<(), Error> {
+        self.require_messenger()?;
+        let conversation = chat.conversation(account);
+        let entry = self.runtime.databases.entry_by_mid(&conversation, mid).await?;
+        let entry = entry.filter(|entry| entry.kind.is_message());
+        let entry = entry.ok_or(Refusal::NoSuchMessage)?;
+        let author = Principal::administered(entry.sender.clone(), None);
+        let (operation, peer) = match chat {
+            Chat::Room(_) => (Operation::Room(RoomOperation::Delete(mid)), &entry.sender),
+            Chat::Peer(peer) if *peer == entry.sender => (Operation::Delete(mid), account),
+            Chat::Peer(peer) => (Operation::Delete(mid), peer),
+        };
+        let mut revoke = TimMessage::direct(peer.as_str(), REVOKE);
+        let to = match chat {
+            Chat::Room(room) => {
+                revoke.ms_type = message_kind::ROOM;
+                revoke.room_tid = Some(Tid::of(room.as_str()));
+                None
+            }
+            Chat::Peer(_) => {
+                revoke.room_tid = stored_message(&entry, account, false).and_then(|message| message.room_tid);
+                revoke.to_tid.take()
+            }
+        };
+        let sealed = Envelope::seal(revoke, &author.address, to, Some(mid));
+        let draft = Draft::new(&author, (conversation, peer.clone()), operation, sealed);
+        Box::pin(self.commit(draft)).await.map(drop)
+    }
+
+    /// Closes a room, removes its members and cancels it. After a failure, another call continues with the remaining members.
+    pub async fn delete_room(&self, room: &RoomId) -> Result<(), Error> {
+        self.accounts.users.refuse_room_changes()?;
+        let close = RoomConfiguration {
+            closed: Some(true),
+            history_hidden: None,
+        };
+        self.configure_room(&Principal::system(), room, close).await?;
+        let found = self.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
+        let founder = &Principal::administered(found.founder.clone(), None);
+        let submit = |operation, target| {
+            let command = Command::Membership {
+                room: room.clone(),
+                operation,
+                target,
+                text: String::new(),
+            };
+            self.submit(founder, command)
+        };
+        let databases = &self.runtime.databases;
+        let mut members = databases.room_accounts(room, &[Standing::MEMBER]).await?;
+        members.retain(|member| *member != founder.account);
+        futures::stream::iter(members)
+            .map(Ok)
+            .try_for_each_concurrent(REMOVALS_AT_ONCE, |member| {
+                let removal = submit(RoomOperation::Kick, Some(member));
+                async {
+                    match removal.await {
+                        // The member has left in the meantime.
+                        Ok(_) | Err(Error::Rule(Refusal::NothingPending)) => Ok(()),
+                        Err(error) => Err(error),
+                    }
+                }
+            })
+            .await?;
+        submit(RoomOperation::Cancel, None).await.map(drop)
+    }
+}

@@ -1,0 +1,262 @@
+//! Edits, reactions, history and moderation.
+
+use super::{create_room, harness, membership, roster, send, user};
+use crate::history::{Asked, Of};
+use crate::messenger::Chat;
+use crate::{Error, Outcome, Principal, Service, tim};
+use std::sync::Arc;
+use tempfile::TempDir;
+use tim_config::NodeConfig;
+use tim_core::conversation::{Operation, Refusal, RoomConfiguration, RoomOperation};
+use tim_core::feature::Feature;
+use tim_core::id::Mid;
+use tim_wire::extension::message::{EDIT, REACTION};
+use tim_wire::extension::{TimRequest, op};
+use tim_wire::structs::message_kind;
+use tim_wire::structs::operation::{NORMAL, REVOKE, STREAM};
+use tim_wire::{Tid, TimMessage};
+
+async fn start() -> (Arc<Service>, TempDir) {
+    let (service, directory) = harness::start(NodeConfig::default()).await;
+    let features = service.runtime.databases.store().features();
+    features.raise(Feature::Messenger.level());
+    (service, directory)
+}
+
+/// Sends a message as a client would. Returns the new entry's `mid`, or 0 if it was relayed.
+async fn post(
+    service: &Service,
+    (from, chat): (&Principal, &Chat),
+    (od_type, target): (i8, Option<Mid>),
+    text: &str,
+) -> Result<Mid, Error> {
+    let mut message = TimMessage {
+        od_type,
+        mid: target.map(|mid| mid.0.cast_signed()),
+        data_string: Some(text.to_owned()),
+        ..TimMessage::default()
+    };
+    match chat {
+        Chat::Peer(to) => {
+            (message.ms_type, message.to_tid) = (message_kind::DIRECT, Some(Tid::of(to.as_str())))
+        }
+        Chat::Room(to) => {
+            (message.ms_type, message.room_tid) = (message_kind::ROOM, Some(Tid::of(to.as_str())))
+        }
+    }
+    let command = tim::message_command(&service.runtime.ids, message)?;
+    Ok(match service.submit(from, command).await? {
+        Outcome::Stored { mid, .. } => mid,
+        Outcome::Relayed => Mid(0),
+    })
+}
+
+/// Pages through a history and returns the texts of each page.
+async fn pages(
+    service: &Service,
+    (of, chat): (&Principal, &Chat),
+    limit: u32,
+    bytes: usize,
+) -> Vec<Vec<String>> {
+    let (mut pages, mut before) = (Vec::new(), None);
+    loop {
+        let page = service
+            .message_history(of, chat, before, limit, bytes)
+            .await
+            .unwrap();
+        let items = page.messages.unwrap();
+        before = items
+            .last()
+            .map(|item| Mid(item.message.mid.unwrap().cast_unsigned()));
+        pages.push(
+            items
+                .into_iter()
+                .map(|item| item.message.data_string.unwrap())
+                .collect(),
+        );
+        if page.more == Some(false) {
+            return pages;
+        }
+    }
+}
+
+#[tokio::test]
+async fn everything_new_needs_the_feature_level() {
+    let (service, _directory) = harness::start(NodeConfig::default()).await;
+    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+    let room = create_room(&service, &alice).await;
+    let in_room = Chat::Room(room.clone());
+    let [own, peer] = [&alice, &bob].map(|to| Chat::Peer(to.account.clone()));
+    let mid = post(&service, (&alice, &in_room), (NORMAL, None), "")
+        .await
+        .unwrap();
+    let too_low = Some(Error::FeatureLevelTooLow(Feature::Messenger.level()));
+    for (chat, od_type) in [
+        (&own, NORMAL),
+        (&peer, EDIT),
+        (&peer, REACTION),
+        (&in_room, EDIT),
+        (&in_room, REACTION),
+        (&in_room, 31),
+    ] {
+        let result = post(&service, (&alice, chat), (od_type, Some(mid)), "").await;
+        assert_eq!(result.err(), too_low, "{od_type}");
+    }
+    let request = service.extension(&alice, TimRequest::default(), usize::MAX);
+    assert_eq!(request.await.err(), too_low);
+    assert_eq!(
+        service.mute_member(&alice, &room, &bob.account, 1).await.err(),
+        too_low
+    );
+    assert_eq!(
+        service.delete_message(&alice.account, &in_room, mid).await.err(),
+        too_low
+    );
+    assert_eq!(service.delete_room(&room).await.err(), too_low);
+}
+
+#[tokio::test]
+async fn invalid_requests_name_their_field() {
+    let (service, _directory) = start().await;
+    let alice = user(&service, "alice").await;
+    let room = Some(create_room(&service, &alice).await.as_str().to_owned());
+    type Change = fn(&mut TimRequest);
+    let cases: [(&str, Change, &str); 12] = [
+        ("nonsense", |_| {}, "op"),
+        (op::HISTORY, |request| request.room = None, "peer"),
+        (op::HISTORY, |request| request.peer = Some("bob".into()), "peer"),
+        (op::HISTORY, |request| request.limit = Some(0), "limit"),
+        (op::HISTORY, |request| request.mid = Some(-1), "mid"),
+        (op::READ, |_| {}, "mid"),
+        (op::MUTE_MEMBER, |_| {}, "account"),
+        (
+            op::MUTE_MEMBER,
+            |request| request.account = Some("bob".into()),
+            "seconds",
+        ),
+        (
+            op::MUTE_MEMBER,
+            |request| (request.account, request.seconds) = (Some("bob".into()), Some(i64::MAX)),
+            "seconds",
+        ),
+        (op::CONFIGURE_ROOM, |_| {}, "closed"),
+        (op::UPLOAD, |request| request.name = Some("a".into()), "size"),
+        (op::REMOVE_DEVICE, |_| {}, "device"),
+    ];
+    for (op, change, field) in cases {
+        let mut request = TimRequest {
+            op: op.to_owned(),
+            room: room.clone(),
+            ..TimRequest::default()
+        };
+        change(&mut request);
+        let error = service.extension(&alice, request, usize::MAX).await.unwrap_err();
+        let is_named =
+            matches!(&error, Error::Invalid(text) if text.starts_with(&format!("request.{field}: ")));
+        assert!(is_named, "{op}: {error}");
+    }
+}
+
+#[tokio::test]
+async fn own_conversation_pages_by_count_and_size_with_edits() {
+    let (service, _directory) = start().await;
+    let alice = user(&service, "alice").await;
+    let own = (&alice, &Chat::Peer(alice.account.clone()));
+    assert_eq!(pages(&service, own, 2, usize::MAX).await, [[""; 0]]);
+    let mut mids = Vec::new();
+    for text in ["a", "b", "c", "d", "e"] {
+        mids.push(post(&service, own, (NORMAL, None), text).await.unwrap());
+    }
+    for (od_type, index, text) in [
+        (EDIT, 1, "x"),
+        (EDIT, 1, "B"),
+        (REACTION, 1, "+"),
+        (REVOKE, 2, ""),
+    ] {
+        post(&service, own, (od_type, Some(mids[index])), text)
+            .await
+            .unwrap();
+    }
+    assert_eq!(
+        pages(&service, own, 2, usize::MAX).await,
+        [["e", "d"], ["B", "a"]]
+    );
+    assert_eq!(pages(&service, own, 100, 1).await, [["e"], ["d"], ["B"], ["a"]]);
+
+    // The store ends these pages by size.
+    let large = "x".repeat(600 << 10);
+    for _ in 0..3 {
+        post(&service, own, (NORMAL, None), &large).await.unwrap();
+    }
+    let counts: Vec<_> = pages(&service, own, 100, usize::MAX)
+        .await
+        .iter()
+        .map(Vec::len)
+        .collect();
+    assert_eq!(counts, [2, 5]);
+}
+
+#[tokio::test]
+async fn mute_and_close_stop_transient_and_private_messages() {
+    let (service, _directory) = start().await;
+    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+    let room = create_room(&service, &alice).await;
+    let join = membership(&room, RoomOperation::Join, None);
+    service.submit(&bob, join).await.unwrap();
+    let chat = Chat::Room(room.clone());
+    let expect = async |refusal: Option<Refusal>| {
+        let expected = refusal.map(Error::Rule);
+        for od_type in [NORMAL, STREAM, 31] {
+            assert_eq!(
+                post(&service, (&bob, &chat), (od_type, None), "").await.err(),
+                expected
+            );
+        }
+        assert_eq!(send(&service, &bob, &alice, Some(&room)).await.err(), expected);
+        assert_eq!(service.require_writable(&bob, &chat).await.err(), expected);
+    };
+    let by_member = service.mute_member(&bob, &room, &alice.account, 60).await;
+    assert_eq!(by_member, Err(Refusal::NotAllowed.into()));
+    for (seconds, refusal) in [(600, Some(Refusal::Muted)), (0, None)] {
+        service
+            .mute_member(&alice, &room, &bob.account, seconds)
+            .await
+            .unwrap();
+        expect(refusal).await;
+    }
+    for (closed, refusal) in [(true, Some(Refusal::RoomClosed)), (false, None)] {
+        let change = RoomConfiguration {
+            closed: Some(closed),
+            history_hidden: None,
+        };
+        service.configure_room(&alice, &room, change).await.unwrap();
+        expect(refusal).await;
+    }
+}
+
+#[tokio::test]
+async fn undelivered_list_and_confirmation_skip_edits_and_reactions() {
+    let (service, _directory) = start().await;
+    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+    roster(&service, &alice, &bob, Operation::AddFriend).await;
+    roster(&service, &bob, &alice, Operation::AddFriend).await;
+    let to_bob = (&alice, &Chat::Peer(bob.account.clone()));
+    let mid = post(&service, to_bob, (NORMAL, None), "one").await.unwrap();
+    for od_type in [EDIT, REACTION, NORMAL] {
+        post(&service, to_bob, (od_type, Some(mid)), "two").await.unwrap();
+    }
+    let waiting = service.undelivered(&bob).await.unwrap();
+    assert!(waiting.iter().all(|entry| !entry.kind.is_extension()));
+    assert_eq!(waiting.iter().filter(|entry| entry.kind.is_message()).count(), 2);
+    let ids = waiting.iter().map(|entry| entry.wire_id()).collect();
+    service.confirm(&bob, &ids).await.unwrap();
+    assert!(service.undelivered(&bob).await.unwrap().is_empty());
+
+    let (of, asked) = (Of::Peer(alice.account.clone()), Asked::new(0, None, 10));
+    let history = service.history(&bob.account, &of, asked, false).await.unwrap();
+    let first = &history[1];
+    assert_eq!(
+        (first.message.data_string.as_deref(), &first.reactions),
+        (Some("two"), &None)
+    );
+}
