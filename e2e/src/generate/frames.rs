@@ -2,6 +2,10 @@
 
 use super::{cell, page_head};
 use std::fmt::Write as _;
+use tim_client::wire::extension::{
+    self, TimAttachment, TimConversation, TimDevice, TimEvent, TimHistoryItem, TimLimits, TimReaction,
+    TimReceipt, TimRequest, TimResponse,
+};
 use tim_client::wire::frame::{client_frame, confirmation_frame, server_frame};
 use tim_client::wire::{
     Command, Encoding, Field, Tid, TimAck, TimAuth, TimError, TimMessage, TimMessageList, TimNodes,
@@ -164,7 +168,11 @@ fn write_commands(page: &mut String) {
             described(command)
         );
     }
-    page.push('\n');
+    let _ = writeln!(
+        page,
+        "| {} | extension | `TimRequest` | `TimResponse` | Carries the requests and events of the [messenger extension](messenger.md) |\n",
+        extension::COMMAND
+    );
 }
 
 /// `OfflineEnd` as "offline end".
@@ -217,7 +225,7 @@ fn described(command: Command) -> &'static str {
 }
 
 /// Names, what they are for, and their fields, the most used first.
-const STRUCTS: [(&str, &str, &[Field]); 12] = [
+const STRUCTS: [(&str, &str, &[Field]); 22] = [
     (
         "TimAuth",
         "Credentials for registration or login: a name and password, or a token.",
@@ -265,6 +273,52 @@ const STRUCTS: [(&str, &str, &[Field]); 12] = [
         "TimStream",
         "A live-stream frame. Clients send `id` 0 and an empty `fromNode`.",
         TimStream::FIELDS,
+    ),
+    (
+        "TimRequest",
+        "A request of command 98. See the [messenger extension](messenger.md#requests-and-responses).",
+        TimRequest::FIELDS,
+    ),
+    (
+        "TimResponse",
+        "A response or an event of command 98.",
+        TimResponse::FIELDS,
+    ),
+    (
+        "TimConversation",
+        "An item of the conversation list.",
+        TimConversation::FIELDS,
+    ),
+    (
+        "TimHistoryItem",
+        "A message with its edit time and reactions.",
+        TimHistoryItem::FIELDS,
+    ),
+    (
+        "TimReaction",
+        "An account's reaction to a message.",
+        TimReaction::FIELDS,
+    ),
+    ("TimReceipt", "A member's read position.", TimReceipt::FIELDS),
+    (
+        "TimAttachment",
+        "A file, and temporary access to its content.",
+        TimAttachment::FIELDS,
+    ),
+    (
+        "TimDevice",
+        "A device that has logged in with an ID.",
+        TimDevice::FIELDS,
+    ),
+    (
+        "TimLimits",
+        "The limits that a client can check before it sends.",
+        TimLimits::FIELDS,
+    ),
+    (
+        "TimEvent",
+        "A notification that is neither stored nor confirmed.",
+        TimEvent::FIELDS,
     ),
 ];
 

@@ -1,9 +1,11 @@
 //! Error responses of the tim protocol.
 
+use bytes::Bytes;
 use tim_catalogue::{Cause, protocol};
 use tim_core::conversation;
 use tim_node_service::{Error, Limit, tim};
-use tim_wire::{ErrorCode, TimAck};
+use tim_wire::extension::{TimResponse, response_frame};
+use tim_wire::{Encoding, ErrorCode, TimAck};
 
 /// What a refused operation was about: a room, and an account.
 #[derive(Debug, Clone)]
@@ -157,6 +159,16 @@ impl Refusal {
             t2: self.message_id,
             ..TimAck::failure_of(tim_type, self.code.error_with(self.info))
         }
+    }
+
+    /// The response to a request of command 98.
+    pub(crate) fn response(self, id: Option<i64>, encoding: Encoding) -> Bytes {
+        let response = TimResponse {
+            id,
+            error: Some(self.code.error_with(self.info)),
+            ..TimResponse::default()
+        };
+        response_frame(&response, encoding)
     }
 
     /// Names the frame that holds an invalid field.

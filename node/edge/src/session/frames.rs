@@ -1,14 +1,19 @@
 //! Frames to a client, in the form that it takes.
 
 use super::truncate;
+use crate::refusal::Refusal;
 use bytes::Bytes;
 use std::sync::Arc;
-use tim_core::conversation::Entry;
+use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{AccountId, ConversationId};
 use tim_node_runtime::random;
+use tim_node_service::messenger::edit_for_others;
 use tim_peer::envelope::{Envelope, EnvelopeError};
+use tim_wire::extension::{TimResponse, response_frame};
 use tim_wire::frame::server_frame;
-use tim_wire::{Command, Encoding, TimAck, TimNodes, WireStruct, message_list_payload};
+use tim_wire::{
+    Command, Encoding, ErrorCode, TimAck, TimMessage, TimNodes, WireStruct, message_list_payload,
+};
 
 const PING: &[u8] = &[Command::Ping.number()];
 const OFFLINE_END: &[u8] = &[Command::OfflineEnd.number()];
@@ -53,19 +58,55 @@ pub(crate) fn entry(
     Ok(Some(server_frame(
         Command::Message,
         sync_id.map(u32::cast_signed),
-        &truncate::message(payload, form),
+        &for_recipient(payload, entry, to, form)?,
     )))
 }
 
-/// A message as it stands in a batch of offline messages or in a page of history.
-pub(crate) fn listed(
-    entry: &Entry,
-    to: &AccountId,
-    offline: bool,
-    form: Form,
-) -> Result<Bytes, EnvelopeError> {
-    let (body, stamp) = Envelope::open(&entry.body)?.listed(entry, to, offline)?;
-    Ok(truncate::message(body.payload(&stamp, form.encoding)?, form))
+/// A message as it stands in a batch of offline messages.
+fn listed(entry: &Entry, to: &AccountId, form: Form) -> Result<Bytes, EnvelopeError> {
+    let (body, stamp) = Envelope::open(&entry.body)?.listed(entry, to, true)?;
+    for_recipient(body.payload(&stamp, form.encoding)?, entry, to, form)
+}
+
+/// Removes from an entry's payload what the recipient may not read or cannot decode.
+fn for_recipient(payload: Bytes, entry: &Entry, to: &AccountId, form: Form) -> Result<Bytes, EnvelopeError> {
+    if entry.kind != EntryKind::RoomEdit || entry.sender == *to {
+        return Ok(truncate::message(payload, form));
+    }
+    let edit = TimMessage::decode_payload(&payload, form.encoding)?;
+    Ok(fitted(&edit_for_others(edit), form))
+}
+
+/// Encodes a message, truncated if the client cannot take all of it.
+pub(crate) fn fitted(message: &TimMessage, form: Form) -> Bytes {
+    truncate::message(message.encode_payload(form.encoding), form)
+}
+
+/// Encodes a response of command 98. A message that alone exceeds the frame limit is truncated, so that paging can pass it.
+pub(crate) fn response(mut response: TimResponse, form: Form) -> Result<Bytes, Refusal> {
+    let mut frame = response_frame(&response, form.encoding);
+    if frame.len() > form.frame_bytes_max
+        && let Some([item]) = response.messages.as_deref_mut()
+    {
+        let around = frame.len() - item.message.encode_payload(form.encoding).len();
+        let remaining = Form {
+            frame_bytes_max: form.frame_bytes_max.saturating_sub(around),
+            ..form
+        };
+        if let Ok(message) = TimMessage::decode_payload(&fitted(&item.message, remaining), form.encoding) {
+            item.message = message;
+        }
+        frame = response_frame(&response, form.encoding);
+    }
+    if frame.len() > form.frame_bytes_max {
+        let detail = format!(
+            "request.limit: the response has {} bytes and this session takes {}; request fewer items",
+            frame.len(),
+            form.frame_bytes_max
+        );
+        return Err(Refusal::field(ErrorCode::Parameters, detail));
+    }
+    Ok(frame)
 }
 
 /// A batch of offline messages. What cannot be read is left out: it must not hold up the rest.
@@ -79,7 +120,7 @@ pub(crate) fn offline_batch(
         .iter()
         .filter(|(_, entry)| entry.kind.has_content())
         .filter_map(|(conversation, entry)| {
-            listed(entry, to, true, form)
+            listed(entry, to, form)
                 .inspect_err(|error| {
                     tracing::warn!(%conversation, seq = entry.seq.0, %error, "skipping an unreadable stored message");
                 })
@@ -99,11 +140,11 @@ pub(crate) fn nodes(nodes: &TimNodes, encoding: Encoding) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tim_core::conversation::EntryKind;
     use tim_core::id::{DeviceClass, MessageKey, Seq};
     use tim_core::session::offline_frame_bytes;
+    use tim_wire::extension::TimHistoryItem;
     use tim_wire::frame::SMALL_FRAME_BYTES;
-    use tim_wire::{ServerFrame, Tid, TimMessage, TimMessageList};
+    use tim_wire::{ServerFrame, Tid, TimMessageList};
 
     fn form(encoding: Encoding) -> Form {
         Form {
@@ -146,6 +187,25 @@ mod tests {
                 assert!(frame.len() <= reckoned, "{} of {reckoned}", frame.len());
             }
         }
+    }
+
+    #[test]
+    fn oversized_response_is_truncated_or_refused() {
+        let small = Form {
+            frame_bytes_max: SMALL_FRAME_BYTES,
+            ..form(Encoding::Thrift)
+        };
+        let mut item = TimHistoryItem::default();
+        item.message.data_string = Some("x".repeat(SMALL_FRAME_BYTES));
+        let page = |count| TimResponse {
+            messages: Some(vec![item.clone(); count]),
+            ..TimResponse::default()
+        };
+        let frame = response(page(1), small).unwrap();
+        let mut sent = TimResponse::decode_payload(&frame.slice(1..), small.encoding).unwrap();
+        let text = sent.messages.take().unwrap().remove(0).message.data_string;
+        assert!(text.unwrap().ends_with(truncate::MARKER));
+        assert_eq!(response(page(2), small).unwrap_err().code, ErrorCode::Parameters);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use crate::edge::Edge;
 use crate::outbox::Outbox;
 use crate::refusal::Refusal;
 use bytes::Bytes;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, SessionId};
@@ -17,6 +18,7 @@ use tim_node_runtime::session::{
     CloseReason, Envelope, Input, Mailbox, Relayed, Routes, Sender, SharedMeter, Traces,
 };
 use tim_node_service::Principal;
+use tim_wire::extension::login::EXTENSIONS;
 use tim_wire::{ClientFrame, Command, Encoding, TimAck};
 use tokio::sync::oneshot;
 
@@ -30,6 +32,8 @@ pub(crate) struct Live {
     cursor_class: DeviceClass,
     pub(crate) sender: Sender,
     pub(crate) encoding: Encoding,
+    /// Whether the login opted in to edits, reactions and events.
+    pub(crate) extensions: bool,
     /// Largest frame that its client takes, as far as its requests have shown that.
     pub(crate) frame_bytes_max: usize,
     /// Largest text or binary field that its client decodes.
@@ -53,10 +57,9 @@ impl Live {
         edge: &Edge,
         id: SessionId,
         account: AccountId,
-        sender: Sender,
+        (sender, class): (Sender, DeviceClass),
         encoding: Encoding,
     ) -> Self {
-        let class = DeviceClass(sender.tid.termtyp.unwrap_or(0));
         let cursor_class = edge.runtime.session_cursors.of(class);
         let may_be_atim = edge.small_readers.include(&account, class);
         let frame_bytes_max = match may_be_atim {
@@ -72,6 +75,7 @@ impl Live {
             account_meter: edge.runtime.local_accounts.join(&account, id, &sender.tid),
             sender,
             encoding,
+            extensions: false,
             frame_bytes_max,
             field_bytes_max: usize::MAX,
             may_be_atim,
@@ -83,6 +87,14 @@ impl Live {
             settled: None,
             account,
         }
+    }
+
+    /// Applies the login's opt-in, before anything is delivered.
+    pub(crate) fn with_extensions(mut self, login: Option<&BTreeMap<String, String>>) -> Self {
+        let value = login.and_then(|extend| extend.get(EXTENSIONS));
+        self.extensions = value.is_some_and(|value| value == "1");
+        self.core = self.core.with_extensions(self.extensions);
+        self
     }
 
     pub(crate) fn principal(&self) -> Principal {
@@ -225,6 +237,9 @@ impl Live {
     }
 
     fn relayed(&mut self, edge: &Edge, relayed: &Relayed, out: &mut Outbox) {
+        if matches!(relayed, Relayed::Event(_)) && !self.extensions {
+            return;
+        }
         match relayed.frame(self.encoding) {
             Ok(frame) => {
                 let bytes = frame.len();
@@ -356,7 +371,7 @@ impl Live {
             (None, Some(sync_id)) => following.push(Event::Confirmed(sync_id)),
             (None, None) => {}
         }
-        if let Some(mid) = Envelope::target_of(entry) {
+        if let Some(mid) = Envelope::erased_by(entry) {
             following.push(Event::Erased { conversation, mid });
         }
     }

@@ -13,7 +13,7 @@ wire_struct! {
     pub struct TimMessage {
         /// 1 from the system to an account, 2 between two accounts, 3 into a room.
         required 1 "msType" ms_type: i8,
-        /// 1 a message, 2 takes one back, 3 burns one, 4 a notice, 5 only for who is online, 31 to 127 an application's own.
+        /// 1 a message, 2 takes one back, 3 burns one, 4 a notice, 5 only for who is online, 20 edits one, 21 reacts to one, 31 to 127 an application's own.
         required 2 "odType" od_type: i8,
         /// The same in every copy; the client's own when it gave one.
         optional 3 "id" id: i64,

@@ -6,8 +6,6 @@ use crate::refusal::Refusal;
 use crate::session::frames;
 use bytes::Bytes;
 use std::collections::VecDeque;
-use tim_core::conversation::Entry;
-use tim_core::id::AccountId;
 use tim_node_service::history::{Asked, Of};
 use tim_node_service::{Error, tim};
 use tim_wire::frame::server_frame;
@@ -46,34 +44,21 @@ pub(super) fn begin(connection: &mut Connection, request: &TimReq) {
         Err(error) => return refuse(connection, Refusal::from(error).with_code(ErrorCode::Parameters)),
     };
     let Some(live) = &connection.live else { return };
-    let (account, form) = (live.account.clone(), live.form());
+    let form = live.form();
     // Nanoseconds since 1970 as text, a refinement of the later generation of clients.
     let not_after_ns = request.node2.as_deref().and_then(|text| text.parse().ok());
     let asked = Asked::new(newest, not_after_ns, limit);
     connection.call(
-        |service, principal| async move { service.history(&principal.account, &of, asked).await },
+        |service, principal| async move { service.history(&principal.account, &of, asked, false).await },
         move |connection, page| match page {
             Err(error) => refuse(connection, error.into()),
-            Ok(entries) => {
-                let frames = answer(written(&entries, &account, form), form);
+            Ok(items) => {
+                let messages = items.iter().map(|item| frames::fitted(&item.message, form));
+                let frames = answer(messages.collect(), form);
                 pieces::send(connection, frames, Box::new(|_| {}));
             }
         },
     );
-}
-
-/// The messages among entries as they stand in history. What cannot be read is left out: it must not hold up the rest.
-fn written(entries: &[Entry], account: &AccountId, form: frames::Form) -> Vec<Bytes> {
-    let messages = entries.iter().filter(|entry| entry.kind.is_message());
-    messages
-        .filter_map(|entry| {
-            frames::listed(entry, account, false, form)
-                .inspect_err(|error| {
-                    tracing::warn!(seq = entry.seq.0, %error, "omitting an unreadable stored message from history");
-                })
-                .ok()
-        })
-        .collect()
 }
 
 /// A page as it is sent: one frame, as timgo hands what comes to the application in any order, and an application may take a short page

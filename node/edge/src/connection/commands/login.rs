@@ -98,7 +98,8 @@ fn accepted(
         extend: logged_in.extend,
         ..Tid::of(account.as_str())
     });
-    let live = Live::new(&edge, id, account.clone(), sender, encoding);
+    let live = Live::new(&edge, id, account.clone(), (sender, logged_in.class), encoding);
+    let live = live.with_extensions(auth.extend.as_ref());
     let registration = Registration {
         account: account.clone(),
         entry: SessionEntry {

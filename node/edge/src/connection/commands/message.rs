@@ -10,12 +10,21 @@ use tim_core::conversation::Operation;
 use tim_node_runtime::clock;
 use tim_node_service::{self as service, Draft, Error, Prepared, Relay, tim};
 use tim_telemetry::{Kind, Span, attribute, names};
+use tim_wire::extension::login::EXTENSIONS;
+use tim_wire::extension::message::{EDIT, REACTION};
 use tim_wire::{Command, TimMessage};
 
 /// Takes a message.
 pub(super) fn begin(connection: &mut Connection, frame: Command, message: TimMessage) {
     let id = client_id(&message);
-    let command = tim::message_command(&connection.edge.runtime.ids, message);
+    let is_opted_in = connection.live.as_ref().is_some_and(|live| live.extensions);
+    let command = match message.od_type {
+        // The echo is an edit or a reaction too, which such a session would not receive.
+        od_type @ (EDIT | REACTION) if !is_opted_in => Err(Error::Invalid(format!(
+            "message.odType: {od_type}; edits and reactions require a login with {EXTENSIONS} = 1 in extend"
+        ))),
+        _ => tim::message_command(&connection.edge.runtime.ids, message),
+    };
     send(connection, (frame, id), command);
 }
 

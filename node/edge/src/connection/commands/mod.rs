@@ -2,6 +2,7 @@
 
 mod big_data;
 mod business;
+mod extension;
 mod history;
 mod information;
 mod lists;
@@ -79,6 +80,7 @@ fn take(connection: &mut Connection, frame: &ClientFrame, whole: Bytes) {
     // Whatever is in them.
     match frame.command() {
         Some(Command::Auth) => return logged_in_already(connection),
+        None if frame.number == tim_wire::extension::COMMAND => return extension::begin(connection, frame),
         Some(Command::Register | Command::Token) => {
             return Refusal::not_supported(frame.number).answer(connection, frame.tim_type());
         }

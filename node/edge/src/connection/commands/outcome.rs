@@ -73,7 +73,13 @@ pub(crate) fn outcome(
 /// The echo is enough of an answer to a message; some operations have one of their own.
 fn succeeded(connection: &mut Connection, pending: &Pending) {
     let (command, t, t2) = match pending.operation {
-        Operation::Message | Operation::Application | Operation::AddFriend | Operation::System => return,
+        Operation::Message
+        | Operation::Application
+        | Operation::Edit(_)
+        | Operation::React(_)
+        | Operation::Delete(_)
+        | Operation::AddFriend
+        | Operation::System => return,
         Operation::RemoveFriend => (Command::Business, business::REMOVE_ROSTER, None),
         Operation::BlockAccount => (Command::Business, business::BLOCK_ROSTER, None),
         // The second number tells chats of two from rooms.
@@ -99,6 +105,9 @@ fn answer(connection: &mut Connection, mut pending: Pending, error: Error) {
         | Operation::Application
         | Operation::Revoke(_)
         | Operation::Burn(_)
+        | Operation::Edit(_)
+        | Operation::React(_)
+        | Operation::Delete(_)
         | Operation::System => refusal,
         Operation::AddFriend => refusal.within(business::ADD_ROSTER),
         Operation::RemoveFriend => refusal.within(business::REMOVE_ROSTER),

@@ -85,6 +85,12 @@ pub(super) fn succeeded(connection: &mut Connection, pending: &Pending, operatio
     let room = pending.room.as_ref().map(|room| room.as_str().to_owned());
     let answer = match operation {
         RoomOperation::Message
+        | RoomOperation::Application
+        | RoomOperation::Edit(_)
+        | RoomOperation::React(_)
+        | RoomOperation::Delete(_)
+        | RoomOperation::Mute
+        | RoomOperation::Configure
         | RoomOperation::Join
         | RoomOperation::Admit
         | RoomOperation::Dismiss

@@ -1,12 +1,13 @@
 //! What is refused before anybody looks into it: commands that are switched off, and requests that come too fast.
 
-use super::{big_data, message};
+use super::{big_data, extension, message};
 use crate::connection::Connection;
 use crate::refusal::Refusal;
 use bytes::Bytes;
 use tim_core::rate::TooFast;
 use tim_node_runtime::clock;
 use tim_node_service::Error;
+use tim_wire::extension::COMMAND as EXTENSION;
 use tim_wire::{ClientFrame, ClientRequest, Command};
 
 /// How long a question may wait for its turn, in milliseconds.
@@ -24,10 +25,19 @@ fn is_free(frame: &ClientFrame) -> bool {
 /// a refusal stays empty. Messages are refused at once, since their senders try again.
 pub(super) fn is_question(frame: &ClientFrame) -> bool {
     use Command::{BroadcastPresence, Business, Nodes, OfflineMessages, Presence, PullMessages, VirtualRoom};
-    matches!(
-        frame.command(),
-        Some(BroadcastPresence | Business | Nodes | OfflineMessages | Presence | PullMessages | VirtualRoom)
-    )
+    frame.number == EXTENSION
+        || matches!(
+            frame.command(),
+            Some(
+                BroadcastPresence
+                    | Business
+                    | Nodes
+                    | OfflineMessages
+                    | Presence
+                    | PullMessages
+                    | VirtualRoom
+            )
+        )
 }
 
 /// How a frame of a session goes on.
@@ -98,6 +108,9 @@ fn too_fast(connection: &mut Connection) -> Option<(TooFast, Refusal)> {
 
 /// A message is named by its client's id, and of a big-data frame the rest is passed over.
 fn answer(connection: &mut Connection, frame: &ClientFrame, whole: &Bytes, refusal: Refusal) {
+    if frame.number == EXTENSION {
+        return extension::refuse(connection, frame, refusal);
+    }
     let tim_type = frame.tim_type();
     if frame.command().is_some_and(Command::is_big_data) {
         big_data::pass_over(connection, whole.clone());

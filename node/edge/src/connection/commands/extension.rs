@@ -1,0 +1,79 @@
+//! Command 98: the messenger's requests. Each gets one response with its `id`, also if it fails.
+
+use super::pieces;
+use crate::connection::Connection;
+use crate::refusal::Refusal;
+use crate::session::frames;
+use std::time::Instant;
+use tim_node_service::{Error, messenger};
+use tim_telemetry::{Kind, Span, attribute, names};
+use tim_wire::extension::{TimRequest, TimResponse};
+use tim_wire::{ClientFrame, WireStruct};
+
+/// The size at which a page ends, unless the session's frame limit is lower.
+const PAGE_BYTES_MAX: usize = 1 << 20;
+
+/// A request that has not been answered yet.
+struct Call {
+    /// `None` if the request cannot be decoded.
+    id: Option<i64>,
+    op: &'static str,
+    since: Instant,
+    span: Span,
+}
+
+/// Runs a request after the session's earlier messages have been stored.
+pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
+    let (call, request) = Call::decode(frame);
+    let request = match request {
+        Ok(request) => request,
+        Err(error) => return call.respond(connection, Err(error.into())),
+    };
+    let Some(live) = &mut connection.live else { return };
+    live.learn(&connection.edge, frame);
+    let bytes_max = live.frame_bytes_max.min(PAGE_BYTES_MAX);
+    super::after_outcomes(connection, move |connection| {
+        connection.call(
+            |service, principal| async move { service.extension(&principal, request, bytes_max).await },
+            |connection, result| call.respond(connection, result.map_err(Refusal::from)),
+        );
+    });
+}
+
+/// Answers a request that is disabled or rate-limited.
+pub(super) fn refuse(connection: &mut Connection, frame: &ClientFrame, refusal: Refusal) {
+    Call::decode(frame).0.respond(connection, Err(refusal));
+}
+
+impl Call {
+    fn decode(frame: &ClientFrame) -> (Self, Result<TimRequest, Error>) {
+        let request = TimRequest::decode_payload(&frame.payload, frame.encoding)
+            .map_err(|error| Error::Invalid(format!("request: cannot decode the payload: {error}")));
+        let op = messenger::op_name(request.as_ref().map_or("", |request| &request.op));
+        let mut span = Span::root(&names::FRAME_REQUEST, Kind::Server);
+        if span.is_recording() {
+            span.set(attribute(&names::REQUEST_OP, op));
+        }
+        let call = Self {
+            id: request.as_ref().ok().map(|request| request.id),
+            op,
+            since: Instant::now(),
+            span,
+        };
+        (call, request)
+    }
+
+    fn respond(mut self, connection: &mut Connection, result: Result<TimResponse, Refusal>) {
+        let Some(live) = &connection.live else { return };
+        let form = live.form();
+        let frame = result.and_then(|response| frames::response(response, form));
+        let error_type = frame.as_ref().err().map(|refusal| refusal.error_type);
+        if let Some(error_type) = error_type {
+            self.span.fail(error_type);
+        }
+        let metrics = &connection.edge.runtime.metrics;
+        metrics.request_answered(self.op, self.since, error_type);
+        let frame = frame.unwrap_or_else(|refusal| refusal.response(self.id, form.encoding));
+        pieces::send(connection, [frame].into(), Box::new(|_| {}));
+    }
+}
