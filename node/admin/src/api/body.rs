@@ -150,6 +150,11 @@ impl<'de> serde::Deserializer<'de> for Param {
             .visit_u32(number.map_err(|_| serde::de::Error::custom(format!("{:?} is not a number", self.0)))?)
     }
 
+    fn deserialize_bool<V: serde::de::Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
+        let invalid = |_| serde::de::Error::custom(format!("{:?} is neither true nor false", self.0));
+        visitor.visit_bool(self.0.parse().map_err(invalid)?)
+    }
+
     fn deserialize_enum<V: serde::de::Visitor<'de>>(
         self,
         _: &'static str,
@@ -160,7 +165,7 @@ impl<'de> serde::Deserializer<'de> for Param {
     }
 
     serde::forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct
+        i8 i16 i32 i64 i128 u8 u16 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct
         newtype_struct seq tuple tuple_struct map struct identifier ignored_any
     }
 }

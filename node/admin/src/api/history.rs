@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_node_service::history::{Asked as HistoryAsked, Of as HistoryOf};
-use tim_wire::TimMessage;
+use tim_wire::extension::TimHistoryItem;
 use utoipa::{IntoParams, ToSchema};
 
 /// Messages in a page when nothing is said.
@@ -59,6 +59,12 @@ pub(super) struct Message {
     /// Application-defined key-value pairs.
     #[serde(skip_serializing_if = "Option::is_none")]
     extend: Option<BTreeMap<String, String>>,
+    /// Time of the latest edit, in Unix milliseconds. `text`, `data` and `extend` are as edited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    edited_unix_millis: Option<i64>,
+    /// Reactions by account ID. Omitted if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reactions: Option<BTreeMap<String, String>>,
 }
 
 /// A page of message history.
@@ -96,7 +102,13 @@ impl Part {
     }
 }
 
-fn shown(message: TimMessage) -> Message {
+pub(super) fn shown(item: TimHistoryItem) -> Message {
+    let message = item.message;
+    let reactions = item.reactions.into_iter().flatten();
+    let reactions: BTreeMap<_, _> = reactions
+        .filter(|reaction| !reaction.text.is_empty())
+        .map(|reaction| (reaction.account, reaction.text))
+        .collect();
     let base64 = |bytes: bytes::Bytes| base64::engine::general_purpose::STANDARD.encode(bytes);
     Message {
         number: message.mid.unwrap_or_default(),
@@ -107,10 +119,12 @@ fn shown(message: TimMessage) -> Message {
         data: message.data_binary.map(base64),
         data_type: message.udtype,
         extend: message.extend,
+        edited_unix_millis: item.edited_at.map(|nanos| nanos / 1_000_000),
+        reactions: (!reactions.is_empty()).then_some(reactions),
     }
 }
 
-fn page(messages: Vec<TimMessage>) -> Json<History> {
+fn page(messages: Vec<TimHistoryItem>) -> Json<History> {
     let messages: Vec<Message> = messages.into_iter().map(shown).collect();
     let oldest = messages.last().map(|last| last.number);
     let next = oldest
@@ -134,7 +148,8 @@ pub(super) async fn of_accounts(
     let (service, asked) = (Arc::clone(&caller.service), part.asked()?);
     let work = async move {
         let with = HistoryOf::Peer(peer.clone());
-        let messages = rooms::history(Arc::clone(&service), account, with, asked).await?;
+        service.accounts.require(&account).await?;
+        let messages = Box::pin(service.history(&account, &with, asked, true)).await?;
         // A misspelt id is not somebody who never wrote.
         if messages.is_empty() {
             service.accounts.require(&peer).await?;

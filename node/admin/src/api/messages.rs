@@ -66,7 +66,7 @@ pub(super) struct Frame {
     frame: String,
 }
 
-fn bytes(field: &str, base64: &str) -> Result<Vec<u8>, Problem> {
+pub(super) fn bytes(field: &str, base64: &str) -> Result<Vec<u8>, Problem> {
     let decoded = base64::engine::general_purpose::STANDARD.decode(base64);
     decoded.map_err(|error| Problem::field(field, &format!("not base64: {error}")))
 }

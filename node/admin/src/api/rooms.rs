@@ -51,6 +51,10 @@ pub(super) struct Room {
     managers: Vec<String>,
     /// Whether joining requires approval.
     private: bool,
+    /// Whether the room rejects messages and new members.
+    closed: bool,
+    /// Whether members can read only the messages sent during their membership.
+    history_hidden: bool,
     /// Number of members.
     members: u32,
     /// Maximum number of members (`limits.room_members_max`).
@@ -104,6 +108,16 @@ pub(super) struct By {
     by: Option<String>,
     /// Short text to include in the notification.
     text: Option<String>,
+}
+
+/// How to cancel a room.
+#[derive(Debug, Deserialize, IntoParams, ToSchema)]
+#[into_params(parameter_in = Query)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Cancellation {
+    /// Closes the room and removes its members first. They are notified of their removal. If the request fails or times
+    /// out, repeat it. Default: false.
+    remove_members: Option<bool>,
 }
 
 /// A page of accounts.
@@ -187,6 +201,8 @@ pub(super) async fn find(caller: Caller<Read>, Path(room): Path<String>) -> Resu
         founder: found.founder().map(|founder| founder.as_str().to_owned()),
         managers: managers.collect(),
         private: found.private,
+        closed: found.settings.closed,
+        history_hidden: found.settings.history_hidden,
         members: found.members,
         members_max: service.runtime.config.limits.room_members_max,
         created_unix_millis: found.created_ns / 1_000_000,
@@ -215,11 +231,23 @@ pub(super) async fn change(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Cancels a room. The founder must be its only member.
+/// Cancels a room. The founder must be its only member, unless `removeMembers` is set.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}", tag = "rooms", security(("token" = ["operate"])),
-    operation_id = "endRoom", params(("room" = String, Path, description = "Room ID.")),
+    operation_id = "endRoom", params(("room" = String, Path, description = "Room ID."), Cancellation),
     responses((status = 204, description = "The room was cancelled."), OrProblem))]
-pub(super) async fn cancel(caller: Caller<Operate>, Path(room): Path<String>) -> Result<StatusCode, Problem> {
+pub(super) async fn cancel(
+    caller: Caller<Operate>,
+    Path(room): Path<String>,
+    Params(cancellation): Params<Cancellation>,
+) -> Result<StatusCode, Problem> {
+    if cancellation.remove_members == Some(true) {
+        let service = Arc::clone(&caller.service);
+        let room = rooms::room_id(&service, "room", &room)?;
+        let concerned = Concerned::from(&room);
+        let work = async move { Ok(service.delete_room(&room).await?) };
+        caller.change("delete_room", concerned, work).await?;
+        return Ok(StatusCode::NO_CONTENT);
+    }
     let by = By { by: None, text: None };
     ask(&caller, ("cancel_room", RoomOperation::Cancel), (room, None), by).await
 }

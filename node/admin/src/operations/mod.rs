@@ -9,7 +9,7 @@ use futures::StreamExt;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tim_catalogue::{administration as causes, node as node_causes};
-use tim_core::id::{AccountId, NodeName, SessionId, VirtualRoomId};
+use tim_core::id::{AccountId, Mid, NodeName, SessionId, VirtualRoomId};
 use tim_core::presence::SessionEntry;
 use tim_core::stream::{Form, Operation, Outcome};
 use tim_node_runtime::{clock, random};
@@ -30,6 +30,14 @@ const BLOCK_UNTIL_MAX: i64 = 253_402_300_799;
 /// An account id as a path or a field holds it.
 pub(super) fn account(field: &str, text: &str) -> Result<AccountId, Problem> {
     AccountId::new(text).map_err(|error| Problem::field(field, &format!("invalid account ID: {error}")))
+}
+
+/// Parses the `number` of a message in a path.
+pub(super) fn message_number(text: &str) -> Result<Mid, Problem> {
+    match text.parse::<i64>() {
+        Ok(number @ 1..) => Ok(Mid(number.cast_unsigned())),
+        _ => Err(Problem::field("number", "must be a positive integer")),
+    }
 }
 
 /// The id that a name and domain have, if they can have one.

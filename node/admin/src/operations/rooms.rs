@@ -10,6 +10,7 @@ use tim_core::id::{AccountId, RoomId, VirtualRoomId};
 use tim_core::stream::Operation as StreamOperation;
 use tim_node_service::history::{Asked as HistoryAsked, Of as HistoryOf};
 use tim_node_service::{Command, Error, Outcome, Principal, Service, tim};
+use tim_wire::extension::TimHistoryItem;
 use tim_wire::{TimMessage, TimRoomBean};
 
 /// A list that an account can ask for.
@@ -203,31 +204,19 @@ pub(crate) async fn history(
     asked: HistoryAsked,
 ) -> Result<Vec<TimMessage>, Problem> {
     service.accounts.require(&of).await?;
-    messages(&service, &of, &with, asked).await
+    let items = Box::pin(service.history(&of, &with, asked, false)).await?;
+    Ok(items.into_iter().map(|item| item.message).collect())
 }
 
-/// A page of the history of a room, whoever is in it.
+/// A page of the history of a room with its reactions, whoever is in it.
 pub(crate) async fn room_history(
     service: Arc<Service>,
     room: RoomId,
     asked: HistoryAsked,
-) -> Result<Vec<TimMessage>, Problem> {
+) -> Result<Vec<TimHistoryItem>, Problem> {
     let founder = find(&service, &room).await?.founder.clone();
     let of = HistoryOf::AnyRoom(room);
-    messages(&service, &founder, &of, asked).await
-}
-
-async fn messages(
-    service: &Service,
-    viewer: &AccountId,
-    of: &HistoryOf,
-    asked: HistoryAsked,
-) -> Result<Vec<TimMessage>, Problem> {
-    let entries = Box::pin(service.history(viewer, of, asked)).await?;
-    let messages = entries.iter().filter(|entry| entry.kind.is_message());
-    Ok(messages
-        .filter_map(|entry| tim::stored_message(entry, viewer, false))
-        .collect())
+    Ok(Box::pin(service.history(&founder, &of, asked, true)).await?)
 }
 
 /// What waits for an account.

@@ -1,0 +1,148 @@
+//! Edits and reactions on behalf of an account.
+
+use super::OrProblem;
+use super::body::{Body, Path};
+use super::messages::bytes;
+use crate::access::{Admin, Caller, Concerned};
+use crate::operations::{self, rooms};
+use crate::problem::Problem;
+use axum::http::StatusCode;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tim_node_service::messenger::Chat;
+use tim_node_service::tim;
+use tim_wire::extension::message::{EDIT, REACTION, REACTION_BYTES_MAX};
+use tim_wire::structs::message_kind;
+use tim_wire::{Tid, TimMessage};
+use utoipa::ToSchema;
+
+/// The new content of a message. It replaces all three fields.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct MessageEdit {
+    /// Message text.
+    text: Option<String>,
+    /// Binary payload, base64-encoded.
+    data: Option<String>,
+    /// Application-defined key-value pairs. Keys that start with `tim.` keep their original values.
+    extend: Option<BTreeMap<String, String>>,
+}
+
+/// An account's reaction. It replaces the account's earlier one.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct NewReaction {
+    /// At most 64 bytes, usually an emoji. An empty text removes the reaction.
+    text: String,
+}
+
+impl MessageEdit {
+    fn message(self) -> Result<TimMessage, Problem> {
+        if self.text.is_none() && self.data.is_none() {
+            return Err(Problem::field("text", "text or data is required"));
+        }
+        let data = self.data.map(|data| bytes("data", &data)).transpose()?;
+        Ok(TimMessage {
+            od_type: EDIT,
+            data_string: self.text,
+            data_binary: data.map(Into::into),
+            extend: self.extend,
+            ..TimMessage::default()
+        })
+    }
+}
+
+impl NewReaction {
+    fn message(self) -> Result<TimMessage, Problem> {
+        if self.text.len() > REACTION_BYTES_MAX {
+            let observed = format!("{} bytes; at most {REACTION_BYTES_MAX}", self.text.len());
+            return Err(Problem::field("text", &observed));
+        }
+        Ok(TimMessage {
+            od_type: REACTION,
+            data_string: Some(self.text),
+            ..TimMessage::default()
+        })
+    }
+}
+
+/// Edits a direct message on behalf of its author.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/history/{peer}/{number}", tag = "messages", security(("token" = ["admin"])),
+    operation_id = "editMessage", params(("account" = String, Path, description = "Account ID of the author."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    request_body = MessageEdit, responses((status = 204, description = "The message was edited."), OrProblem))]
+pub(super) async fn edit(
+    caller: Caller<Admin>,
+    Path((account, peer, number)): Path<(String, String, String)>,
+    Body(given): Body<MessageEdit>,
+) -> Result<StatusCode, Problem> {
+    let chat = Chat::Peer(operations::account("peer", &peer)?);
+    send(&caller, (&account, chat, &number), given.message()?).await
+}
+
+/// Edits a room message on behalf of its author, who must be allowed to send to the room.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}", tag = "messages", security(("token" = ["admin"])),
+    operation_id = "editRoomMessage", params(("account" = String, Path, description = "Account ID of the author."), ("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    request_body = MessageEdit, responses((status = 204, description = "The message was edited."), OrProblem))]
+pub(super) async fn edit_in_room(
+    caller: Caller<Admin>,
+    Path((account, room, number)): Path<(String, String, String)>,
+    Body(given): Body<MessageEdit>,
+) -> Result<StatusCode, Problem> {
+    let chat = Chat::Room(rooms::room_id(&caller.service, "room", &room)?);
+    send(&caller, (&account, chat, &number), given.message()?).await
+}
+
+/// Sets or removes an account's reaction to a direct message.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/history/{peer}/{number}/reaction", tag = "messages", security(("token" = ["admin"])),
+    operation_id = "reactToMessage", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    request_body = NewReaction, responses((status = 204, description = "The reaction was set."), OrProblem))]
+pub(super) async fn react(
+    caller: Caller<Admin>,
+    Path((account, peer, number)): Path<(String, String, String)>,
+    Body(given): Body<NewReaction>,
+) -> Result<StatusCode, Problem> {
+    let chat = Chat::Peer(operations::account("peer", &peer)?);
+    send(&caller, (&account, chat, &number), given.message()?).await
+}
+
+/// Sets or removes a member's reaction to a room message.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}/reaction", tag = "messages", security(("token" = ["admin"])),
+    operation_id = "reactToRoomMessage", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    request_body = NewReaction, responses((status = 204, description = "The reaction was set."), OrProblem))]
+pub(super) async fn react_in_room(
+    caller: Caller<Admin>,
+    Path((account, room, number)): Path<(String, String, String)>,
+    Body(given): Body<NewReaction>,
+) -> Result<StatusCode, Problem> {
+    let chat = Chat::Room(rooms::room_id(&caller.service, "room", &room)?);
+    send(&caller, (&account, chat, &number), given.message()?).await
+}
+
+/// Addresses an edit or a reaction, and submits it.
+async fn send(
+    caller: &Caller<Admin>,
+    (account, chat, number): (&str, Chat, &str),
+    mut message: TimMessage,
+) -> Result<StatusCode, Problem> {
+    let actor = rooms::actor("account", account, None)?;
+    message.mid = Some(operations::message_number(number)?.0.cast_signed());
+    let concerned = Concerned::from(&actor.account);
+    let concerned = match &chat {
+        Chat::Peer(peer) => {
+            (message.ms_type, message.to_tid) = (message_kind::DIRECT, Some(Tid::of(peer.as_str())));
+            concerned.account(peer.as_str())
+        }
+        Chat::Room(room) => {
+            (message.ms_type, message.room_tid) = (message_kind::ROOM, Some(Tid::of(room.as_str())));
+            concerned.room(room.as_str())
+        }
+    };
+    let operation = match message.od_type {
+        EDIT => "edit_message",
+        _ => "react_to_message",
+    };
+    let service = Arc::clone(&caller.service);
+    let command = tim::message_command(&service.runtime.ids, message)?;
+    let work = async move { service.submit(&actor, command).await.map_err(Problem::of_message) };
+    caller.change(operation, concerned, work).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

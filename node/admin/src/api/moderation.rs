@@ -1,0 +1,130 @@
+//! Moderation: deleting messages, muting members, and closing rooms.
+
+use super::OrProblem;
+use super::body::{Body, Path};
+use crate::access::{Caller, Concerned, Operate};
+use crate::operations::{self, rooms};
+use crate::problem::Problem;
+use axum::http::StatusCode;
+use serde::Deserialize;
+use std::sync::Arc;
+use tim_core::conversation::RoomConfiguration;
+use tim_core::id::AccountId;
+use tim_node_service::Principal;
+use tim_node_service::messenger::Chat;
+use utoipa::ToSchema;
+
+/// A mute.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct Mute {
+    /// Duration in seconds, at most 100 years. It replaces an earlier mute, and 0 ends one.
+    seconds: i64,
+}
+
+/// Room settings. Omitted fields stay unchanged.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RoomSettings {
+    /// Whether the room rejects messages and new members. Its history stays readable.
+    closed: Option<bool>,
+    /// Whether members can read only the messages sent during their membership.
+    history_hidden: Option<bool>,
+}
+
+/// Deletes a message between two accounts.
+///
+/// Either account may be its author. Devices receive a revoke from the author. Its edits, reactions and attachment are
+/// deleted too.
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/history/{peer}/{number}", tag = "moderation", security(("token" = ["operate"])),
+    operation_id = "deleteMessage", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    responses((status = 204, description = "The message was deleted."), OrProblem))]
+pub(super) async fn delete_message(
+    caller: Caller<Operate>,
+    Path((account, peer, number)): Path<(String, String, String)>,
+) -> Result<StatusCode, Problem> {
+    let account = operations::account("account", &account)?;
+    let concerned = Concerned::from(&account).account(&peer);
+    let chat = Chat::Peer(operations::account("peer", &peer)?);
+    delete(&caller, concerned, (account, chat), &number).await
+}
+
+/// Deletes a message in a room.
+///
+/// Members receive a revoke from its author. Its edits, reactions and attachment are deleted too.
+#[utoipa::path(delete, path = "/api/v1/rooms/{room}/history/{number}", tag = "moderation", security(("token" = ["operate"])),
+    operation_id = "deleteRoomMessage", params(("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    responses((status = 204, description = "The message was deleted."), OrProblem))]
+pub(super) async fn delete_room_message(
+    caller: Caller<Operate>,
+    Path((room, number)): Path<(String, String)>,
+) -> Result<StatusCode, Problem> {
+    let room = rooms::room_id(&caller.service, "room", &room)?;
+    let concerned = Concerned::from(&room);
+    let conversation = (AccountId::system(), Chat::Room(room));
+    delete(&caller, concerned, conversation, &number).await
+}
+
+async fn delete(
+    caller: &Caller<Operate>,
+    concerned: Concerned,
+    (account, chat): (AccountId, Chat),
+    number: &str,
+) -> Result<StatusCode, Problem> {
+    let (service, mid) = (Arc::clone(&caller.service), operations::message_number(number)?);
+    let work = async move {
+        let deleted = service.delete_message(&account, &chat, mid).await;
+        deleted.map_err(Problem::of_message)
+    };
+    caller.change("delete_message", concerned, work).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Mutes a member of a room, or ends the mute.
+///
+/// A muted member can read and revoke, but cannot send, edit or react. The mute continues if it leaves and rejoins.
+#[utoipa::path(put, path = "/api/v1/rooms/{room}/muted/{account}", tag = "moderation", security(("token" = ["operate"])),
+    operation_id = "muteRoomMember", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID.")),
+    request_body = Mute, responses((status = 204, description = "The mute was set."), OrProblem))]
+pub(super) async fn mute(
+    caller: Caller<Operate>,
+    Path((room, account)): Path<(String, String)>,
+    Body(given): Body<Mute>,
+) -> Result<StatusCode, Problem> {
+    let service = Arc::clone(&caller.service);
+    let room = rooms::room_id(&service, "room", &room)?;
+    let concerned = Concerned::from(&room).account(&account);
+    let member = operations::account("account", &account)?;
+    let work = async move {
+        let system = Principal::system();
+        Ok(service
+            .mute_member(&system, &room, &member, given.seconds)
+            .await?)
+    };
+    caller.change("mute_room_member", concerned, work).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Closes or reopens a room, or hides its earlier history from new members.
+#[utoipa::path(patch, path = "/api/v1/rooms/{room}/settings", tag = "moderation", security(("token" = ["operate"])),
+    operation_id = "configureRoom", params(("room" = String, Path, description = "Room ID.")),
+    request_body = RoomSettings, responses((status = 204, description = "The settings were changed."), OrProblem))]
+pub(super) async fn configure(
+    caller: Caller<Operate>,
+    Path(room): Path<String>,
+    Body(given): Body<RoomSettings>,
+) -> Result<StatusCode, Problem> {
+    let service = Arc::clone(&caller.service);
+    let room = rooms::room_id(&service, "room", &room)?;
+    let concerned = Concerned::from(&room);
+    let change = RoomConfiguration {
+        closed: given.closed,
+        history_hidden: given.history_hidden,
+    };
+    let work = async move {
+        Ok(service
+            .configure_room(&Principal::system(), &room, change)
+            .await?)
+    };
+    caller.change("configure_room", concerned, work).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
