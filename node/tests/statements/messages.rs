@@ -16,7 +16,7 @@ statements!(
     "10.2" "a business notice of a client is answered 4104" => foreign_notices,
     "10.3" "a stranger is answered 4105" => strangers,
     "10.3" "an account that is none is answered 4106" => unknown_accounts,
-    "10.3" "a message to oneself is answered 4105" => oneself,
+    "10.3" "a stream message to oneself is answered 4105" => oneself,
     "10.3" "the end of a friendship counts at once" => the_end_of_a_friendship,
     "10.5" "a message is taken back by its sender: an ack, and the message to both" => taken_back,
     "10.5" "nothing is taken back once the friendship has ended" => taken_back_too_late,
@@ -38,7 +38,7 @@ async fn reserved_numbers(stage: &Stage) {
     let (mut alice, bob) = stage.friends().await;
     let of_kinds = [(1, 1), (0, 1), (4, 1), (-1, 1)];
     // 6 and 7 are what big data is inside of the reference.
-    let of_operations = [0, -5, 6, 7, 8, 30].map(|od_type| (2, od_type));
+    let of_operations = [0, -5, 6, 7, 8, 20, 21, 30].map(|od_type| (2, od_type));
     for (ms_type, od_type) in of_kinds.into_iter().chain(of_operations) {
         let message = TimMessage {
             ms_type,
@@ -185,7 +185,10 @@ async fn unknown_accounts(stage: &Stage) {
 
 async fn oneself(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
-    let message = said(&alice.id, "a note");
+    let message = TimMessage {
+        od_type: operation::STREAM,
+        ..said(&alice.id, "a note")
+    };
     assert_eq!(alice.is_refused(Command::Message, &message).await, 4105);
 }
 

@@ -7,7 +7,7 @@ use tim_wire::structs::{business, message_kind, node_kind, operation};
 use tim_wire::{Command, Tid, TimMessage, TimNodes, TimReq, TimRoomBean, WireStruct};
 
 statements!(
-    "10.1" "in rooms a burn, a notice or an operation of applications is answered 4104" => operations_in_rooms,
+    "10.1" "in rooms a burn, a notice or a reserved operation is answered 4104" => operations_in_rooms,
     "10.4" "a room message reaches every member, the sender included, with a confirmation wanted" => to_every_member,
     "10.4" "who is no member is answered 4105" => no_member,
     "10.4" "who was away gets what was said, in order" => away_from_a_room,
@@ -136,7 +136,7 @@ async fn operations_in_rooms(stage: &Stage) {
         (operation::STREAM, stream.data_binary)
     );
     assert_eq!(sync_id, None);
-    for od_type in [operation::BURN, operation::BUSINESS, 31, 0, 9] {
+    for od_type in [operation::BURN, operation::BUSINESS, 20, 21, 30, 0, 9] {
         let message = TimMessage {
             mid: Some(1),
             ..said(&room, od_type, "no")
@@ -212,25 +212,25 @@ async fn away_from_a_room(stage: &Stage) {
 
 async fn taken_back(stage: &Stage) {
     let (mut alice, mut bob, room) = room_of_two(stage, OPEN).await;
-    let mid = says(&mut bob, &room, "a word too much").await;
-    assert_eq!(alice.message().await.mid, Some(mid));
+    let mid = says(&mut alice, &room, "a word too much").await;
+    assert_eq!(bob.message().await.mid, Some(mid));
     let revoke = TimMessage {
         mid: Some(mid),
         data_string: None,
         ..said(&room, operation::REVOKE, "")
     };
     assert_eq!(
-        alice.is_refused(Command::RevokeMessage, &revoke).await,
+        bob.is_refused(Command::RevokeMessage, &revoke).await,
         4105,
-        "not her own"
+        "not his own"
     );
     let unknown = TimMessage {
         mid: Some(mid + 1_000),
         ..revoke.clone()
     };
     assert_eq!(bob.is_refused(Command::RevokeMessage, &unknown).await, 4104);
-    bob.send_struct(Command::RevokeMessage, &revoke).await;
-    let ack = bob.ack(Command::RevokeMessage).await;
+    alice.send_struct(Command::RevokeMessage, &revoke).await;
+    let ack = alice.ack(Command::RevokeMessage).await;
     assert_eq!((ack.ok, ack.t, ack.t2), (true, Some(3), Some(mid)));
     assert_eq!(ack.n.as_deref(), Some(&*room));
     for member in [&mut alice, &mut bob] {

@@ -174,7 +174,7 @@ async fn add_load(server: &Server, name: &str, recipients: [&Client; 2]) -> Resu
     for recipient in recipients {
         sender.send_text(recipient.node(), "hello").await?;
     }
-    ensure!(sender.send_text(sender.node(), "to myself").await.is_err());
+    ensure!(sender.send_text("nobody", "no such account").await.is_err());
     ensure!(sender.history(recipients[0].node(), None, 1).await.is_err());
     sender.close().await;
     Ok(())

@@ -288,7 +288,7 @@ async fn wrong_frames_are_answered_with_what_is_wrong_and_the_connection_stays()
         (message(3, 1, &bob), 4105, "TIM-P104 message.roomTid: missing"),
         (message(2, 1, ""), 4104, "TIM-P104 message.to: empty"),
         (message(2, 1, "no id"), 4106, "TIM-P104 message.to"),
-        (message(2, 1, &alice), 4105, "TIM-P109 an account cannot"),
+        (message(2, 5, &alice), 4105, "TIM-P109 an account cannot"),
         (
             message(2, 1, "QdH6CCms5EU"),
             4106,
