@@ -110,7 +110,8 @@ export class Messenger extends Session {
     const { text, data, extend } = asContent(content);
     const edit = toEdit(await this.#annotate(conversation, OdType.Edit, { text, data, extend }, mid));
     this.#synchronizer.edited(conversation, mid);
-    return edit;
+    const { [CONTENT_WITHHELD]: _, ...keys } = edit.extend ?? {};
+    return { ...edit, extend: Object.keys(keys).length > 0 ? keys : undefined };
   }
 
   /** Sets this account's reaction to a message. An empty text removes it. */

@@ -69,7 +69,9 @@ impl Update {
                 .extend
                 .as_ref()
                 .is_some_and(|keys| keys.contains_key(message::CONTENT_WITHHELD));
-            let content = (!is_withheld).then(|| Box::new(delivery.clone()));
+            // The sender's own devices get the content despite the key.
+            let has_content = !is_withheld || delivery.from_node() == Some(me);
+            let content = has_content.then(|| Box::new(delivery.clone()));
             return Some(Self::Edited { chat, mid, content });
         }
         Some(Self::Reaction {

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 
 use crate::support::people::{OPEN, People};
+use crate::support::raw::DOMAIN;
 use crate::support::{Cluster, PATIENCE};
 use std::time::Duration;
 use tim_client::messenger::{Chat, ConversationList, MessengerOptions, TransferError, Update};
@@ -20,7 +21,7 @@ impl User {
     async fn connect(cluster: &Cluster, name: &str, encoding: Encoding) -> Self {
         let options = Options::new(
             cluster.client_url(0).parse().unwrap(),
-            Credentials::password(name, "secret", ""),
+            Credentials::password(name, "secret", DOMAIN),
         );
         let mut options = Options { encoding, ..options };
         options.limits.request_timeout = PATIENCE;
@@ -63,9 +64,9 @@ impl User {
 
 #[tokio::test]
 async fn messenger_calls_work_against_a_node() {
-    let mut cluster = Cluster::prepare(1, &["d0"]).steady();
-    let files = cluster.directory.path().join("files");
-    cluster.extra = format!("[attachments]\ndirectory = {files:?}\nfile_bytes_max = 1000000\n");
+    let mut cluster = Cluster::prepare(1, &["d0"])
+        .steady()
+        .with_attachments("file_bytes_max = 1000000");
     cluster.run_all().await;
     let mut people = People::online_at(cluster, &["alice", "bob"]).await;
     let room = people.room("alice", OPEN).await;
