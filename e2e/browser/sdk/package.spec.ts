@@ -18,6 +18,7 @@ const run = async (file: string, ...args: string[]) => (await promisify(execFile
 
 // One worker, so that the package is built once.
 test.describe.configure({ mode: "default" });
+test.use({ clusterOptions: { attachments: true } });
 
 test.beforeAll(async () => {
   app = await mkdtemp(join(tmpdir(), "tim-sdk-"));
@@ -35,7 +36,7 @@ test("the example compiles and runs", async ({ cluster }) => {
   await run(`${tools}/.bin/tsc`, ...flags, `${tools}/@types`, "chat.mts");
   await writeFile(join(app, "ws.cjs"), `globalThis.WebSocket ??= require(${JSON.stringify(WS_PACKAGE)});`);
   const output = await run(process.execPath, "--require", "./ws.cjs", "chat.mjs", webSocketUrl(cluster));
-  expect(output).toMatch(/^stored as \d+, received "Hello, Bob"\n$/);
+  expect(output).toBe("1 unread: Hello, Bob\nfile: milk\n");
 });
 
 test("a page of another origin chats in Chromium, without a bundler", async ({ cluster, page }) => {
@@ -46,7 +47,7 @@ test("a page of another origin chats in Chromium, without a bundler", async ({ c
   });
   await once(server.listen(0, "127.0.0.1").unref(), "listening");
   await page.goto(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`);
-  const texts = await page.evaluate(
+  const results = await page.evaluate(
     async ({ url, module }) => {
       const { Client, register }: typeof import("../../../node/sdk/src/index.ts") = await import(module);
       const credentials = { name: "alice", password: "secret" };
@@ -54,11 +55,15 @@ test("a page of another origin chats in Chromium, without a bundler", async ({ c
       const client = new Client({ url, credentials });
       await client.connect();
       const room = await client.createRoom("notes");
-      const { text } = await client.send({ room }, "grüß 👋");
-      return [text, (await client.history({ room }).next()).value.text];
+      let progress = 0;
+      const file = new File(["0123456789"], "digits.txt", { type: "text/plain;charset=utf-8" });
+      const attachment = await client.upload({ room }, file, { onProgress: (sent) => (progress = sent) });
+      const sent = await client.send({ room }, { text: "grüß 👋", attachment });
+      const range = new TextDecoder().decode(await client.download({ room }, sent.mid, { start: 2, end: 5 }));
+      return [sent.text, (await client.history({ room }).next()).value.text, sent.attachment?.name, progress, range];
     },
     { url: webSocketUrl(cluster), module: "/index.js" },
   );
-  expect(texts).toEqual(["grüß 👋", "grüß 👋"]);
+  expect(results).toEqual(["grüß 👋", "grüß 👋", "digits.txt", 10, "234"]);
   server.close();
 });

@@ -1,25 +1,30 @@
 // Steps that the SDK's tests share.
 
 import { createRequire } from "node:module";
-import { Client, type ClientOptions, type Events, register } from "../../../node/sdk/src/index.ts";
+import { Client, type ClientOptions, type Events, register, type Socket } from "../../../node/sdk/src/index.ts";
 import type { Cluster } from "../support/cluster.ts";
 import { test as base } from "../support/fixtures.ts";
 
 const require = createRequire(new URL("../../../examples/clients/javascript/", import.meta.url));
 export const WS_PACKAGE = require.resolve("ws");
+export const NodeWebSocket: new (url: string) => Required<Socket> = require("ws");
 
 export const webSocketUrl = (cluster: Cluster) => `${cluster.url.replace("http", "ws")}tim`;
 
 /** Logs in, by default with the password of a new account. The client is closed at the end of the test. */
-type LogIn = (account: string | ClientOptions["credentials"], prepare?: (client: Client) => void) => Promise<Client>;
+type LogIn = (
+  account: string | ClientOptions["credentials"],
+  prepare?: (client: Client) => void,
+  options?: Partial<ClientOptions>,
+) => Promise<Client>;
 
 export const test = base.extend<{ logIn: LogIn }>({
   logIn: async ({ cluster }, use) => {
     const [url, clients] = [webSocketUrl(cluster), [] as Client[]];
-    await use(async (account, prepare) => {
+    await use(async (account, prepare, options) => {
       const credentials = typeof account === "string" ? { name: account, password: "secret" } : account;
       if (typeof account === "string") await register(url, { name: account, password: "secret" });
-      const client = new Client({ url, credentials, WebSocket: require("ws"), timeoutMs: 120_000 });
+      const client = new Client({ url, credentials, WebSocket: NodeWebSocket, timeoutMs: 120_000, ...options });
       clients.push(client);
       prepare?.(client);
       await client.connect();

@@ -18,6 +18,8 @@ export interface ClusterOptions {
   prefix?: string;
   /** Adds a second data centre. Everything else refers to the first. */
   secondDataCenter?: boolean;
+  /** Stores attachments of up to 4 MiB in the cluster's directory. */
+  attachments?: boolean;
 }
 
 /** Omitted settings are false or 0. */

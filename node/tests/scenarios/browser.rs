@@ -35,6 +35,8 @@ struct Options {
     prefix: Option<String>,
     /// Adds a second data centre. The URLs and requests refer to the first.
     second_data_center: bool,
+    /// Stores attachments of up to 4 MiB in the cluster's directory.
+    attachments: bool,
 }
 
 #[derive(Deserialize)]
@@ -152,6 +154,9 @@ async fn serve(socket: TcpStream) -> Option<()> {
     let databases: Vec<&str> = databases.iter().map(String::as_str).collect();
     let mut cluster = Cluster::prepare(options.nodes.unwrap_or(1), &databases).steady();
     cluster.client_tls = options.tls;
+    if options.attachments {
+        cluster = cluster.with_attachments("file_bytes_max = 4194304");
+    }
     let mut tokens = None;
     if options.admin {
         let it = Administered::start_on(cluster, &options.config).await;
