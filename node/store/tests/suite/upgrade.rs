@@ -5,6 +5,8 @@
 
 #[path = "upgrade/levels.rs"]
 mod levels;
+#[path = "upgrade/messenger.rs"]
+mod messenger;
 #[path = "upgrade/replicated.rs"]
 mod replicated;
 
@@ -40,6 +42,9 @@ const SCHEMA_OF_DELETIONS: usize = 3;
 
 /// The first schema that knows replication between data centres.
 const SCHEMA_OF_REPLICATION: usize = 5;
+
+/// The first schema that knows annotations and member states.
+const SCHEMA_OF_MESSENGER: usize = 6;
 
 fn folder(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
@@ -139,11 +144,14 @@ async fn every_older_database_is_taken_over(engine: Engine) {
         if schema >= SCHEMA_OF_REPLICATION {
             replicated::is_as_filled(&fresh).await;
         }
+        if schema >= SCHEMA_OF_MESSENGER {
+            messenger::is_as_filled(&fresh).await;
+        }
     }
 }
 
 /// Every table that may hold rows, the record of the migrations aside.
-const TABLES: [&str; 20] = [
+const TABLES: [&str; 23] = [
     "binding",
     "bootstrap",
     "fence",
@@ -164,6 +172,9 @@ const TABLES: [&str; 20] = [
     "event",
     "replica",
     "owed",
+    "annotation",
+    "member_state",
+    "attachment",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {
@@ -347,6 +358,9 @@ async fn fill_a_database_of_each_new_schema() {
         fill(&announcing(&fresh, true).await, schema).await;
         if schema >= SCHEMA_OF_REPLICATION {
             replicated::fill(&fresh).await;
+        }
+        if schema >= SCHEMA_OF_MESSENGER {
+            messenger::fill(&fresh).await;
         }
         let mut text = format!("{}\n", mark_of(steps));
         for table in TABLES.into_iter().filter(|table| is_made_by(steps, table)) {
