@@ -6,6 +6,7 @@
 
 mod accounts;
 mod admin;
+mod attachments;
 mod data_center;
 mod drain;
 mod identity;
@@ -37,6 +38,7 @@ pub use admin::{
     ADMIN_TOKEN_PREFIX, Admin, AdminToken, Administrators, ConsoleUser, FIRST_ADMINISTRATOR, Role,
     is_administrator_name,
 };
+pub use attachments::{Attachments, S3};
 pub use data_center::{DATA_CENTERS_MAX, DataCenter, DataCenterMember};
 pub use drain::Drain;
 pub use identity::Identity;
@@ -75,6 +77,8 @@ pub struct NodeConfig {
     pub membership: Membership,
     /// Database connections and message retention.
     pub storage: Storage,
+    /// File storage and its limits.
+    pub attachments: Attachments,
     /// Initial partition map of a new cluster.
     pub partitioning: Partitioning,
     /// Replication between data centres.
@@ -110,6 +114,7 @@ impl NodeConfig {
         self.trust.validate()?;
         self.membership.validate()?;
         self.storage.validate()?;
+        self.attachments.validate()?;
         self.partitioning.validate(&self.storage.databases)?;
         self.data_center.validate()?;
         self.sessions.validate()?;

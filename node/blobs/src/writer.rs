@@ -1,0 +1,165 @@
+//! Encrypts and writes a file of known size. It buffers one part, and waits for the store before it accepts more.
+
+use crate::cipher::{Cipher, FileKey, TAG_BYTES};
+use crate::{Backend, Blobs, Error};
+use bytes::Bytes;
+use object_store::aws::AmazonS3;
+use object_store::multipart::{MultipartStore as _, PartId};
+use object_store::path::Path;
+use object_store::{MultipartUpload, ObjectStoreExt as _, PutPayload};
+use zeroize::Zeroizing;
+
+/// 5 MiB, the smallest part that S3 accepts.
+const S3_PART_CHUNKS: u64 = 80;
+const DIRECTORY_PART_CHUNKS: u64 = 4;
+
+enum Target<'a> {
+    /// The file fits one request.
+    Whole,
+    Staged(Box<dyn MultipartUpload>),
+    /// Uses the low-level API, which reveals the ID that is needed to abort the upload after a crash.
+    Multipart {
+        s3: &'a AmazonS3,
+        id: String,
+        parts: Vec<PartId>,
+    },
+}
+
+/// A file that is being written. It becomes readable when [`Self::finish`] succeeds; otherwise call [`Self::abort`].
+pub struct Writer<'a> {
+    blobs: &'a Blobs,
+    path: Path,
+    target: Target<'a>,
+    key: Zeroizing<FileKey>,
+    cipher: Cipher,
+    /// The index of `chunk`.
+    index: u64,
+    chunk: Vec<u8>,
+    part: Vec<Bytes>,
+    part_chunks: u64,
+}
+
+impl Blobs {
+    /// Begins a file of `size` bytes under a new random key.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub async fn create(&self, name: &str, size: u64) -> Result<Writer<'_>, Error> {
+        let mut key = Zeroizing::new(FileKey::default());
+        aws_lc_rs::rand::fill(key.as_mut_slice()).map_err(|_| Error::Damaged)?;
+        let (path, cipher) = (self.path(name), Cipher::new(&key, size)?);
+        let part_chunks = match self.backend {
+            Backend::Directory(_) => DIRECTORY_PART_CHUNKS,
+            Backend::S3(_) => S3_PART_CHUNKS,
+        };
+        let target = match &self.backend {
+            _ if cipher.chunks() <= part_chunks => Target::Whole,
+            Backend::Directory(directory) => Target::Staged(directory.put_multipart(&path).await?),
+            Backend::S3(s3) => Target::Multipart {
+                s3,
+                id: s3.create_multipart(&path).await?,
+                parts: Vec::new(),
+            },
+        };
+        Ok(Writer {
+            blobs: self,
+            path,
+            target,
+            key,
+            cipher,
+            index: 0,
+            chunk: Vec::new(),
+            part: Vec::new(),
+            part_chunks,
+        })
+    }
+}
+
+impl Writer<'_> {
+    /// Returns the ID that [`Blobs::delete`] needs to remove the parts if this process dies.
+    #[must_use]
+    pub fn multipart_id(&self) -> Option<&str> {
+        match &self.target {
+            Target::Multipart { id, .. } => Some(id),
+            Target::Whole | Target::Staged(_) => None,
+        }
+    }
+
+    /// Appends to the file.
+    ///
+    /// # Errors
+    /// [`Error::TooLong`], or a failure of the store.
+    pub async fn write(&mut self, mut data: &[u8]) -> Result<(), Error> {
+        while !data.is_empty() {
+            let missing = self.cipher.chunk_bytes(self.index) - self.chunk.len();
+            if missing == 0 {
+                return Err(Error::TooLong);
+            }
+            let (taken, rest) = data.split_at(missing.min(data.len()));
+            self.chunk.reserve_exact(missing + TAG_BYTES);
+            self.chunk.extend_from_slice(taken);
+            data = rest;
+            if taken.len() == missing {
+                self.end_chunk().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The last part is left to [`Self::finish`], so that content which turns out too long never becomes a file.
+    async fn end_chunk(&mut self) -> Result<(), Error> {
+        let mut chunk = std::mem::take(&mut self.chunk);
+        self.cipher.encrypt(self.index, &mut chunk)?;
+        self.part.push(chunk.into());
+        self.index += 1;
+        if self.index.is_multiple_of(self.part_chunks) && self.index < self.cipher.chunks() {
+            self.put_part().await?;
+        }
+        Ok(())
+    }
+
+    async fn put_part(&mut self) -> Result<(), Error> {
+        let payload: PutPayload = self.part.drain(..).collect();
+        match &mut self.target {
+            Target::Whole => drop(self.blobs.store().put(&self.path, payload).await?),
+            Target::Staged(upload) => upload.put_part(payload).await?,
+            Target::Multipart { s3, id, parts } => {
+                let part = s3.put_part(&self.path, id, parts.len(), payload).await?;
+                parts.push(part);
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the file durable and returns its key.
+    ///
+    /// # Errors
+    /// [`Error::TooShort`], or a failure of the store, after which the file may exist.
+    pub async fn finish(&mut self) -> Result<FileKey, Error> {
+        if self.index < self.cipher.chunks() {
+            return Err(Error::TooShort);
+        }
+        self.put_part().await?;
+        match &mut self.target {
+            Target::Whole => {}
+            Target::Staged(upload) => drop(upload.complete().await?),
+            Target::Multipart { s3, id, parts } => {
+                s3.complete_multipart(&self.path, id, std::mem::take(parts))
+                    .await?;
+            }
+        }
+        Ok(*self.key)
+    }
+
+    /// Removes the parts written so far. If that fails, [`Blobs::delete`] can remove them later.
+    pub async fn abort(self) {
+        let aborted = match self.target {
+            Target::Whole => Ok(()),
+            Target::Staged(mut upload) => upload.abort().await,
+            Target::Multipart { s3, id, .. } => s3.abort_multipart(&self.path, &id).await,
+        };
+        if let Err(error) = aborted {
+            tracing::debug!(%error, "failed to abort an upload");
+        }
+    }
+}
