@@ -120,6 +120,11 @@ impl StorageKeys {
         self.keyed(b"device class", &[account.as_bytes(), &class.0.to_be_bytes()])
     }
 
+    /// The key of the named devices in an account's list.
+    pub(crate) fn devices(&self, account: &AccountId) -> RowKey {
+        self.keyed(b"devices", &[account.as_bytes()])
+    }
+
     /// The key of a cursor in `tim_owed`.
     pub(crate) fn cursor(
         &self,
@@ -131,6 +136,16 @@ impl StorageKeys {
             b"cursor",
             &[&conversation.0, account.as_bytes(), &class.0.to_be_bytes()],
         )
+    }
+
+    /// The key of a member state in `tim_owed`.
+    pub(crate) fn member_state(&self, conversation: &ConversationId, account: &AccountId) -> RowKey {
+        self.keyed(b"member state", &[&conversation.0, account.as_bytes()])
+    }
+
+    /// The key of an attachment.
+    pub(crate) fn attachment(&self, id: tim_core::id::MessageKey) -> RowKey {
+        self.keyed(b"attachment", &[&id.0])
     }
 
     /// The key of a login token.

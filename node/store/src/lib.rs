@@ -14,7 +14,9 @@
 
 pub mod account;
 mod admit;
+mod annotation;
 pub mod append;
+pub mod attachment;
 pub mod block;
 pub mod connection;
 mod contents;
@@ -29,9 +31,11 @@ pub mod fence;
 pub mod figures;
 pub mod foreign;
 pub mod history;
+pub mod inbox;
 pub mod keys;
 mod level;
 pub mod load;
+mod member_state;
 pub mod migration;
 pub mod outbox;
 mod page;
@@ -51,8 +55,9 @@ pub mod store;
 pub mod token;
 mod transaction;
 
-pub use account::{Account, AccountDigest, AccountRow, Created, Merged, SecurityStamp};
+pub use account::{Account, AccountDigest, AccountRow, Created, DeviceChange, Merged, SecurityStamp};
 pub use admit::Admitted;
+pub use annotation::Annotated;
 pub use append::batch_result;
 pub use block::{Block, BlockCursor, BlockQuery};
 pub use connection::Limits;
@@ -64,10 +69,14 @@ pub use error::{Changed, DriverError, Retry, StoreError};
 pub use fence::{Access, Fence, FenceState, Moving};
 pub use foreign::{Foreign, ForeignError, ForeignValue, Reads, StatementError};
 pub use history::HistoryQuery;
+pub use inbox::{InboxDetails, InboxQuery};
 pub use keys::StorageKeys;
 pub use load::{EntriesAfter, Position, PositionQuery};
+pub use member_state::{MAX_RECEIPTS, MemberStateId, MemberStateOutcome, ReceiptPage};
 pub use migration::{Bootstrap, BootstrapReplica, BootstrapReplicas};
-pub use outbox::{Announce, Event, Happened, MAX_EVENTS_READ, Recipient, RoomNews};
+pub use outbox::{
+    Announce, Event, Happened, MAX_EVENTS_READ, MessageChange, MessageChanges, Recipient, RoomNews,
+};
 pub use repartition::step_result;
 pub use retention::{Keep, Retention, WalkCursor, Walked};
 pub use room::StandingQuery;

@@ -16,8 +16,12 @@ mod support;
 mod account;
 #[path = "suite/account_records.rs"]
 mod account_records;
+#[path = "suite/annotations.rs"]
+mod annotations;
 #[path = "suite/append.rs"]
 mod append;
+#[path = "suite/attachments.rs"]
+mod attachments;
 #[path = "suite/binding.rs"]
 mod binding;
 #[path = "suite/concurrency.rs"]
@@ -38,8 +42,12 @@ mod figures;
 mod foreign;
 #[path = "suite/history.rs"]
 mod history;
+#[path = "suite/inbox.rs"]
+mod inbox;
 #[path = "suite/level.rs"]
 mod level;
+#[path = "suite/member_state.rs"]
+mod member_state;
 #[path = "suite/model.rs"]
 mod model;
 #[path = "suite/online_migration.rs"]

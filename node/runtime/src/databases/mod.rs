@@ -7,17 +7,22 @@
 
 mod accounts;
 mod append;
+mod attachments;
 mod batcher;
 mod blocks;
+mod changes;
 mod comings;
 mod cursors;
 mod declared;
 mod deletion;
+mod devices;
 mod figures;
 mod founding;
+mod inbox;
 mod keeper;
 mod many;
 mod map;
+mod member_states;
 mod newcomers;
 mod reads;
 mod repair;
@@ -36,16 +41,20 @@ pub use roster::Acquaintance;
 pub use waiting::Waiting;
 
 use crate::board::Board;
+use crate::coalescing::CoalescingQueue;
 use arc_swap::ArcSwap;
 use batcher::Batcher;
 use cursors::MoveJob;
 use declared::Declared;
 use figures::KnownFigures;
+use member_states::MemberStateJob;
 use reads::FetchJob;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use tim_catalogue::Report;
-use tim_core::id::{ConversationId, DatabaseName, Epoch};
+use tim_core::change::Change;
+use tim_core::id::{ConversationId, DatabaseName, Epoch, Seq};
 use tim_core::map::PartitionMap;
 use tim_store::{Database, Store, StoreError};
 use tokio::sync::{Notify, Semaphore};
@@ -62,6 +71,11 @@ pub struct Databases {
     map: ArcSwap<PartitionMap>,
     /// Rung when a fence knows of a change that this node does not.
     pub need_map: Arc<Notify>,
+    /// Changes to contacts and rooms that sessions have not been notified of.
+    pub changes: CoalescingQueue<ConversationId, Change>,
+    changes_dropped: AtomicU64,
+    /// Messages that this node's commits have erased.
+    pub erasures: CoalescingQueue<(ConversationId, Seq), ()>,
     declared: Declared,
     initial_layout: parking_lot::RwLock<founding::InitialLayout>,
     board: Arc<Board>,
@@ -80,6 +94,7 @@ struct Queues {
     fetches: Arc<Batcher<FetchJob>>,
     cursors: Arc<Batcher<MoveJob>>,
     cursor_failure: cursors::LastFailure,
+    member_states: Arc<Batcher<MemberStateJob>>,
 }
 
 impl Default for Queues {
@@ -91,6 +106,7 @@ impl Default for Queues {
             // One at a time: each transaction carries everything that was confirmed meanwhile.
             cursors: Arc::new(Batcher::new(1)),
             cursor_failure: cursors::LastFailure::default(),
+            member_states: Arc::new(Batcher::new(1)),
         }
     }
 }
@@ -101,6 +117,9 @@ impl Databases {
             store,
             map: ArcSwap::new(map),
             need_map: Arc::default(),
+            changes: CoalescingQueue::default(),
+            changes_dropped: AtomicU64::new(0),
+            erasures: CoalescingQueue::default(),
             declared: Declared::default(),
             initial_layout: parking_lot::RwLock::default(),
             troubles: Troubles::new(Arc::clone(&board)),

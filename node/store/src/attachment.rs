@@ -1,0 +1,271 @@
+//! The records of uploaded files, stored with their uploader so that one statement sums up its quota.
+//!
+//! A record changes by compare-and-swap on its version. It is released before it is deleted, which frees the quota at once,
+//! even while a repartition keeps the row, and lets the sweep finish a deletion that a crash has interrupted.
+
+mod quota;
+mod scan;
+mod ticket;
+
+use std::fmt;
+
+use sea_orm::{QueryResult, Value};
+use serde::{Deserialize, Serialize};
+use tim_core::id::{AccountId, ContentHash, ConversationId, Epoch, MessageKey};
+use tim_core::placement;
+
+use crate::erase::Removal;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::read;
+use crate::schema::ATTACHMENT;
+use crate::seal::Place;
+use crate::statement::{Cell, Row};
+use crate::store::Database;
+use crate::transaction::summary;
+
+pub use quota::{Exceeded, Quota, Usage};
+pub use scan::{MessageState, ScanCursor};
+
+/// Lower versions are those of pending uploads, so that SQL can count them without decrypting.
+const FIRST_SETTLED_VERSION: i64 = 1_000;
+/// The columns that [`Database::attachment_of`] reads.
+const COLUMNS: &str = "account, attachment, sealed, version";
+const BY_KEY: &str = "slot = ? AND account = ? AND attachment = ?";
+
+/// An uploaded file, or the reservation for one.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attachment {
+    /// The uploader.
+    pub owner: AccountId,
+    /// The ID that clients use.
+    pub id: MessageKey,
+    /// The only conversation in which it may be sent.
+    pub conversation: ConversationId,
+    /// The file name.
+    pub name: String,
+    /// The media type that the uploader declared.
+    pub media_type: String,
+    /// The size of the plaintext in bytes.
+    pub size: u64,
+    /// When it may be deleted unless a message carries it, in Unix milliseconds.
+    pub expires_ms: i64,
+    /// How far the upload has come.
+    pub state: AttachmentState,
+    /// The version that was read, or 0 for a new record.
+    #[serde(skip)]
+    pub version: i64,
+}
+
+/// The stages of an attachment, in order.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AttachmentState {
+    /// No content has arrived.
+    Reserved,
+    /// A node is writing the content.
+    Receiving {
+        /// The object store's ID of the multipart upload.
+        multipart: Option<String>,
+    },
+    /// The content is complete.
+    Stored {
+        /// The key that encrypts the content.
+        key: [u8; 32],
+        /// The messages that were submitted with it. A conversation may have refused any of them.
+        carriers: Vec<Carrier>,
+    },
+    /// The content is being deleted, and no longer counts towards the quota.
+    Released {
+        /// An upload that may still have to be aborted.
+        multipart: Option<String>,
+    },
+}
+
+/// A message that was submitted with an attachment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Carrier {
+    /// The key of its entry.
+    pub key: MessageKey,
+    /// The ID that the client gave it.
+    pub client_id: Option<i64>,
+    /// Recognises a retry, together with `client_id`.
+    pub content: ContentHash,
+}
+
+/// Omits the owner, the name and the key.
+impl fmt::Debug for Attachment {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "Attachment({}, version {})", self.id, self.version)
+    }
+}
+
+impl Attachment {
+    /// Returns the messages that were submitted with it.
+    #[must_use]
+    pub fn carriers(&self) -> &[Carrier] {
+        match &self.state {
+            AttachmentState::Stored { carriers, .. } => carriers,
+            _ => &[],
+        }
+    }
+
+    fn is_released(&self) -> bool {
+        matches!(self.state, AttachmentState::Released { .. })
+    }
+
+    fn next_version(&self) -> i64 {
+        match self.is_released() || !self.carriers().is_empty() {
+            true => FIRST_SETTLED_VERSION.max(self.version + 1),
+            false => self.version + 1,
+        }
+    }
+
+    fn charged_bytes(&self) -> i64 {
+        match self.is_released() {
+            true => 0,
+            false => i64::try_from(self.size).unwrap_or(i64::MAX),
+        }
+    }
+}
+
+/// The primary key of a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Key {
+    slot: i32,
+    account: RowKey,
+    attachment: RowKey,
+}
+
+impl Key {
+    fn values(&self) -> Vec<Value> {
+        vec![
+            self.slot.into(),
+            self.account.to_vec().into(),
+            self.attachment.to_vec().into(),
+        ]
+    }
+
+    fn cells(&self) -> Row {
+        vec![
+            Cell::Number(self.slot.into()),
+            Cell::bytes(&self.account),
+            Cell::bytes(&self.attachment),
+        ]
+    }
+}
+
+fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
+    Place {
+        table: &ATTACHMENT,
+        column: "sealed",
+        keys,
+    }
+}
+
+impl Database {
+    /// Returns a record.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn find_attachment(
+        &self,
+        epoch: Epoch,
+        owner: &AccountId,
+        id: MessageKey,
+    ) -> Result<Option<Attachment>, StoreError> {
+        let key = self.attachment_key(owner, id);
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_one(owner.as_bytes(), epoch, Access::Read)
+                    .await?;
+                let text = format!("SELECT {COLUMNS} FROM tim_attachment WHERE {BY_KEY}");
+                let what = summary("SELECT", ATTACHMENT.name);
+                let rows = transaction.rows(what, &text, key.values()).await?;
+                let found = rows.first().map(|row| self.attachment_of(row)).transpose()?;
+                Ok((transaction, found))
+            })
+        })
+        .await
+    }
+
+    /// Writes a record unless it has been changed or deleted since it was read. Returns its new version if it was written.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it may be written.
+    pub async fn replace_attachment(
+        &self,
+        epoch: Epoch,
+        attachment: &Attachment,
+    ) -> Result<Option<i64>, StoreError> {
+        let key = self.attachment_key(&attachment.owner, attachment.id);
+        let sealed = &self.encrypt(place(&[&key.account, &key.attachment]), attachment)?;
+        let version = attachment.next_version();
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                let owner = attachment.owner.as_bytes();
+                transaction.admit_one(owner, epoch, Access::Write).await?;
+                let text = format!(
+                    "UPDATE tim_attachment SET size = ?, sealed = ?, version = ? WHERE {BY_KEY} AND version = ?"
+                );
+                let mut values = vec![attachment.charged_bytes().into(), sealed.clone().into(), version.into()];
+                values.extend(key.values());
+                values.push(attachment.version.into());
+                let what = summary("UPDATE", ATTACHMENT.name);
+                let is_written = transaction.run(what, &text, values).await? == 1;
+                if is_written {
+                    transaction.note_change(&ATTACHMENT, &key.cells(), version);
+                }
+                Ok((transaction, is_written.then_some(version)))
+            })
+        })
+        .await
+    }
+
+    /// Deletes a record, unless a repartition is copying its range.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn delete_attachment(
+        &self,
+        epoch: Epoch,
+        owner: &AccountId,
+        id: MessageKey,
+    ) -> Result<Removal, StoreError> {
+        let key = self.attachment_key(owner, id);
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                if !transaction.may_remove(owner.as_bytes(), epoch).await? {
+                    return Ok((transaction, Removal::Copying));
+                }
+                let text = format!("DELETE FROM tim_attachment WHERE {BY_KEY}");
+                let what = summary("DELETE", ATTACHMENT.name);
+                transaction.run(what, &text, key.values()).await?;
+                Ok((transaction, Removal::Done))
+            })
+        })
+        .await
+    }
+
+    fn attachment_key(&self, owner: &AccountId, id: MessageKey) -> Key {
+        Key {
+            slot: placement::slot(owner.as_bytes()).0 as i32,
+            account: self.keys().account(owner),
+            attachment: self.keys().attachment(id),
+        }
+    }
+
+    fn attachment_of(&self, row: &QueryResult) -> Result<Attachment, StoreError> {
+        let error = |error| self.error(error);
+        let (account, attachment) = (
+            read::key(row, 0).map_err(error)?,
+            read::key(row, 1).map_err(error)?,
+        );
+        let sealed = row.try_get_by_index(2).map_err(error)?;
+        Ok(Attachment {
+            version: row.try_get_by_index(3).map_err(error)?,
+            ..self.decrypt(place(&[&account, &attachment]), sealed)?
+        })
+    }
+}

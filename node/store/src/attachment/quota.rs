@@ -1,0 +1,155 @@
+//! Reserves space for an upload within its account's limits.
+
+use tim_core::id::{AccountId, Epoch, MessageKey};
+
+use super::{Attachment, BY_KEY, FIRST_SETTLED_VERSION, Key, place};
+use crate::dsn::Engine;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::read;
+use crate::schema::ATTACHMENT;
+use crate::statement::{Cell, Manner};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// One account's limits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Quota {
+    /// The total size in bytes.
+    pub bytes: u64,
+    /// The number of attachments.
+    pub files: u64,
+    /// The number of uploads that have not been sent.
+    pub pending: u64,
+}
+
+/// How much of each limit an account uses.
+pub type Usage = Quota;
+
+/// The limit that a reservation would exceed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exceeded {
+    /// [`Quota::bytes`].
+    Bytes {
+        /// The bytes in use.
+        used: u64,
+    },
+    /// [`Quota::files`].
+    Files,
+    /// [`Quota::pending`].
+    Pending,
+}
+
+impl Quota {
+    fn admit(&self, usage: Usage, size: u64) -> Result<(), Exceeded> {
+        if usage.bytes.saturating_add(size) > self.bytes {
+            Err(Exceeded::Bytes { used: usage.bytes })
+        } else if usage.files >= self.files {
+            Err(Exceeded::Files)
+        } else if usage.pending >= self.pending {
+            Err(Exceeded::Pending)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+impl Database {
+    /// Inserts a new record if it fits the quota. Reservations of one account are serialised.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] the record may exist.
+    pub async fn reserve_attachment(
+        &self,
+        epoch: Epoch,
+        attachment: &Attachment,
+        quota: Quota,
+    ) -> Result<Result<(), Exceeded>, StoreError> {
+        let key = self.attachment_key(&attachment.owner, attachment.id);
+        let mut row = key.cells();
+        row.extend([
+            Cell::Number(attachment.charged_bytes()),
+            Cell::Bytes(self.encrypt(place(&[&key.account, &key.attachment]), attachment)?),
+            Cell::Number(attachment.next_version()),
+        ]);
+        let row = &row;
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                let owner = attachment.owner.as_bytes();
+                transaction.admit_one(owner, epoch, Access::Write).await?;
+                transaction.lock_quota(key).await?;
+                let admitted = quota.admit(transaction.usage(key).await?, attachment.size);
+                if admitted.is_ok() {
+                    transaction.insert_new(&ATTACHMENT, vec![row.clone()]).await?;
+                }
+                Ok((transaction, admitted))
+            })
+        })
+        .await
+    }
+
+    /// Returns how much of its quota an account uses.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn attachment_usage(&self, epoch: Epoch, owner: &AccountId) -> Result<Usage, StoreError> {
+        let key = self.attachment_key(owner, MessageKey::default());
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_one(owner.as_bytes(), epoch, Access::Read)
+                    .await?;
+                let usage = transaction.usage(key).await?;
+                Ok((transaction, usage))
+            })
+        })
+        .await
+    }
+}
+
+impl Transaction {
+    /// Users of an external system have no account row to lock. So this inserts and deletes a placeholder, whose primary key
+    /// blocks other inserts of it until the transaction ends.
+    async fn lock_quota(&self, key: Key) -> Result<(), StoreError> {
+        if self.engine() == Engine::Sqlite {
+            return Ok(());
+        }
+        let key = Key {
+            attachment: RowKey::default(),
+            ..key
+        };
+        let mut row = key.cells();
+        row.extend([Cell::Number(0), Cell::bytes(&[]), Cell::Number(0)]);
+        self.write(&ATTACHMENT, vec![row], Manner::Upsert).await?;
+        let text = format!("DELETE FROM tim_attachment WHERE {BY_KEY}");
+        self.run(summary("DELETE", ATTACHMENT.name), &text, key.values())
+            .await?;
+        Ok(())
+    }
+
+    async fn usage(&self, key: Key) -> Result<Usage, StoreError> {
+        let integer = match self.engine() {
+            Engine::MySql => "SIGNED",
+            Engine::Postgres | Engine::Sqlite => "BIGINT",
+        };
+        let text = format!(
+            "SELECT CAST(COALESCE(SUM(size), 0) AS {integer}), COUNT(*), \
+             COUNT(CASE WHEN version < {FIRST_SETTLED_VERSION} THEN 1 END) \
+             FROM tim_attachment WHERE slot = ? AND account = ?"
+        );
+        let values = vec![key.slot.into(), key.account.to_vec().into()];
+        let rows = self
+            .rows(summary("SELECT", ATTACHMENT.name), &text, values)
+            .await?;
+        let number = |column| {
+            let number = rows.first().map_or(Ok(0), |row| read::number(row, column));
+            number.map_err(|error| self.database.error(error))
+        };
+        Ok(Usage {
+            bytes: number(0)?,
+            files: number(1)?,
+            pending: number(2)?,
+        })
+    }
+}

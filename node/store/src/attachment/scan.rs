@@ -1,0 +1,185 @@
+//! The queries that find attachments to delete.
+
+use sea_orm::QueryResult;
+use tim_core::conversation::{Entry, EntryKind};
+use tim_core::id::{AccountId, ConversationId, Epoch, MessageKey, Seq, Slot};
+use tim_core::placement::SLOT_COUNT;
+
+use super::{Attachment, COLUMNS, Carrier, FIRST_SETTLED_VERSION, Key};
+use crate::dsn::Engine;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::read;
+use crate::repartition::rows::{Behind, SlotRange, condition};
+use crate::schema::{ATTACHMENT, MESSAGE};
+use crate::store::Database;
+use crate::transaction::summary;
+
+const PAGE_ROWS: usize = 100;
+
+/// Where the next page of a scan begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ScanCursor(Key);
+
+/// What became of a submitted message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MessageState {
+    /// It was refused, is still on its way, or was removed by retention.
+    Absent,
+    /// It was revoked, burnt or deleted.
+    Erased,
+    /// It is stored with its content.
+    Live,
+}
+
+impl Database {
+    /// Returns a page of this database's records, and the cursor for the next one. It ignores fences, so it may return stale
+    /// copies from a moving range; [`Self::replace_attachment`] rejects those.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn scan_attachments(
+        &self,
+        after: Option<ScanCursor>,
+    ) -> Result<(Vec<Attachment>, Option<ScanCursor>), StoreError> {
+        let rows = self
+            .transact(Access::Read, &move |transaction| {
+                Box::pin(async move {
+                    let all = SlotRange {
+                        from: Slot(0),
+                        until: Slot(SLOT_COUNT),
+                    };
+                    let behind = Behind(after.map(|cursor| cursor.0.cells()));
+                    let (condition, values) = condition(self.engine(), &ATTACHMENT, all, &behind);
+                    let text = format!(
+                        "SELECT {COLUMNS}, slot FROM tim_attachment WHERE {condition} \
+                         ORDER BY slot, account, attachment LIMIT {PAGE_ROWS}"
+                    );
+                    let rows = transaction
+                        .rows(summary("SELECT", ATTACHMENT.name), &text, values)
+                        .await?;
+                    Ok((transaction, rows))
+                })
+            })
+            .await?;
+        let cursor = |row: &QueryResult| {
+            Ok(ScanCursor(Key {
+                slot: row.try_get_by_index(4)?,
+                account: read::key(row, 0)?,
+                attachment: read::key(row, 1)?,
+            }))
+        };
+        let next = rows.get(PAGE_ROWS - 1).map(cursor).transpose();
+        Ok((self.readable(&rows), next.map_err(|error| self.error(error))?))
+    }
+
+    /// Returns an account's uploads that have not been sent.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn pending_attachments(
+        &self,
+        epoch: Epoch,
+        owner: &AccountId,
+    ) -> Result<Vec<Attachment>, StoreError> {
+        let key = self.attachment_key(owner, MessageKey::default());
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_one(owner.as_bytes(), epoch, Access::Read)
+                    .await?;
+                let text = format!(
+                    "SELECT {COLUMNS} FROM tim_attachment WHERE slot = ? AND account = ? \
+                     AND version < {FIRST_SETTLED_VERSION} LIMIT {PAGE_ROWS}"
+                );
+                let values = vec![key.slot.into(), key.account.to_vec().into()];
+                let rows = transaction
+                    .rows(summary("SELECT", ATTACHMENT.name), &text, values)
+                    .await?;
+                Ok((transaction, self.readable(&rows)))
+            })
+        })
+        .await
+    }
+
+    /// Looks up the entry of a message that was submitted with an attachment.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn message_state(
+        &self,
+        epoch: Epoch,
+        conversation: &ConversationId,
+        carrier: Carrier,
+    ) -> Result<MessageState, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_one(&conversation.0, epoch, Access::Read)
+                    .await?;
+                let key = self.keys().conversation(conversation);
+                let mut values = vec![key.to_vec().into(), carrier.key.0.to_vec().into()];
+                // SQLite indexes a message either by its key or by its client key, which begins with the client's ID.
+                let index = match (self.engine(), carrier.client_id) {
+                    (Engine::Postgres | Engine::MySql, _) => "",
+                    (Engine::Sqlite, None) => " AND client_key IS NULL",
+                    (Engine::Sqlite, Some(id)) => {
+                        values
+                            .extend([[0; 8], [0xff; 8]].map(|rest| [id.to_be_bytes(), rest].concat().into()));
+                        " AND client_key BETWEEN ? AND ?"
+                    }
+                };
+                let text =
+                    format!("SELECT kind FROM tim_message WHERE conversation = ? AND message = ?{index}");
+                let rows = transaction
+                    .rows(summary("SELECT", MESSAGE.name), &text, values)
+                    .await?;
+                let kind = rows.first().map(|row| row.try_get_by_index::<i16>(0)).transpose();
+                let state = match kind.map_err(|error| self.error(error))? {
+                    None => MessageState::Absent,
+                    Some(kind) if kind == EntryKind::Tombstone.to_code() => MessageState::Erased,
+                    Some(_) => MessageState::Live,
+                };
+                Ok((transaction, state))
+            })
+        })
+        .await
+    }
+
+    /// Returns the entry at a position in a conversation's log, which may be a tombstone.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn entry_at(
+        &self,
+        epoch: Epoch,
+        conversation: &ConversationId,
+        seq: Seq,
+    ) -> Result<Option<Entry>, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_one(&conversation.0, epoch, Access::Read)
+                    .await?;
+                let entry = transaction.entry_at(conversation, seq).await?;
+                Ok((transaction, entry))
+            })
+        })
+        .await
+    }
+
+    /// Skips rows that cannot be decrypted, so that one of them does not stop every scan.
+    fn readable(&self, rows: &[QueryResult]) -> Vec<Attachment> {
+        let read = |row| {
+            let warn = |error: &StoreError| {
+                tracing::warn!(
+                    code = error.cause().code,
+                    "skipping an attachment: {}",
+                    error.report()
+                );
+            };
+            self.attachment_of(row).inspect_err(warn).ok()
+        };
+        rows.iter().filter_map(read).collect()
+    }
+}

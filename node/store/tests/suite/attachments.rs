@@ -1,0 +1,136 @@
+//! The records of attachments.
+
+use tim_core::conversation::Operation;
+use tim_core::id::{ContentHash, Mid};
+use tim_store::attachment::{Attachment, AttachmentState, Carrier, Exceeded, MessageState, Quota, Usage};
+use tim_store::{Limits, Removal};
+
+use crate::support::{
+    EPOCH, Engine, Fresh, Pair, append_one, next_key, on_every_engine, stored, submission, with_friends,
+};
+
+on_every_engine!(
+    concurrent_reservations_fill_the_quota_exactly,
+    record_changes_by_version_and_follows_its_message,
+);
+
+const QUOTA: Quota = Quota {
+    bytes: 1_000,
+    files: 200,
+    pending: 101,
+};
+
+fn reservation(pair: &Pair, size: u64) -> Attachment {
+    Attachment {
+        owner: pair.one.clone(),
+        id: next_key(),
+        conversation: pair.id,
+        name: "a.png".to_owned(),
+        media_type: "image/png".to_owned(),
+        size,
+        expires_ms: 1,
+        state: AttachmentState::Reserved,
+        version: 0,
+    }
+}
+
+async fn concurrent_reservations_fill_the_quota_exactly(engine: Engine) {
+    let (fresh, pair) = (Fresh::new(engine).await, Pair::new("alice", "bob"));
+    let database = fresh.node().await;
+    let reserve = async |size| {
+        let attachment = reservation(&pair, size);
+        database
+            .reserve_attachment(EPOCH, &attachment, QUOTA)
+            .await
+            .unwrap()
+    };
+    let outcomes = futures::future::join_all((0..8).map(|_| reserve(300))).await;
+    let refused: Vec<_> = outcomes.into_iter().filter_map(Result::err).collect();
+    assert_eq!(refused, [Exceeded::Bytes { used: 900 }; 5]);
+
+    for _ in 3..QUOTA.pending {
+        reserve(0).await.unwrap();
+    }
+    assert_eq!(reserve(0).await, Err(Exceeded::Pending));
+    let (first, next) = database.scan_attachments(None).await.unwrap();
+    let (second, end) = database.scan_attachments(next).await.unwrap();
+    assert_eq!((first.len(), second.len(), end), (100, 1, None));
+    assert!(!first.contains(&second[0]));
+}
+
+async fn record_changes_by_version_and_follows_its_message(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (database, pair) = with_friends(&fresh.dsn, Limits::default()).await;
+    let usage = async || database.attachment_usage(EPOCH, &pair.one).await.unwrap();
+    let new = reservation(&pair, 10);
+    database
+        .reserve_attachment(EPOCH, &new, QUOTA)
+        .await
+        .unwrap()
+        .unwrap();
+    assert_eq!(
+        database
+            .find_attachment(EPOCH, &pair.other, new.id)
+            .await
+            .unwrap(),
+        None
+    );
+    let mut record = database
+        .pending_attachments(EPOCH, &pair.one)
+        .await
+        .unwrap()
+        .remove(0);
+
+    let carriers = [None, Some(-7)].map(|client_id| Carrier {
+        key: next_key(),
+        client_id,
+        content: ContentHash::default(),
+    });
+    record.state = AttachmentState::Stored {
+        key: [1; 32],
+        carriers: carriers.to_vec(),
+    };
+    let version = database
+        .replace_attachment(EPOCH, &record)
+        .await
+        .unwrap()
+        .unwrap();
+    assert_eq!(database.replace_attachment(EPOCH, &record).await.unwrap(), None);
+    record.version = version;
+    let found = database.find_attachment(EPOCH, &pair.one, new.id).await.unwrap();
+    assert_eq!(found.as_ref(), Some(&record));
+    let sent = Usage {
+        bytes: 10,
+        files: 1,
+        pending: 0,
+    };
+    assert_eq!(usage().await, sent);
+
+    for (carrier, version) in carriers.into_iter().zip([2, 4]) {
+        let state = async || database.message_state(EPOCH, &pair.id, carrier).await.unwrap();
+        assert_eq!(state().await, MessageState::Absent);
+        let mut message = pair.message(b"picture");
+        (message.key, message.client_id) = (carrier.key, carrier.client_id);
+        let seq = stored(&append_one(&database, pair.batch(version, vec![message])).await)[0];
+        assert_eq!(state().await, MessageState::Live);
+        let revoke = submission(
+            &pair,
+            &pair.one,
+            &pair.other,
+            Operation::Revoke(Mid::from(seq)),
+            b"",
+        );
+        append_one(&database, pair.batch(version + 1, vec![revoke])).await;
+        assert_eq!(state().await, MessageState::Erased);
+    }
+
+    record.state = AttachmentState::Released { multipart: None };
+    database
+        .replace_attachment(EPOCH, &record)
+        .await
+        .unwrap()
+        .unwrap();
+    assert_eq!(usage().await, Usage { bytes: 0, ..sent });
+    let removal = database.delete_attachment(EPOCH, &pair.one, new.id).await;
+    assert_eq!((removal.unwrap(), usage().await.files), (Removal::Done, 0));
+}
