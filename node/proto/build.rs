@@ -17,6 +17,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "proto/tim/border/v1/replication.proto",
         "proto/tim/border/v1/repair.proto",
         "proto/tim/border/v1/accounts.proto",
+        "proto/tim/border/v1/attachments.proto",
         "proto/tim/border/v1/sessions.proto",
     ];
     println!("cargo:rerun-if-changed=proto");

@@ -6,13 +6,16 @@
 #![allow(missing_docs, reason = "only the node's own crates use this API")]
 
 mod accounts;
+mod attachments;
 mod cursors;
 mod join;
 pub mod link;
+mod member_states;
 mod receiving;
 mod sessions;
 mod shipments;
 mod shipping;
+mod states;
 mod sweep;
 
 use futures::future::BoxFuture;
@@ -50,6 +53,7 @@ impl Border {
         Routes::new(receiving::service(self))
             .add_service(sweep::service(Arc::clone(&self.runtime)))
             .add_service(accounts::service(&self.service))
+            .add_service(attachments::service(&self.service))
             .add_service(sessions::service(self))
     }
 

@@ -122,6 +122,78 @@ pub static NO_SUCH_OBJECT: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// The cluster's feature level does not allow the operation.
+pub static FEATURE_LEVEL_TOO_LOW: Cause = Cause {
+    code: "TIM-P111",
+    name: "feature_level_too_low",
+    reason: "FeatureNotActive",
+    what: "The cluster's feature level does not allow this operation.",
+    why: "The messenger extension writes data that older nodes cannot read.",
+    meaning: "Nothing was stored; the connection stays open.",
+    remedy: "upgrade every node and raise the feature level; see docs/how-to/upgrade.md",
+    severity: Severity::Stays,
+};
+
+/// Attachments are not configured.
+pub static ATTACHMENTS_DISABLED: Cause = Cause {
+    code: "TIM-P112",
+    name: "attachments_disabled",
+    reason: "AttachmentsDisabled",
+    what: "Attachments are not configured.",
+    why: "Neither attachments.directory nor attachments.s3.bucket is set.",
+    meaning: "The upload is refused. Messages without attachments are not affected.",
+    remedy: "configure file storage; see docs/how-to/attachments.md",
+    severity: Severity::Stays,
+};
+
+/// An attachment is too large.
+pub static ATTACHMENT_TOO_LARGE: Cause = Cause {
+    code: "TIM-P113",
+    name: "attachment_too_large",
+    reason: "AttachmentTooLarge",
+    what: "An attachment is too large.",
+    why: "It exceeds attachments.file_bytes_max, or its content is longer than the size that the client declared.",
+    meaning: "Nothing is stored, and no quota is used.",
+    remedy: "send a smaller file, declare the right size, or raise the limit",
+    severity: Severity::Stays,
+};
+
+/// The account has reached its attachment quota.
+pub static ATTACHMENT_QUOTA: Cause = Cause {
+    code: "TIM-P114",
+    name: "attachment_quota",
+    reason: "AttachmentQuotaExceeded",
+    what: "The account has reached its attachment quota.",
+    why: "It would exceed attachments.quota_bytes, 100,000 files, or 32 uploads that have not been sent.",
+    meaning: "The upload is refused. Existing attachments stay.",
+    remedy: "delete messages with attachments, send or cancel pending uploads, or raise the quota",
+    severity: Severity::Stays,
+};
+
+/// An attachment path is invalid or has expired.
+pub static ATTACHMENT_PATH_INVALID: Cause = Cause {
+    code: "TIM-P115",
+    name: "attachment_path_invalid",
+    reason: "AttachmentPathInvalid",
+    what: "An attachment path is invalid or has expired.",
+    why: "Upload paths last 10 minutes and download paths one hour. A path may also be truncated, or used with the wrong method.",
+    meaning: "The request has no effect.",
+    remedy: "request a new path with the upload or download operation",
+    severity: Severity::Stays,
+};
+
+/// An upload did not complete.
+pub static UPLOAD_INCOMPLETE: Cause = Cause {
+    code: "TIM-P116",
+    name: "upload_incomplete",
+    reason: "UploadIncomplete",
+    what: "An upload did not complete.",
+    why: "The content was shorter than the declared size, the connection failed, or the client stalled.",
+    meaning: "The partial file is deleted, and its quota is released.",
+    remedy: "start a new upload",
+    severity: Severity::Retried,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &NOT_SUPPORTED,
@@ -134,4 +206,10 @@ pub(crate) static ALL: &[&Cause] = &[
     &REQUEST_TOO_SLOW,
     &REFUSED_BY_A_RULE,
     &NO_SUCH_OBJECT,
+    &FEATURE_LEVEL_TOO_LOW,
+    &ATTACHMENTS_DISABLED,
+    &ATTACHMENT_TOO_LARGE,
+    &ATTACHMENT_QUOTA,
+    &ATTACHMENT_PATH_INVALID,
+    &UPLOAD_INCOMPLETE,
 ];

@@ -254,6 +254,18 @@ pub static DATABASE_IN_USE: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// The attachment store has failed.
+pub static ATTACHMENT_STORE: Cause = Cause {
+    code: "TIM-S122",
+    name: "attachment_store_failed",
+    reason: "AttachmentStoreFailed",
+    what: "The attachment store has failed.",
+    why: "The directory or bucket is missing, full or unreachable, the credentials are unreadable or were refused, or a file is missing or damaged.",
+    meaning: "Uploads or downloads fail. Messages are not affected, and deletions are retried.",
+    remedy: "read the reason in the node's log, and check the attachments section of the configuration",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &UNKNOWN_SCHEME,
@@ -277,4 +289,5 @@ pub(crate) static ALL: &[&Cause] = &[
     &READ_ONLY,
     &ROW_TOO_NEW,
     &DATABASE_IN_USE,
+    &ATTACHMENT_STORE,
 ];

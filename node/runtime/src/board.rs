@@ -42,6 +42,8 @@ pub enum Place {
     Webhook(&'static str),
     /// The external presence store.
     Presence,
+    /// The directory or bucket for attachments.
+    Attachments,
     /// This data centre's phase.
     DataCenter,
     /// The copy that fills a joining data centre.
@@ -97,6 +99,7 @@ impl fmt::Display for Place {
             Self::UserAnswer => formatter.write_str("answer of the database of users"),
             Self::Issuer => formatter.write_str("issuer of tokens"),
             Self::Webhook(name) => write!(formatter, "webhook {name}"),
+            Self::Attachments => formatter.write_str("attachment store"),
             Self::Presence => formatter.write_str("presence store"),
             Self::DataCenter => formatter.write_str("data centre"),
             Self::Join => formatter.write_str("join"),

@@ -1,11 +1,14 @@
 //! Why a use case fails.
 
+mod attachment;
 mod reasons;
 
+pub use attachment::AttachmentError;
 pub use reasons::Explanation;
 
 use tim_catalogue::{Cause, Report, node, protocol, storage};
 use tim_core::conversation::{Operation, Refusal, RoomOperation};
+use tim_core::feature::FeatureLevel;
 
 /// A configured limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,6 +31,8 @@ pub enum Error {
     /// A rule of the conversation forbids the operation.
     #[error(transparent)]
     Rule(#[from] Refusal),
+    #[error(transparent)]
+    Attachment(#[from] AttachmentError),
     /// With the membership or profile operation that was attempted, if any.
     #[error("no room has this ID")]
     NoSuchRoom(Option<RoomOperation>),
@@ -51,6 +56,8 @@ pub enum Error {
     RegistrationDisabled,
     #[error("accounts cannot be registered or changed because accounts.users is \"anyone\"")]
     NoLocalAccounts,
+    #[error("this operation needs feature level {}, which the cluster has not activated", .0.0)]
+    FeatureLevelTooLow(FeatureLevel),
     #[error("the account is blocked until {} (Unix seconds)", .until_ms / 1_000)]
     Banned { until_ms: i64 },
     #[error(
@@ -101,6 +108,8 @@ impl Error {
     pub fn cause(&self) -> Option<&'static Cause> {
         Some(match self {
             Self::Invalid(_) | Self::InvalidId(_) | Self::RoomNotNamed => &protocol::INVALID_FIELD,
+            Self::FeatureLevelTooLow(_) => &protocol::FEATURE_LEVEL_TOO_LOW,
+            Self::Attachment(error) => error.cause(),
             Self::Banned { .. } => &protocol::ACCOUNT_BLOCKED,
             Self::TooLarge { .. } => &storage::TOO_LARGE,
             Self::RateLimited { .. } => &protocol::TOO_FAST,

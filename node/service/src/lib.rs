@@ -7,6 +7,7 @@
 
 pub mod accounts;
 pub mod address_rate;
+pub mod attachments;
 mod audience;
 pub mod comings;
 mod command;
@@ -15,6 +16,7 @@ mod error;
 pub mod history;
 mod listing;
 mod messaging;
+pub mod messenger;
 pub mod online_news;
 pub mod outbox;
 mod outgoing;
@@ -34,7 +36,7 @@ pub mod webhooks;
 
 pub use command::{Body, Command, Transient};
 pub use draft::Draft;
-pub use error::{Error, Explanation, Limit};
+pub use error::{AttachmentError, Error, Explanation, Limit};
 pub use principal::Principal;
 pub use rooms::names_another;
 pub use service::Service;

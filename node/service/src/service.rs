@@ -1,7 +1,9 @@
 //! The handles that the use cases share.
 
 use crate::accounts::Accounts;
+use crate::attachments::Attachments;
 use crate::audience::Audiences;
+use crate::messenger::events::Events;
 use crate::online_news::OnlineNews;
 use std::sync::Arc;
 use tim_node_runtime::Runtime;
@@ -11,17 +13,21 @@ use tim_node_runtime::Runtime;
 pub struct Service {
     pub runtime: Arc<Runtime>,
     pub accounts: Arc<Accounts>,
+    pub attachments: Arc<Attachments>,
     pub online_news: Arc<OnlineNews>,
     pub(crate) audiences: Audiences,
+    pub(crate) events: Events,
 }
 
 impl Service {
     pub fn new(runtime: Arc<Runtime>, accounts: Accounts) -> Self {
         Self {
             accounts: Arc::new(accounts),
+            attachments: Arc::new(Attachments::new(Arc::clone(&runtime))),
             online_news: Arc::new(OnlineNews::new(Arc::clone(&runtime))),
             runtime,
             audiences: Audiences::default(),
+            events: Events::default(),
         }
     }
 }

@@ -18,7 +18,7 @@ use tim_node_runtime::redis_presence::{self, RedisPresence};
 use tim_node_runtime::supervisor::Supervisor;
 use tim_node_runtime::{databases, engine, engine_task, streams};
 use tim_node_service::accounts::{blocks, deletion, device_limits, remembered, revocation, token_sessions};
-use tim_node_service::{comings, online_news, outbox, retention, webhooks};
+use tim_node_service::{attachments, comings, online_news, outbox, retention, webhooks};
 use tokio::net::TcpListener;
 
 /// How long calls of peers may take once the node ends.
@@ -200,6 +200,8 @@ fn run_service_tasks(node: &Arc<Node>, inputs: comings::Inputs, supervisor: &mut
         "comings and goings",
         comings::run(Arc::clone(&node.comings), inputs),
     );
+    let events = tim_node_service::messenger::events::run(Arc::clone(&node.service));
+    supervisor.run("client events", events);
     let consumers = webhooks::consumers(&node.runtime, &node.webhooks);
     supervisor.run("outbox", outbox::run(Arc::clone(&node.runtime), consumers));
     supervisor.run(
@@ -208,6 +210,8 @@ fn run_service_tasks(node: &Arc<Node>, inputs: comings::Inputs, supervisor: &mut
     );
     let retention = retention::run(Arc::clone(&node.runtime), Arc::clone(&node.walks));
     supervisor.run("retention", in_phase(node, Phase::replicates, retention));
+    let sweep = attachments::sweep::run(Arc::clone(&node.service.attachments));
+    supervisor.run("attachments", Box::pin(sweep));
     let accounts = || Arc::clone(&node.service.accounts);
     supervisor.run("blocks", blocks::follow(Arc::clone(&node.runtime)));
     supervisor.run("revocations", revocation::follow(accounts()));

@@ -1,6 +1,6 @@
 //! tim's error numbers and texts for the service's errors.
 
-use crate::error::Error;
+use crate::error::{AttachmentError, Error};
 use tim_core::conversation::RoomOperation;
 use tim_wire::ErrorCode;
 
@@ -10,11 +10,19 @@ pub fn error_code(error: &Error) -> ErrorCode {
         Error::Invalid(_) | Error::TooLarge { .. } | Error::NoSuchRoom(Some(RoomOperation::Join)) => {
             ErrorCode::Parameters
         }
+        Error::FeatureLevelTooLow(_) => ErrorCode::Parameters,
         Error::InvalidId(_)
         | Error::NoSuchAccount
-        | Error::NoSuchRoom(None | Some(RoomOperation::Message | RoomOperation::Revoke(_))) => {
-            ErrorCode::Account
-        }
+        | Error::NoSuchRoom(
+            None
+            | Some(
+                RoomOperation::Message
+                | RoomOperation::Revoke(_)
+                | RoomOperation::Edit(_)
+                | RoomOperation::React(_)
+                | RoomOperation::Application,
+            ),
+        ) => ErrorCode::Account,
         Error::WrongPassword
         | Error::RoomNotNamed
         | Error::RejectedByCallback
@@ -25,6 +33,14 @@ pub fn error_code(error: &Error) -> ErrorCode {
         Error::Rule(refusal) => {
             ErrorCode::from_number(refusal.wire_code()).unwrap_or(ErrorCode::PermissionDenied)
         }
+        Error::Attachment(AttachmentError::Disabled) => ErrorCode::Interface,
+        Error::Attachment(AttachmentError::NoSuchUpload | AttachmentError::NotFound) => ErrorCode::NotExist,
+        Error::Attachment(
+            AttachmentError::QuotaExceeded { .. }
+            | AttachmentError::TooManyFiles(_)
+            | AttachmentError::TooManyPending(_),
+        ) => ErrorCode::OverEntry,
+        Error::Attachment(_) => ErrorCode::Parameters,
         Error::AccountExists => ErrorCode::HasExist,
         Error::WrongToken => ErrorCode::Token,
         Error::ManagedExternally | Error::RegistrationDisabled => ErrorCode::Interface,

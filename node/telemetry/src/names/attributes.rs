@@ -156,6 +156,13 @@ pub static LOGIN_OUTCOME: Attribute = Attribute {
     stability: Stability::Development,
 };
 
+/// `tim.request.op`
+pub static REQUEST_OP: Attribute = Attribute {
+    name: "tim.request.op",
+    description: "the `op` of a command 98 request, or `unknown`",
+    stability: Stability::Development,
+};
+
 /// `tim.limit.name`
 pub static LIMIT_NAME: Attribute = Attribute {
     name: "tim.limit.name",
@@ -209,6 +216,20 @@ pub static ADMIN_INTERFACE: Attribute = Attribute {
 pub static ADMIN_OUTCOME: Attribute = Attribute {
     name: "tim.admin.outcome",
     description: "`done`, `refused`",
+    stability: Stability::Development,
+};
+
+/// `tim.event.kind`
+pub static EVENT_KIND: Attribute = Attribute {
+    name: "tim.event.kind",
+    description: "`changed`, `read` or `typing`",
+    stability: Stability::Development,
+};
+
+/// `tim.event.outcome`
+pub static EVENT_OUTCOME: Attribute = Attribute {
+    name: "tim.event.outcome",
+    description: "`sent`, `dropped` (the queue was full), `failed` (the recipients could not be determined)",
     stability: Stability::Development,
 };
 
@@ -359,6 +380,13 @@ pub static K8S_NODE_NAME: Attribute = Attribute {
     stability: Stability::Stable,
 };
 
+/// `network.io.direction`
+pub static IO_DIRECTION: Attribute = Attribute {
+    name: "network.io.direction",
+    description: "`receive` for uploads, `transmit` for downloads",
+    stability: Stability::Development,
+};
+
 /// All attributes.
 pub static ATTRIBUTES: &[&Attribute] = &[
     &ERROR_TYPE,
@@ -382,6 +410,7 @@ pub static ATTRIBUTES: &[&Attribute] = &[
     &MEMBER_STATE,
     &QUEUE_NAME,
     &LOGIN_OUTCOME,
+    &REQUEST_OP,
     &LIMIT_NAME,
     &PASSWORD_SOURCE,
     &ROOM_MEMBERS_WANTED,
@@ -390,6 +419,8 @@ pub static ATTRIBUTES: &[&Attribute] = &[
     &ADMIN_OPERATION,
     &ADMIN_INTERFACE,
     &ADMIN_OUTCOME,
+    &EVENT_KIND,
+    &EVENT_OUTCOME,
     &WEBHOOK_OUTCOME,
     &CERTIFICATE_PURPOSE,
     &SESSION_ID,
@@ -402,6 +433,7 @@ pub static ATTRIBUTES: &[&Attribute] = &[
     &DATABASE_SOURCE,
     &DATABASE_TARGET,
     &BORDER_PEER,
+    &IO_DIRECTION,
     &SERVICE_NAME,
     &SERVICE_NAMESPACE,
     &SERVICE_VERSION,

@@ -43,6 +43,16 @@ pub static LOGIN_DURATION: Metric = Metric {
     stability: Stability::Development,
 };
 
+/// `tim.request.duration`
+pub static REQUEST_DURATION: Metric = Metric {
+    name: "tim.request.duration",
+    unit: "s",
+    kind: MetricKind::Histogram,
+    description: "latency of command 98 requests, from request frame to response",
+    attributes: &[&REQUEST_OP, &ERROR_TYPE],
+    stability: Stability::Development,
+};
+
 /// `tim.password.checked`
 pub static PASSWORD_CHECKED: Metric = Metric {
     name: "tim.password.checked",
@@ -230,6 +240,16 @@ pub static BORDER_SWEEP_PASSES: Metric = Metric {
     kind: MetricKind::Counter,
     description: "completed comparisons of all slots with the peer",
     attributes: &[&BORDER_PEER],
+    stability: Stability::Development,
+};
+
+/// `tim.client.events`
+pub static CLIENT_EVENTS: Metric = Metric {
+    name: "tim.client.events",
+    unit: "{event}",
+    kind: MetricKind::Counter,
+    description: "transient events for messenger clients, counted once per conversation",
+    attributes: &[&EVENT_KIND, &EVENT_OUTCOME],
     stability: Stability::Development,
 };
 
@@ -553,6 +573,26 @@ pub static PARTITION_FENCE_REFUSED: Metric = Metric {
     stability: Stability::Development,
 };
 
+/// `tim.attachment.io`
+pub static ATTACHMENT_IO: Metric = Metric {
+    name: "tim.attachment.io",
+    unit: "By",
+    kind: MetricKind::Counter,
+    description: "attachment content received from and sent to clients",
+    attributes: &[&IO_DIRECTION],
+    stability: Stability::Development,
+};
+
+/// `tim.attachment.deleted`
+pub static ATTACHMENT_DELETED: Metric = Metric {
+    name: "tim.attachment.deleted",
+    unit: "{attachment}",
+    kind: MetricKind::Counter,
+    description: "attachments deleted with their message, and uploads that failed, expired or were cancelled",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
 /// `tim.retention.removed`
 pub static RETENTION_REMOVED: Metric = Metric {
     name: "tim.retention.removed",
@@ -819,6 +859,7 @@ pub static METRICS: &[&Metric] = &[
     &SESSION_LIMIT,
     &SESSION_UNREGISTERED_COUNT,
     &LOGIN_DURATION,
+    &REQUEST_DURATION,
     &PASSWORD_CHECKED,
     &PASSWORD_REMEMBERED_COUNT,
     &LIMIT_REFUSED,
@@ -838,6 +879,7 @@ pub static METRICS: &[&Metric] = &[
     &BORDER_JOIN_ROWS,
     &BORDER_SWEEP_DIFFERENCES,
     &BORDER_SWEEP_PASSES,
+    &CLIENT_EVENTS,
     &WEBHOOK_EVENTS,
     &WEBHOOK_DURATION,
     &WEBHOOK_LAG,
@@ -870,6 +912,8 @@ pub static METRICS: &[&Metric] = &[
     &CONTROL_TERM,
     &PARTITION_EPOCH_METRIC,
     &PARTITION_FENCE_REFUSED,
+    &ATTACHMENT_IO,
+    &ATTACHMENT_DELETED,
     &RETENTION_REMOVED,
     &RETENTION_ENDED,
     &MIGRATION_PENDING,

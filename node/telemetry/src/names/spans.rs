@@ -19,6 +19,15 @@ pub static FRAME_MESSAGE: SpanName = SpanName {
     stability: Stability::Development,
 };
 
+/// `tim.frame request`
+pub static FRAME_REQUEST: SpanName = SpanName {
+    name: "tim.frame request",
+    kind: "SERVER",
+    description: "a command 98 request, from its frame to the response; root span",
+    attributes: &[&REQUEST_OP, &ERROR_TYPE],
+    stability: Stability::Development,
+};
+
 /// `tim.home append`
 pub static HOME_APPEND: SpanName = SpanName {
     name: "tim.home append",
@@ -163,9 +172,28 @@ pub static BORDER_RECEIVE: SpanName = SpanName {
     stability: Stability::Development,
 };
 
+/// `tim.attachment upload`
+pub static ATTACHMENT_UPLOAD: SpanName = SpanName {
+    name: "tim.attachment upload",
+    kind: "SERVER",
+    description: "receiving and storing the content of an attachment; root span",
+    attributes: &[&ERROR_TYPE],
+    stability: Stability::Development,
+};
+
+/// `tim.attachment download`
+pub static ATTACHMENT_DOWNLOAD: SpanName = SpanName {
+    name: "tim.attachment download",
+    kind: "SERVER",
+    description: "authorising and opening a download, up to the response headers; root span",
+    attributes: &[&ERROR_TYPE],
+    stability: Stability::Development,
+};
+
 /// All spans.
 pub static SPANS: &[&SpanName] = &[
     &FRAME_MESSAGE,
+    &FRAME_REQUEST,
     &HOME_APPEND,
     &HOME_COMMIT,
     &INSERT_MESSAGE,
@@ -179,4 +207,6 @@ pub static SPANS: &[&SpanName] = &[
     &ADMIN_CALL,
     &BORDER_SHIP,
     &BORDER_RECEIVE,
+    &ATTACHMENT_UPLOAD,
+    &ATTACHMENT_DOWNLOAD,
 ];

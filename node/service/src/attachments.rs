@@ -1,0 +1,87 @@
+//! The content and the records of attachments. `messenger::attachments` decides who may use them.
+//!
+//! A record exists before its content and is deleted after it, so the sweep finds whatever a crash leaves behind.
+
+mod download;
+mod permits;
+mod records;
+pub mod sweep;
+mod upload;
+
+pub use download::{Content, Download, PIECE_BYTES_MAX};
+pub use permits::Permit;
+pub use upload::UploadBody;
+
+pub(crate) use records::{attachment_id, parse_id};
+
+use crate::error::{AttachmentError, Error};
+use permits::Permits;
+use std::sync::Arc;
+use tim_blobs::Blobs;
+use tim_catalogue::{Report, storage};
+use tim_core::id::MessageKey;
+use tim_node_runtime::Runtime;
+use tim_node_runtime::log_limit::LogLimit;
+use tim_telemetry::{Counter, counter, names};
+use tokio::sync::OnceCell;
+
+/// The object store, and this node's transfers.
+#[derive(Debug)]
+pub struct Attachments {
+    runtime: Arc<Runtime>,
+    blobs: OnceCell<Blobs>,
+    uploads: Permits,
+    downloads: Permits,
+    log: LogLimit,
+    transferred: Counter,
+    deleted: Counter,
+}
+
+impl Attachments {
+    pub(crate) fn new(runtime: Arc<Runtime>) -> Self {
+        let config = &runtime.config.attachments;
+        Self {
+            blobs: OnceCell::new(),
+            uploads: Permits::new("attachments.uploads_max", config.uploads_max),
+            downloads: Permits::new("attachments.downloads_max", config.downloads_max),
+            log: LogLimit::default(),
+            transferred: counter(&names::ATTACHMENT_IO),
+            deleted: counter(&names::ATTACHMENT_DELETED),
+            runtime,
+        }
+    }
+
+    fn config(&self) -> &tim_config::Attachments {
+        &self.runtime.config.attachments
+    }
+
+    /// Opens the store on first use, so that an unusable one does not stop the node.
+    async fn open(&self) -> Result<&Blobs, tim_blobs::Error> {
+        self.blobs
+            .get_or_try_init(|| async { Blobs::open(self.config()) })
+            .await
+    }
+
+    async fn blobs(&self) -> Result<&Blobs, Error> {
+        if !self.config().is_enabled() {
+            return Err(AttachmentError::Disabled.into());
+        }
+        self.open().await.map_err(|error| self.store_failed(&error))
+    }
+
+    /// Logs the details, which name hosts and paths, and returns an error for the client.
+    fn store_failed(&self, error: &tim_blobs::Error) -> Error {
+        self.log.warn(&report(error));
+        let detail = "the attachment store has failed: try again later";
+        Error::Unavailable(&storage::ATTACHMENT_STORE, detail.to_owned())
+    }
+}
+
+fn report(error: &tim_blobs::Error) -> Report {
+    Report::new(&storage::ATTACHMENT_STORE, error.to_string())
+}
+
+/// IDs begin with the time, so a random byte spreads the files over 256 directories.
+fn object_name(id: MessageKey) -> String {
+    format!("{:02x}/{id}", id.0[8])
+}

@@ -1,0 +1,220 @@
+//! Reserves an attachment, binds it to its message, and deletes it.
+//!
+//! A message is submitted under a key that derives from its attachment's ID. Clients cannot choose keys, so the key alone
+//! leads from a stored message to its attachment, and the commit of a message needs no knowledge of attachments.
+
+use super::{Attachments, object_name};
+use crate::error::{AttachmentError, Error};
+use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey};
+use tim_node_runtime::{clock, random};
+use tim_store::attachment::{Attachment, AttachmentState, Carrier, Exceeded, MessageState, Quota};
+
+/// Bounds the rows that a reservation sums up.
+const FILES_PER_ACCOUNT_MAX: u64 = 100_000;
+const PENDING_PER_ACCOUNT_MAX: u64 = 32;
+/// The bits of a message key that number the messages submitted with one attachment. They are 0 in its ID.
+const ATTEMPT_BITS: u8 = 0b111;
+/// How often a record is read again after a concurrent change.
+const CONFLICTS_MAX: usize = 4;
+
+/// Returns the ID of the attachment that a message would carry.
+pub(crate) fn attachment_id(mut message: MessageKey) -> MessageKey {
+    message.0[15] &= !ATTEMPT_BITS;
+    message
+}
+
+pub(crate) fn parse_id(text: &str) -> Option<MessageKey> {
+    let id = MessageKey(u128::from_str_radix(text, 16).ok()?.to_be_bytes());
+    (id.to_string() == text).then_some(id)
+}
+
+fn add_carrier(
+    attachment: &mut Attachment,
+    client_id: Option<i64>,
+    content: ContentHash,
+) -> Result<MessageKey, AttachmentError> {
+    let AttachmentState::Stored { carriers, .. } = &mut attachment.state else {
+        return Err(AttachmentError::NotUploaded);
+    };
+    let attempt = u8::try_from(carriers.len())
+        .ok()
+        .filter(|attempt| *attempt <= ATTEMPT_BITS);
+    let mut key = attachment.id;
+    key.0[15] |= attempt.ok_or(AttachmentError::AlreadySent)?;
+    carriers.push(Carrier {
+        key,
+        client_id,
+        content,
+    });
+    Ok(key)
+}
+
+fn conflict() -> Error {
+    Error::overloaded("the attachment is being changed by another request: try again")
+}
+
+impl Attachments {
+    /// Returns when a step that begins now must be complete, in Unix milliseconds.
+    pub(super) fn deadline_ms(&self) -> i64 {
+        clock::wall_ms().saturating_add_unsigned(self.config().pending_seconds * 1_000)
+    }
+
+    /// Creates a record if the file fits the size limit and the owner's quota.
+    pub(crate) async fn reserve(
+        &self,
+        (owner, conversation): (&AccountId, ConversationId),
+        (name, media_type): (String, String),
+        size: u64,
+    ) -> Result<Attachment, Error> {
+        self.blobs().await?;
+        let (config, databases) = (self.config(), &self.runtime.databases);
+        if size > config.file_bytes_max {
+            self.runtime.metrics.limit_reached("attachments.file_bytes_max");
+            let limit = config.file_bytes_max;
+            return Err(AttachmentError::TooLarge { size, limit }.into());
+        }
+        let attachment = Attachment {
+            owner: owner.clone(),
+            id: attachment_id(random::message_key()),
+            conversation,
+            name,
+            media_type,
+            size,
+            expires_ms: self.deadline_ms(),
+            state: AttachmentState::Reserved,
+            version: 0,
+        };
+        let quota = Quota {
+            bytes: config.quota_bytes,
+            files: FILES_PER_ACCOUNT_MAX,
+            pending: PENDING_PER_ACCOUNT_MAX,
+        };
+        let mut reserved = databases.reserve_attachment(&attachment, quota).await?;
+        if reserved.is_err() && Box::pin(self.sweep_pending(owner)).await? {
+            reserved = databases.reserve_attachment(&attachment, quota).await?;
+        }
+        let Err(exceeded) = reserved else {
+            return Ok(attachment);
+        };
+        self.runtime.metrics.limit_reached("attachments.quota_bytes");
+        let limit = quota.bytes;
+        Err(Error::Attachment(match exceeded {
+            Exceeded::Bytes { used } => AttachmentError::QuotaExceeded { size, used, limit },
+            Exceeded::Files => AttachmentError::TooManyFiles(quota.files),
+            Exceeded::Pending => AttachmentError::TooManyPending(quota.pending),
+        }))
+    }
+
+    /// Returns a record that has not been released.
+    pub(crate) async fn find(&self, owner: &AccountId, id: MessageKey) -> Result<Attachment, Error> {
+        let found = self.runtime.databases.find_attachment(owner, id).await?;
+        let found = found.filter(|found| !matches!(found.state, AttachmentState::Released { .. }));
+        Ok(found.ok_or(AttachmentError::NoSuchUpload)?)
+    }
+
+    /// Records that a message is about to be submitted with an attachment, and returns the key to submit it under. Until one of
+    /// them is stored, different messages get different keys, because two entries must never share one.
+    pub(crate) async fn bind(
+        &self,
+        mut attachment: Attachment,
+        client_id: Option<i64>,
+        content: ContentHash,
+    ) -> Result<MessageKey, Error> {
+        for _ in 0..CONFLICTS_MAX {
+            let is_same = |carrier: &&Carrier| (carrier.client_id, carrier.content) == (client_id, content);
+            let earlier = attachment.carriers().iter().find(is_same).copied();
+            if self.message_state(&attachment).await? != MessageState::Absent {
+                return self.key_of_retry(&attachment, earlier).await;
+            }
+            let key = match earlier {
+                Some(carrier) => carrier.key,
+                None => add_carrier(&mut attachment, client_id, content)?,
+            };
+            // Also for a retry: the new version stops a sweep that has just found the message absent.
+            attachment.expires_ms = self.deadline_ms();
+            if self.runtime.databases.replace_attachment(&mut attachment).await? {
+                return Ok(key);
+            }
+            attachment = self.find(&attachment.owner, attachment.id).await?;
+        }
+        Err(conflict())
+    }
+
+    /// Once its message is stored, an attachment accepts only retries of it. The home recognises those by the client's ID, and the
+    /// session echoes them only if they have a new key.
+    async fn key_of_retry(
+        &self,
+        attachment: &Attachment,
+        earlier: Option<Carrier>,
+    ) -> Result<MessageKey, Error> {
+        let earlier = earlier.filter(|carrier| carrier.client_id.is_some());
+        let earlier = earlier.ok_or(AttachmentError::AlreadySent)?;
+        match self
+            .runtime
+            .databases
+            .message_state(&attachment.conversation, earlier)
+            .await?
+        {
+            MessageState::Absent => Err(AttachmentError::AlreadySent.into()),
+            MessageState::Erased | MessageState::Live => Ok(random::message_key()),
+        }
+    }
+
+    /// Returns the highest state of any message that was submitted with an attachment.
+    pub(super) async fn message_state(&self, attachment: &Attachment) -> Result<MessageState, Error> {
+        let mut state = MessageState::Absent;
+        for carrier in attachment.carriers() {
+            let found = self
+                .runtime
+                .databases
+                .message_state(&attachment.conversation, *carrier);
+            state = state.max(found.await?);
+        }
+        Ok(state)
+    }
+
+    /// Deletes an upload that has not been submitted with a message. Succeeds if it is gone already.
+    pub(crate) async fn cancel(&self, owner: &AccountId, id: MessageKey) -> Result<(), Error> {
+        for _ in 0..CONFLICTS_MAX {
+            let Some(attachment) = self.runtime.databases.find_attachment(owner, id).await? else {
+                return Ok(());
+            };
+            if !attachment.carriers().is_empty() {
+                return Err(AttachmentError::AlreadySent.into());
+            }
+            if self.delete(attachment).await? {
+                return Ok(());
+            }
+        }
+        Err(conflict())
+    }
+
+    /// Releases a record, then deletes the content and the record. Returns `false`, and does nothing, if the record has changed
+    /// since it was read.
+    pub(super) async fn delete(&self, mut attachment: Attachment) -> Result<bool, Error> {
+        let databases = &self.runtime.databases;
+        let (multipart, is_released) = match &attachment.state {
+            AttachmentState::Reserved | AttachmentState::Stored { .. } => (None, false),
+            AttachmentState::Receiving { multipart } => (multipart.clone(), false),
+            AttachmentState::Released { multipart } => (multipart.clone(), true),
+        };
+        if !is_released {
+            attachment.state = AttachmentState::Released {
+                multipart: multipart.clone(),
+            };
+            (attachment.name, attachment.media_type) = Default::default();
+            if !databases.replace_attachment(&mut attachment).await? {
+                return Ok(false);
+            }
+            self.deleted.add(1, &[]);
+        }
+        let (blobs, name) = (self.blobs().await?, object_name(attachment.id));
+        let deleted = Box::pin(blobs.delete(&name, multipart.as_deref())).await;
+        deleted.map_err(|error| self.store_failed(&error))?;
+        // During a repartition the row stays, for a later sweep.
+        databases
+            .delete_attachment(&attachment.owner, attachment.id)
+            .await?;
+        Ok(true)
+    }
+}

@@ -1,0 +1,306 @@
+//! Who may upload, send and download attachments. A transfer is authorised by the ticket in its path.
+
+use super::Chat;
+use crate::attachments::{Download, Permit, UploadBody, parse_id};
+use crate::error::{AttachmentError, Error};
+use crate::principal::Principal;
+use crate::service::Service;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde::{Deserialize, Serialize};
+use tim_core::id::{AccountId, ConversationId, MessageKey, Mid, RoomId};
+use tim_core::placement;
+use tim_node_runtime::clock;
+use tim_node_runtime::session::Envelope;
+use tim_wire::extension::message::{ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE};
+use tim_wire::extension::{TimAttachment, TimLimits};
+use tim_wire::{Tid, TimMessage};
+
+/// The paths on the client port begin with this, and end with a ticket.
+pub const PATH_PREFIX: &str = "/attachments/";
+
+const UPLOAD_PATH_TTL_MS: i64 = 600_000;
+const DOWNLOAD_PATH_TTL_MS: i64 = 3_600_000;
+const NAME_BYTES_MAX: usize = 255;
+const MEDIA_TYPE_BYTES_MAX: usize = 255;
+
+/// What the holder of a path may do.
+#[derive(Serialize, Deserialize)]
+struct Ticket {
+    expires_ms: i64,
+    account: AccountId,
+    grant: Grant,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Grant {
+    Upload(MessageKey),
+    Download(Scope, Mid),
+}
+
+#[derive(Serialize, Deserialize)]
+enum Scope {
+    Peer(AccountId),
+    Room(RoomId),
+    /// For administrators, who need not be members.
+    Any(ConversationId),
+}
+
+fn signed(number: u64) -> i64 {
+    i64::try_from(number).unwrap_or(i64::MAX)
+}
+
+fn file_name(name: &str) -> Result<String, Error> {
+    // Bidirectional overrides can disguise a file's extension.
+    let is_control = |character: char| {
+        character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    };
+    match name.trim().is_empty() || name.len() > NAME_BYTES_MAX || name.contains(is_control) {
+        true => Err(Error::Invalid(format!(
+            "name: expected 1 to {NAME_BYTES_MAX} bytes without control characters"
+        ))),
+        false => Ok(name.to_owned()),
+    }
+}
+
+/// Returns `type/subtype` in lower case. Parameters such as `codecs` are dropped.
+fn media_type(declared: &str) -> Result<String, Error> {
+    let is_token = |token: &str| {
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$&-^_.+".contains(&byte);
+        !token.is_empty() && token.bytes().all(is_allowed)
+    };
+    let essence = declared.split(';').next().unwrap_or_default().trim();
+    match essence.split_once('/') {
+        None if essence.is_empty() => Ok("application/octet-stream".to_owned()),
+        Some((kind, subtype))
+            if is_token(kind) && is_token(subtype) && essence.len() <= MEDIA_TYPE_BYTES_MAX =>
+        {
+            Ok(essence.to_ascii_lowercase())
+        }
+        _ => Err(Error::Invalid(
+            "mediaType: expected type/subtype, such as image/png".to_owned(),
+        )),
+    }
+}
+
+impl Service {
+    /// Returns the attachment limits, and how much of its quota the account uses.
+    pub async fn limits(&self, principal: &Principal) -> Result<TimLimits, Error> {
+        self.require_messenger()?;
+        let config = &self.runtime.config.attachments;
+        if !config.is_enabled() {
+            return Ok(TimLimits::default());
+        }
+        let usage = self
+            .runtime
+            .databases
+            .attachment_usage(&principal.account)
+            .await?;
+        Ok(TimLimits {
+            attachment_bytes_max: signed(config.file_bytes_max),
+            attachment_quota_bytes: signed(config.quota_bytes),
+            attachment_used_bytes: signed(usage.bytes),
+        })
+    }
+
+    /// Reserves quota for a file, and returns the path to `PUT` it to.
+    pub async fn begin_upload(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        name: &str,
+        declared_type: &str,
+        size: u64,
+    ) -> Result<TimAttachment, Error> {
+        self.require_messenger()?;
+        let description = (file_name(name)?, media_type(declared_type)?);
+        Box::pin(self.require_writable(principal, chat)).await?;
+        let owner = &principal.account;
+        let reserved = self
+            .attachments
+            .reserve((owner, chat.conversation(owner)), description, size);
+        let attachment = Box::pin(reserved).await?;
+        let ticket = Ticket {
+            expires_ms: attachment.expires_ms.min(clock::wall_ms() + UPLOAD_PATH_TTL_MS),
+            account: attachment.owner,
+            grant: Grant::Upload(attachment.id),
+        };
+        Ok(TimAttachment {
+            id: attachment.id.to_string(),
+            name: attachment.name,
+            media_type: attachment.media_type,
+            size: signed(size),
+            ..self.issue(&ticket)?
+        })
+    }
+
+    /// Stores the content of an upload. The future must not be dropped, or a failed upload is left to the sweep.
+    pub async fn receive_upload(
+        &self,
+        ticket: &str,
+        length: Option<u64>,
+        body: &mut UploadBody,
+    ) -> Result<(), Error> {
+        let ticket = self.decode(ticket)?;
+        Box::pin(self.require_valid(&ticket)).await?;
+        let Grant::Upload(id) = ticket.grant else {
+            return Err(AttachmentError::InvalidPath.into());
+        };
+        Box::pin(self.attachments.receive((&ticket.account, id), length, body)).await
+    }
+
+    /// Deletes an upload that has not been sent. An expired ticket suffices, because an upload can outlast it.
+    pub async fn cancel_upload(&self, ticket: &str) -> Result<(), Error> {
+        let ticket = self.decode(ticket)?;
+        let Grant::Upload(id) = ticket.grant else {
+            return Err(AttachmentError::InvalidPath.into());
+        };
+        Box::pin(self.attachments.cancel(&ticket.account, id)).await
+    }
+
+    /// Describes a message's attachment in its `extend`, and returns the key under which it must be submitted.
+    pub async fn attach(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        message: &mut TimMessage,
+    ) -> Result<MessageKey, Error> {
+        self.require_messenger()?;
+        let extend = message.extend.get_or_insert_default();
+        let id = extend
+            .get(ATTACHMENT)
+            .and_then(|id| parse_id(id))
+            .ok_or_else(|| {
+                Error::Invalid(format!(
+                    "message.extend: {ATTACHMENT} must be the ID of an upload"
+                ))
+            })?;
+        let attachment = self.attachments.find(&principal.account, id).await?;
+        if attachment.conversation != chat.conversation(&principal.account) {
+            return Err(AttachmentError::NoSuchUpload.into());
+        }
+        extend.insert(ATTACHMENT_NAME.to_owned(), attachment.name.clone());
+        extend.insert(ATTACHMENT_TYPE.to_owned(), attachment.media_type.clone());
+        extend.insert(ATTACHMENT_SIZE.to_owned(), attachment.size.to_string());
+        let (_, content) = Envelope::seal(message.clone(), &Tid::default(), None, None);
+        let client_id = message.id.filter(|id| *id != 0);
+        Box::pin(self.attachments.bind(attachment, client_id, content)).await
+    }
+
+    /// Returns a message's attachment, and the path to `GET` it from.
+    pub async fn download(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        mid: Mid,
+    ) -> Result<TimAttachment, Error> {
+        let scope = match chat {
+            _ if principal.is_administered => Scope::Any(chat.conversation(&principal.account)),
+            Chat::Peer(peer) => Scope::Peer(peer.clone()),
+            Chat::Room(room) => Scope::Room(room.clone()),
+        };
+        let account = match scope {
+            Scope::Any(_) => AccountId::system(),
+            Scope::Peer(_) | Scope::Room(_) => principal.account.clone(),
+        };
+        self.require_messenger()?;
+        let download = Box::pin(self.locate(&account, &scope, mid)).await?;
+        let ticket = Ticket {
+            expires_ms: clock::wall_ms() + DOWNLOAD_PATH_TTL_MS,
+            account,
+            grant: Grant::Download(scope, mid),
+        };
+        Ok(TimAttachment {
+            id: download.id.to_string(),
+            name: download.name,
+            media_type: download.media_type,
+            size: signed(download.size),
+            ..self.issue(&ticket)?
+        })
+    }
+
+    /// Returns a ticket's attachment if its holder may still read the message. The permit also limits these queries.
+    pub async fn open_download(&self, ticket: &str) -> Result<(Permit, Download), Error> {
+        let ticket = self.decode(ticket)?;
+        let permit = self.attachments.admit_download(&ticket.account)?;
+        Box::pin(self.require_valid(&ticket)).await?;
+        let Grant::Download(scope, mid) = &ticket.grant else {
+            return Err(AttachmentError::InvalidPath.into());
+        };
+        let download = Box::pin(self.locate(&ticket.account, scope, *mid)).await?;
+        Ok((permit, download))
+    }
+
+    async fn locate(&self, viewer: &AccountId, scope: &Scope, mid: Mid) -> Result<Download, Error> {
+        let (conversation, visibility) = match scope {
+            Scope::Any(conversation) => (*conversation, None),
+            Scope::Peer(peer) => (placement::direct_conversation(viewer, peer), None),
+            Scope::Room(room) => {
+                let visibility = self.readable(viewer, &Chat::Room(room.clone())).await?;
+                (placement::room_conversation(room), Some(visibility))
+            }
+        };
+        let entry = self.runtime.databases.entry_by_mid(&conversation, mid).await?;
+        let entry = entry.filter(|entry| {
+            let message = Envelope::open(&entry.body).and_then(Envelope::message);
+            let extend = message.ok().and_then(|message| message.extend);
+            extend.is_some_and(|extend| extend.contains_key(ATTACHMENT))
+                && visibility.is_none_or(|visibility| visibility.shows(entry.seq))
+        });
+        let entry = entry.ok_or(AttachmentError::NotFound)?;
+        Box::pin(self.attachments.locate(&entry)).await
+    }
+
+    /// Returns an attachment with only its path and expiry.
+    fn issue(&self, ticket: &Ticket) -> Result<TimAttachment, Error> {
+        let sealed = self.runtime.databases.store().issue_ticket(ticket);
+        let sealed = sealed.ok_or(AttachmentError::InvalidPath)?;
+        Ok(TimAttachment {
+            path: format!("{PATH_PREFIX}{}", URL_SAFE_NO_PAD.encode(sealed)),
+            expires_at: ticket.expires_ms.saturating_mul(1_000_000),
+            ..TimAttachment::default()
+        })
+    }
+
+    fn decode(&self, ticket: &str) -> Result<Ticket, Error> {
+        let sealed = URL_SAFE_NO_PAD.decode(ticket).ok();
+        let ticket = sealed.and_then(|sealed| self.runtime.databases.store().open_ticket(&sealed));
+        Ok(ticket.ok_or(AttachmentError::InvalidPath)?)
+    }
+
+    /// Fails if a ticket has expired, or its account has been blocked or deleted.
+    async fn require_valid(&self, ticket: &Ticket) -> Result<(), Error> {
+        let account = &ticket.account;
+        if ticket.expires_ms < clock::wall_ms()
+            || !self
+                .accounts
+                .deleted_among(std::slice::from_ref(account))
+                .await?
+                .is_empty()
+        {
+            return Err(AttachmentError::InvalidPath.into());
+        }
+        match self.runtime.databases.blocked_until(account).await? {
+            Some(until_ms) => Err(Error::Banned { until_ms }),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_and_media_types_are_validated() {
+        assert!(file_name("Übersicht \"1\".pdf").is_ok());
+        for name in ["", " ", "a\r\nb", "photo\u{202e}gpj.exe", &"a".repeat(256)] {
+            assert!(file_name(name).is_err(), "{name:?}");
+        }
+        assert_eq!(media_type("").unwrap(), "application/octet-stream");
+        assert_eq!(media_type("Audio/WebM; codecs=opus").unwrap(), "audio/webm");
+        for declared in ["png", "image/", "image/png,text/html", "image/png\r\nx: y"] {
+            assert!(media_type(declared).is_err(), "{declared:?}");
+        }
+    }
+}
