@@ -52,7 +52,12 @@ const MARKS: [&str; 16] = [
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
 
 /// Expressions with a mark and no code: file, part of the expression, and why that is right.
-const NEED_NONE: [(&str, &str, &str); 43] = [
+const NEED_NONE: [(&str, &str, &str); 44] = [
+    (
+        "node/edge/src/attachments.rs",
+        "StatusCode::",
+        "the body of each failure has the code of its error",
+    ),
     (
         "operator/plan/src/cluster/status/data_centers.rs",
         "no node has reported on every data centre",

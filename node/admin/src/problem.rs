@@ -5,7 +5,8 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use tim_catalogue::{Cause, Report, administration as causes, configuration, protocol};
-use tim_node_service::{Error, tim};
+use tim_core::conversation::Refusal;
+use tim_node_service::{AttachmentError, Error, tim};
 use tim_wire::ErrorCode;
 use utoipa::ToSchema;
 
@@ -76,6 +77,17 @@ impl Problem {
         Self::new(StatusCode::NOT_FOUND, &causes::NO_SUCH_ROOM, observed)
     }
 
+    /// The error of a call whose path names a message.
+    pub(super) fn of_message(error: Error) -> Self {
+        match error {
+            Error::Rule(Refusal::NoSuchMessage) => {
+                let observed = "the message does not exist in this conversation or was deleted";
+                Self::new(StatusCode::NOT_FOUND, &protocol::NO_SUCH_OBJECT, observed)
+            }
+            error => error.into(),
+        }
+    }
+
     /// A database cannot do it now.
     pub(super) fn database(report: Report) -> Self {
         Self::of(StatusCode::SERVICE_UNAVAILABLE, report)
@@ -127,6 +139,14 @@ impl From<Error> for Problem {
             (Error::NoSuchRoom(_), ..) => {
                 Self::new(StatusCode::NOT_FOUND, &causes::NO_SUCH_ROOM, error.to_string()).with_wire(code)
             }
+            (Error::Attachment(refused), _, Some(cause)) => {
+                let status = match refused {
+                    AttachmentError::NoSuchUpload | AttachmentError::NotFound => StatusCode::NOT_FOUND,
+                    AttachmentError::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
+                    _ => StatusCode::CONFLICT,
+                };
+                Self::new(status, cause, error.to_string()).with_wire(code)
+            }
             (Error::AccountExists, ..) => {
                 let observed = "an account with this name and domain already exists";
                 Self::new(StatusCode::CONFLICT, &causes::ACCOUNT_EXISTS, observed)
@@ -146,6 +166,9 @@ impl From<Error> for Problem {
                 format!("{}: {}", object.what, object.remedy),
             ),
             (.., None) => Self::new(StatusCode::BAD_REQUEST, &causes::INVALID_REQUEST, code.info()),
+            (Error::FeatureLevelTooLow(_), _, Some(cause)) => {
+                Self::new(StatusCode::CONFLICT, cause, error.to_string()).with_wire(code)
+            }
             (Error::RateLimited { .. }, _, Some(cause)) => {
                 Self::new(StatusCode::TOO_MANY_REQUESTS, cause, error.to_string())
             }
@@ -158,6 +181,7 @@ impl From<Error> for Problem {
 fn request_field(path: &str) -> &str {
     match path {
         "auth.pwd" => "password",
+        "read.mid" => "readNumber",
         "nodes.usermap" => "profile",
         "nodes.roommap" => "room",
         path => path.rsplit('.').next().unwrap_or(path),

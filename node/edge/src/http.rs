@@ -1,11 +1,11 @@
 //! The routes of the client port: the WebSocket on `/tim` and `/`, register and token on `/tim2`, the list of
-//! data centres on `/route`, a page for people, and the chat page.
+//! data centres on `/route`, attachments, a page for people, and the chat page.
 
 use crate::connection::{Connection, LOGIN_FRAME_BYTES_MAX};
 use crate::edge::Edge;
 use crate::refusal::Refusal;
 use crate::upgrade::Upgrade;
-use crate::{chat_page, pages, registration, route};
+use crate::{attachments, chat_page, pages, registration, route};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Method, StatusCode, Uri, header};
@@ -42,6 +42,7 @@ pub fn router(edge: Arc<Edge>) -> Router {
             "/route",
             get(route::get).layer(CorsLayer::new().allow_origin(Any)),
         )
+        .merge(attachments::router())
         .fallback(not_found);
     let routes = if edge.runtime.config.listeners.chat_page {
         routes.merge(chat_page::router())

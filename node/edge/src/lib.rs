@@ -2,6 +2,7 @@
 
 mod arriving;
 mod asking;
+mod attachments;
 mod chat_page;
 mod connection;
 mod edge;

@@ -6,18 +6,27 @@
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod accounts;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod annotations;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod attachments;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod blocks;
 mod body;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod cluster;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod conversations;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod deletions;
+mod devices;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod history;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod import;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod messages;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod moderation;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod rooms;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
@@ -31,7 +40,7 @@ use crate::limits;
 use crate::problem::{self, Problem};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, post, put};
+use axum::routing::{delete, get, patch, post, put};
 use axum::{Router, middleware};
 use std::collections::BTreeMap;
 use tim_catalogue::administration as causes;
@@ -66,6 +75,8 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         sessions::of_account,
         sessions::end,
         sessions::list,
+        devices::list,
+        devices::remove,
         messages::tell,
         messages::send_as,
         virtual_rooms::create,
@@ -93,6 +104,24 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         rooms::ban,
         history::of_accounts,
         history::of_room,
+        conversations::list,
+        conversations::change_direct,
+        conversations::change_room,
+        conversations::direct_receipts,
+        conversations::room_receipts,
+        annotations::edit,
+        annotations::edit_in_room,
+        annotations::react,
+        annotations::react_in_room,
+        moderation::delete_message,
+        moderation::delete_room_message,
+        moderation::mute,
+        moderation::configure,
+        attachments::usage,
+        attachments::begin_upload,
+        attachments::send,
+        attachments::of_accounts,
+        attachments::of_room,
         cluster::overview,
     ),
     components(schemas(problem::Document)),
@@ -157,11 +186,16 @@ pub(super) fn router(state: AdminState) -> Router<AdminState> {
             get(sessions::of_account).delete(sessions::end),
         )
         .route("/sessions", get(sessions::list))
+        .route("/accounts/{account}/devices", get(devices::list))
+        .route("/accounts/{account}/devices/{device}", delete(devices::remove))
         .route("/system-messages", post(messages::tell))
         .route("/connections/{connection}/messages", post(messages::send_as))
         .route("/virtual-rooms", post(virtual_rooms::create))
         .route("/virtual-rooms/{room}", delete(virtual_rooms::remove))
         .merge(people())
+        .merge(files())
+        .merge(conversations::routes())
+        .merge(content())
         .fallback(nothing)
         .method_not_allowed_fallback(no_such_method)
         .layer(middleware::from_fn_with_state(state, limits::within))
@@ -205,6 +239,53 @@ fn people() -> Router<AdminState> {
         .route("/rooms/{room}/banned", get(rooms::banned))
         .route("/rooms/{room}/banned/{account}", put(rooms::ban))
         .route("/rooms/{room}/history", get(history::of_room))
+}
+
+/// Edits, reactions and moderation.
+fn content() -> Router<AdminState> {
+    Router::new()
+        .route(
+            "/accounts/{account}/history/{peer}/{number}",
+            put(annotations::edit).delete(moderation::delete_message),
+        )
+        .route(
+            "/accounts/{account}/history/{peer}/{number}/reaction",
+            put(annotations::react),
+        )
+        .route(
+            "/accounts/{account}/rooms/{room}/history/{number}",
+            put(annotations::edit_in_room),
+        )
+        .route(
+            "/accounts/{account}/rooms/{room}/history/{number}/reaction",
+            put(annotations::react_in_room),
+        )
+        .route(
+            "/rooms/{room}/history/{number}",
+            delete(moderation::delete_room_message),
+        )
+        .route("/rooms/{room}/muted/{account}", put(moderation::mute))
+        .route("/rooms/{room}/settings", patch(moderation::configure))
+}
+
+fn files() -> Router<AdminState> {
+    Router::new()
+        .route(
+            "/accounts/{account}/attachments",
+            get(attachments::usage).post(attachments::begin_upload),
+        )
+        .route(
+            "/accounts/{account}/attachments/{id}/message",
+            post(attachments::send),
+        )
+        .route(
+            "/accounts/{account}/history/{peer}/{number}/attachment",
+            get(attachments::of_accounts),
+        )
+        .route(
+            "/rooms/{room}/history/{number}/attachment",
+            get(attachments::of_room),
+        )
 }
 
 async fn described() -> Response {

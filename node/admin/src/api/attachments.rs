@@ -1,0 +1,252 @@
+//! Attachments. The content is transferred on the client port, with the paths that these calls return.
+
+use super::OrProblem;
+use super::body::{Body, Path};
+use crate::access::{Admin, Caller, Concerned, Read};
+use crate::operations::{self, rooms};
+use crate::problem::Problem;
+use axum::Json;
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use tim_node_service::messenger::Chat;
+use tim_node_service::{Outcome, Principal, Service, tim};
+use tim_wire::extension::TimAttachment;
+use tim_wire::extension::message::ATTACHMENT;
+use tim_wire::structs::{message_kind, operation};
+use tim_wire::{Tid, TimMessage};
+use utoipa::ToSchema;
+
+/// The attachment limits and an account's usage. All are 0 if attachments are not configured.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct AttachmentUsage {
+    /// Maximum size of one file, in bytes.
+    file_bytes_max: i64,
+    /// Maximum total size, in bytes.
+    quota_bytes: i64,
+    /// Total size of the account's files and reservations in this data centre, in bytes.
+    used_bytes: i64,
+}
+
+/// A file to upload. Set either `peer` or `room`.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct NewUpload {
+    /// ID of the recipient.
+    peer: Option<String>,
+    /// Room ID.
+    room: Option<String>,
+    /// File name, 1 to 255 bytes.
+    name: String,
+    /// Media type. Default: `application/octet-stream`.
+    media_type: Option<String>,
+    /// Size in bytes.
+    size: u64,
+}
+
+/// The message that carries an upload. `peer` or `room` must be the same as in the upload.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct UploadMessage {
+    /// ID of the recipient.
+    peer: Option<String>,
+    /// Room ID.
+    room: Option<String>,
+    /// Message text.
+    text: Option<String>,
+}
+
+/// The stored message.
+#[derive(Serialize, ToSchema)]
+pub(super) struct SentUpload {
+    /// The message's `number` (its `mid`).
+    number: u64,
+}
+
+/// A file, and temporary access to its content.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Attachment {
+    /// Attachment ID.
+    id: String,
+    /// File name.
+    name: String,
+    /// The media type that the uploader declared.
+    media_type: String,
+    /// Size in bytes.
+    size: i64,
+    /// Path on the client port of any node. It includes the credential.
+    path: String,
+    /// When the path expires, in Unix milliseconds.
+    expires_unix_millis: i64,
+}
+
+impl From<TimAttachment> for Attachment {
+    fn from(attachment: TimAttachment) -> Self {
+        Self {
+            id: attachment.id,
+            name: attachment.name,
+            media_type: attachment.media_type,
+            size: attachment.size,
+            path: attachment.path,
+            expires_unix_millis: attachment.expires_at / 1_000_000,
+        }
+    }
+}
+
+/// Returns the conversation that a body names, and what the audit log records of it.
+fn target(
+    service: &Service,
+    sender: &Principal,
+    (peer, room): (Option<String>, Option<String>),
+) -> Result<(Chat, Concerned), Problem> {
+    let concerned = Concerned::from(&sender.account);
+    match (peer, room) {
+        (Some(peer), None) => Ok((
+            Chat::Peer(operations::account("peer", &peer)?),
+            concerned.account(&peer),
+        )),
+        (None, Some(room)) => Ok((
+            Chat::Room(rooms::room_id(service, "room", &room)?),
+            concerned.room(&room),
+        )),
+        _ => Err(Problem::field("peer", "set either peer or room")),
+    }
+}
+
+/// Returns the attachment limits and an account's usage.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/attachments", tag = "attachments", security(("token" = ["read"])),
+    operation_id = "readAttachmentUsage", params(("account" = String, Path, description = "Account ID.")),
+    responses((status = 200, description = "The limits and the usage.", body = AttachmentUsage), OrProblem))]
+pub(super) async fn usage(
+    caller: Caller<Read>,
+    Path(account): Path<String>,
+) -> Result<Json<AttachmentUsage>, Problem> {
+    let owner = rooms::actor("account", &account, None)?;
+    let work = async {
+        caller.service.accounts.require(&owner.account).await?;
+        Ok(caller.service.limits(&owner).await?)
+    };
+    let limits = caller.read("read_attachment_usage", work).await?;
+    Ok(Json(AttachmentUsage {
+        file_bytes_max: limits.attachment_bytes_max,
+        quota_bytes: limits.attachment_quota_bytes,
+        used_bytes: limits.attachment_used_bytes,
+    }))
+}
+
+/// Begins an upload on behalf of an account.
+///
+/// The account's quota applies. `PUT` the content to the returned path, then send its message.
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/attachments", tag = "attachments", security(("token" = ["admin"])),
+    operation_id = "beginUpload", params(("account" = String, Path, description = "Account ID of the sender.")),
+    request_body = NewUpload, responses((status = 201, description = "The reserved attachment.", body = Attachment), OrProblem))]
+pub(super) async fn begin_upload(
+    caller: Caller<Admin>,
+    Path(account): Path<String>,
+    Body(given): Body<NewUpload>,
+) -> Result<(StatusCode, Json<Attachment>), Problem> {
+    let (service, sender) = (
+        Arc::clone(&caller.service),
+        rooms::actor("account", &account, None)?,
+    );
+    let (chat, concerned) = target(&service, &sender, (given.peer, given.room))?;
+    let work = async move {
+        service.accounts.require(&sender.account).await?;
+        let media_type = given.media_type.unwrap_or_default();
+        Ok(service
+            .begin_upload(&sender, &chat, &given.name, &media_type, given.size)
+            .await?)
+    };
+    let attachment = caller.change("begin_upload", concerned, work).await?;
+    Ok((StatusCode::CREATED, Json(attachment.into())))
+}
+
+/// Sends a completed upload as a message from its account.
+///
+/// Repeating the request does not duplicate the message.
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/attachments/{id}/message", tag = "attachments", security(("token" = ["admin"])),
+    operation_id = "sendUpload", params(("account" = String, Path, description = "Account ID of the sender."), ("id" = String, Path, description = "Attachment ID.")),
+    request_body = UploadMessage, responses((status = 200, description = "The message is stored.", body = SentUpload), OrProblem))]
+pub(super) async fn send(
+    caller: Caller<Admin>,
+    Path((account, id)): Path<(String, String)>,
+    Body(given): Body<UploadMessage>,
+) -> Result<Json<SentUpload>, Problem> {
+    let (service, sender) = (
+        Arc::clone(&caller.service),
+        rooms::actor("account", &account, None)?,
+    );
+    let (chat, concerned) = target(&service, &sender, (given.peer, given.room))?;
+    let mut message = TimMessage {
+        od_type: operation::NORMAL,
+        // Derived from the random end of the attachment's ID, so that a repeated request is a retry.
+        id: id.get(20..).and_then(|end| i64::from_str_radix(end, 16).ok()),
+        data_string: given.text,
+        extend: Some([(ATTACHMENT.to_owned(), id)].into()),
+        ..TimMessage::default()
+    };
+    match chat {
+        Chat::Peer(peer) => {
+            (message.ms_type, message.to_tid) = (message_kind::DIRECT, Some(Tid::of(peer.as_str())))
+        }
+        Chat::Room(room) => {
+            (message.ms_type, message.room_tid) = (message_kind::ROOM, Some(Tid::of(room.as_str())))
+        }
+    }
+    let work = async move {
+        let command = tim::message_command(&service.runtime.ids, message)?;
+        match service.submit(&sender, command).await? {
+            Outcome::Stored { mid, .. } => Ok(mid.0),
+            Outcome::Relayed => Err(Problem::field("id", "the message was not stored")),
+        }
+    };
+    let number = caller.change("send_upload", concerned, work).await?;
+    Ok(Json(SentUpload { number }))
+}
+
+/// Returns the attachment of a message between two accounts, with the path to `GET` it from.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/history/{peer}/{number}/attachment", tag = "attachments", security(("token" = ["admin"])),
+    operation_id = "readAttachment", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    responses((status = 200, description = "The attachment.", body = Attachment), OrProblem))]
+pub(super) async fn of_accounts(
+    caller: Caller<Admin>,
+    Path((account, peer, number)): Path<(String, String, String)>,
+) -> Result<Json<Attachment>, Problem> {
+    let viewer = rooms::actor("account", &account, None)?;
+    let (chat, concerned) = target(&caller.service, &viewer, (Some(peer), None))?;
+    download(&caller, concerned, (viewer, chat), &number).await
+}
+
+/// Returns the attachment of a message in a room, with the path to `GET` it from.
+#[utoipa::path(get, path = "/api/v1/rooms/{room}/history/{number}/attachment", tag = "attachments", security(("token" = ["admin"])),
+    operation_id = "readRoomAttachment", params(("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    responses((status = 200, description = "The attachment.", body = Attachment), OrProblem))]
+pub(super) async fn of_room(
+    caller: Caller<Admin>,
+    Path((room, number)): Path<(String, String)>,
+) -> Result<Json<Attachment>, Problem> {
+    let room = rooms::room_id(&caller.service, "room", &room)?;
+    let viewer = Principal::administered(tim_core::id::AccountId::system(), None);
+    download(
+        &caller,
+        Concerned::from(&room),
+        (viewer, Chat::Room(room)),
+        &number,
+    )
+    .await
+}
+
+/// Like reading history, this is recorded in the audit log.
+async fn download(
+    caller: &Caller<Admin>,
+    concerned: Concerned,
+    (viewer, chat): (Principal, Chat),
+    number: &str,
+) -> Result<Json<Attachment>, Problem> {
+    let (service, mid) = (Arc::clone(&caller.service), operations::message_number(number)?);
+    let work = async move { Ok(service.download(&viewer, &chat, mid).await?) };
+    Ok(Json(
+        caller.change("read_attachment", concerned, work).await?.into(),
+    ))
+}
