@@ -1,5 +1,6 @@
 //! `TimCluster`: the desired shape of one cluster, and what is known of it.
 
+mod attachments;
 mod data_center;
 mod databases;
 mod network;
@@ -8,6 +9,7 @@ mod presence;
 mod status;
 mod storage;
 
+pub use attachments::{Attachments, S3, S3Credentials};
 pub use data_center::{DataCenter, DataCenterMember, DataCenterSecret, DataCenterState, DataCenterStatus};
 pub use databases::{
     Config, ConfigSecret, Database, Partitioning, PartitioningMode, Range, RepartitionDefaults, SecretKey,
@@ -160,6 +162,11 @@ pub struct TimClusterSpec {
     /// The store for online sessions. By default, the nodes keep them in memory. A change triggers a rolling restart.
     #[serde(default, skip_serializing_if = "Presence::is_empty")]
     pub presence: Presence,
+
+    /// The storage for attachments. By default, `tim up` uses a local directory, and on Kubernetes uploads are disabled. A change
+    /// triggers a rolling restart and does not move existing files.
+    #[serde(default, skip_serializing_if = "Attachments::is_empty")]
+    pub attachments: Attachments,
 
     /// Replication with the clusters of other data centres.
     #[serde(default, skip_serializing_if = "Option::is_none")]

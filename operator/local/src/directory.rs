@@ -5,7 +5,7 @@
 //! .tim/objects/KIND/NAME.status.yaml   what is known of it
 //! .tim/ports.json                      ports of clusters that start together or replicate
 //! .tim/CLUSTER.lock                    held by the process that runs the cluster
-//! .tim/CLUSTER/{tls,certificates,keys,dsn,data,logs}
+//! .tim/CLUSTER/{tls,certificates,keys,dsn,data,attachments,logs}
 //! .tim/CLUSTER/nodes/NODE/             configuration, certificate, volume and process of one node
 //! ```
 
@@ -121,6 +121,11 @@ impl ClusterDirectory {
     /// SQLite files.
     pub fn data(&self) -> PathBuf {
         self.root.join("data")
+    }
+
+    /// The encrypted attachments, which all nodes share.
+    pub fn attachments(&self) -> PathBuf {
+        self.root.join("attachments")
     }
 
     /// Logs of nodes and supervisor.

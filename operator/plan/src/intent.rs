@@ -148,6 +148,9 @@ fn restarting_settings(
     if !spec.presence.is_empty() {
         settings["presence"] = json!(spec.presence);
     }
+    if !spec.attachments.is_empty() {
+        settings["attachments"] = json!(spec.attachments);
+    }
     if let Some(data_center) = &spec.data_center {
         settings["dataCenter"] = json!([data_center, spec.listener(ListenerName::Border).port]);
     }

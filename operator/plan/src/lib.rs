@@ -12,6 +12,7 @@
 //! equals the one before.
 
 pub mod action;
+pub mod attachments;
 pub mod cluster;
 pub mod condition;
 pub mod control_api;

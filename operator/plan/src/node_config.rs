@@ -11,7 +11,7 @@ use tim_crds::{
 };
 use toml::{Table, Value, value::Array};
 
-use crate::{names, trust};
+use crate::{attachments, names, trust};
 
 /// What only the substrate knows.
 #[derive(Debug, Clone)]
@@ -42,6 +42,10 @@ pub struct Surroundings {
     pub dsn_directory: PathBuf,
     /// File with the URL from `spec.presence.redis`. Unused without that field.
     pub redis_url_file: PathBuf,
+    /// Directory with the keys from `spec.attachments.s3`. Unused without that field.
+    pub s3_credentials_directory: PathBuf,
+    /// A directory that all nodes share, for attachments if no bucket is configured.
+    pub attachments_directory: Option<PathBuf>,
     /// Folders with a certificate that others have issued, by the listener that shows it; none where the node is told by its
     /// environment.
     pub certificates: BTreeMap<ListenerName, PathBuf>,
@@ -116,19 +120,47 @@ pub fn render(cluster: &TimCluster, surroundings: &Surroundings) -> Result<Strin
         return Err(Report::new(&configuration::INVALID_VALUE, observed)
             .with_remedy("remove the key from spec.config.inline"));
     }
+    merge(&mut table, attachment_storage(cluster, surroundings, &inline)?);
     merge(&mut table, inline);
     let text = toml::to_string(&table).map_err(|error| invalid(&error.to_string()))?;
     let config = read(&text)?;
     // Only the node knows the whole configuration where files of Secrets or variables complete it.
     if cluster.spec.config.secret_refs.is_empty() && !environment_sets_keys(cluster) {
         check(config).map_err(|report| {
-            Report::new(
-                report.cause(),
-                format!("spec.config.inline: {}", report.observed()),
-            )
+            let is_of_spec =
+                cluster.spec.attachments.s3.is_some() && report.observed().starts_with("attachments.s3");
+            let prefix = if is_of_spec {
+                "spec."
+            } else {
+                "spec.config.inline: "
+            };
+            Report::new(report.cause(), format!("{prefix}{}", report.observed()))
         })?;
     }
     Ok(text)
+}
+
+/// Selects the spec's bucket, or else the shared directory unless `config.inline` names a bucket.
+fn attachment_storage(
+    cluster: &TimCluster,
+    surroundings: &Surroundings,
+    inline: &Table,
+) -> Result<Table, Report> {
+    let Some(s3) = &cluster.spec.attachments.s3 else {
+        let directory = surroundings.attachments_directory.as_ref();
+        let directory = directory.filter(|_| !holds(inline, "attachments.s3"));
+        let section =
+            directory.map(|path| placed("attachments.directory", path.display().to_string().into()));
+        return Ok(section.unwrap_or_default());
+    };
+    let section = attachments::s3_section(s3, &surroundings.s3_credentials_directory);
+    let mut keys = section.keys().map(|key| format!("attachments.s3.{key}"));
+    match keys.find(|key| holds(inline, key)) {
+        Some(key) => Err(invalid(&format!(
+            "{key} is derived from spec.attachments.s3 and cannot be overridden"
+        ))),
+        None => Ok(placed("attachments.s3", section.into())),
+    }
 }
 
 /// Validates the content of `config.secretRefs`, given as (`NAME/KEY`, text), on top of the rendered `node.toml`.
@@ -445,6 +477,8 @@ mod tests {
             tls_directory: "/tls".into(),
             dsn_directory: "/dsn".into(),
             redis_url_file: "/r/url".into(),
+            s3_credentials_directory: "/s3".into(),
+            attachments_directory: Some("/files".into()),
             certificates: BTreeMap::new(),
             node: Some(NodePlace {
                 name: "chat-0".into(),
@@ -458,6 +492,32 @@ mod tests {
         let mut cluster = TimCluster::new("chat", spec);
         cluster.metadata.namespace = Some("eu".into());
         Ok(cluster)
+    }
+
+    #[test]
+    fn attachments_use_the_shared_directory_unless_a_bucket_is_set() -> anyhow::Result<()> {
+        let rendered = |spec| -> anyhow::Result<tim_config::Attachments> {
+            let config: NodeConfig = toml::from_str(&render(&cluster(spec)?, &surroundings())?)?;
+            Ok(config.attachments)
+        };
+        let s3 = |bucket: &str| json!({"s3": {"bucket": bucket, "credentialsSecretRef": {"name": "keys"}}});
+        assert_eq!(rendered(json!({}))?.directory, PathBuf::from("/files"));
+        assert_eq!(
+            rendered(json!({"attachments": s3("b")}))?.directory,
+            PathBuf::new()
+        );
+        let inline = json!({"inline": {"attachments.s3.bucket": "other"}});
+        for (spec, expected) in [
+            (json!({"attachments": s3("s3://b")}), "spec.attachments.s3.bucket"),
+            (
+                json!({"attachments": s3("b"), "config": inline}),
+                "cannot be overridden",
+            ),
+        ] {
+            let error = rendered(spec).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+        Ok(())
     }
 
     #[test]

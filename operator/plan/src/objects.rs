@@ -3,6 +3,7 @@
 //! Everything is written by server-side apply with one field manager, so an object holds exactly the fields that the
 //! operator means. A hash of each stands in its annotation: an unchanged object is not written again.
 
+mod attachments;
 mod config;
 mod data_center;
 mod databases;
@@ -62,6 +63,8 @@ pub mod paths {
     pub const ZONE: &str = "/etc/tim/zone";
     /// Directory of the Redis URL.
     pub const REDIS: &str = "/etc/tim/redis";
+    /// Directory of the S3 credentials.
+    pub const S3: &str = "/etc/tim/s3";
     /// Directory of the link key.
     pub const LINK: &str = "/etc/tim/link";
     /// The node's volume.

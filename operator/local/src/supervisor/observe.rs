@@ -26,6 +26,7 @@ impl Supervisor {
         let further = databases::write_config_secrets(&self.store, &self.directory, &cluster)?;
         self.runner.use_further_configuration(further.files);
         crate::presence::write(&self.store, &self.directory, &cluster)?;
+        crate::attachments::write_credentials(&self.store, &self.directory, &cluster)?;
         let issued = certificates::write(&self.store, &self.directory, &cluster)?;
         issued.leave_out_missing(&mut cluster);
         self.runner.use_certificates(issued.folders);

@@ -94,6 +94,8 @@ fn node_toml(cluster: &TimCluster) -> Result<String, Report> {
             tls_directory: paths::TLS.into(),
             dsn_directory: paths::DATABASES.into(),
             redis_url_file: format!("{}/{}", paths::REDIS, super::presence::URL_FILE).into(),
+            s3_credentials_directory: paths::S3.into(),
+            attachments_directory: None,
             certificates: BTreeMap::new(),
             node: None,
         },

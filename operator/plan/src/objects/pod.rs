@@ -9,7 +9,7 @@ use tim_crds::{
 };
 
 use super::{
-    CONTAINER, Source, ZONE_VOLUME, config, data_center, listener_certificates,
+    CONTAINER, Source, ZONE_VOLUME, attachments, config, data_center, listener_certificates,
     meta::{all_labels, selector_labels},
     overlay, paths, presence, requests,
 };
@@ -220,6 +220,7 @@ fn mounts(source: &Source<'_>) -> Value {
     let mounts = mounts.into_iter().map(mount).chain(certificates);
     let optional = presence::mount(source)
         .into_iter()
+        .chain(attachments::mount(source))
         .chain(data_center::mount(source));
     mounts.chain(optional).collect()
 }
@@ -274,6 +275,7 @@ fn volumes(source: &Source<'_>) -> Value {
     }
     volumes.extend(listener_certificates::volumes(source));
     volumes.extend(presence::volume(source));
+    volumes.extend(attachments::volume(source));
     volumes.extend(data_center::volume(source));
     volumes.into()
 }

@@ -26,7 +26,7 @@ pub(super) fn volume(source: &Source<'_>) -> Option<Value> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::collections::BTreeMap;
 
     use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -37,7 +37,7 @@ mod tests {
     use crate::{intent::Intent, objects::desired};
 
     /// Returns the pod spec, node.toml and the revision.
-    fn plan(spec: Value) -> (Value, String, String) {
+    pub(crate) fn plan(spec: Value) -> (Value, String, String) {
         let cluster = TimCluster::new("chat", serde_json::from_value(spec).unwrap());
         let desired = desired(&cluster, "tim:1", &BTreeMap::new());
         let mut secrets = desired.ids().filter_map(|id| desired.get(id));

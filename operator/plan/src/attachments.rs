@@ -1,0 +1,32 @@
+//! The section `[attachments]` of `node.toml`, and the files that it names.
+
+use std::path::Path;
+
+use tim_crds::cluster::{S3, S3Credentials};
+use toml::{Table, Value};
+
+const ACCESS_KEY_ID_FILE: &str = "access-key-id";
+const SECRET_ACCESS_KEY_FILE: &str = "secret-access-key";
+
+/// Returns the keys of the Secret, each with the name of the file that nodes read it from.
+pub fn credential_files(secret: &S3Credentials) -> [(&str, &'static str); 2] {
+    [
+        (&secret.access_key_id_key, ACCESS_KEY_ID_FILE),
+        (&secret.secret_access_key_key, SECRET_ACCESS_KEY_FILE),
+    ]
+}
+
+/// Returns `[attachments.s3]`. `credentials` is the directory of [`credential_files`].
+pub(crate) fn s3_section(s3: &S3, credentials: &Path) -> Table {
+    let file = |name| Some(credentials.join(name).display().to_string());
+    let keys = [
+        ("bucket", Some(s3.bucket.clone())),
+        ("endpoint", s3.endpoint.clone()),
+        ("region", s3.region.clone()),
+        ("prefix", s3.prefix.clone()),
+        ("access_key_id_file", file(ACCESS_KEY_ID_FILE)),
+        ("secret_access_key_file", file(SECRET_ACCESS_KEY_FILE)),
+    ];
+    let entry = |(key, value): (&str, Option<String>)| Some((key.to_owned(), Value::from(value?)));
+    keys.into_iter().filter_map(entry).collect()
+}
