@@ -8,6 +8,7 @@
 
 mod pgbouncer;
 mod redis;
+mod seaweed;
 
 use std::fs;
 use std::io::Write as _;
@@ -22,6 +23,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 pub use pgbouncer::PgBouncer;
 pub use redis::Redis;
+pub use seaweed::Seaweed;
 
 /// Longest wait for a server to accept connections.
 const START_LIMIT: Duration = Duration::from_secs(60);

@@ -11,12 +11,14 @@
 )]
 
 pub mod administered;
+pub mod attachments;
 pub mod authority;
 pub mod collector;
 pub mod databases;
 pub mod datacenters;
 pub mod http;
 pub mod load;
+pub mod messenger;
 pub mod nginx;
 pub mod older_node;
 pub mod operator;
@@ -67,6 +69,8 @@ pub struct Cluster {
     pub extra: String,
     /// The section `[data_center]`, or nothing.
     pub data_center: String,
+    /// Lines of `[attachments]`. There is no such section without, because the released node rejects it.
+    pub attachments: String,
     /// Whether nodes run several engine shards, each node a different number.
     sharded: bool,
     /// Lines of `[presence.redis]`; there is no such section without.
@@ -133,6 +137,7 @@ impl Cluster {
             directory,
             extra: String::new(),
             data_center: String::new(),
+            attachments: String::new(),
             sharded: false,
             redis_config: String::new(),
             redis: None,
@@ -342,7 +347,7 @@ log_filter = "info,tim_node=debug"
             passwords = self.passwords,
             listeners = self.listener_lines(node),
         );
-        let text = self.redis_section() + &self.data_center + &text;
+        let text = self.redis_section() + &self.attachments_section() + &self.data_center + &text;
         replace_file(&node.directory.join("node.toml"), &text);
     }
 

@@ -1,0 +1,470 @@
+//! Attachments: transfers over HTTP, who may read them, and their deletion.
+
+#![allow(clippy::unwrap_used, clippy::panic, clippy::print_stderr, reason = "tests")]
+
+use crate::support::administered::Administered;
+use crate::support::database::Seaweed;
+use crate::support::datacenters::{Deployment, EAST, WEST};
+use crate::support::messenger::{in_room, request, with_peer};
+use crate::support::people::{People, to_room};
+use crate::support::raw::Raw;
+use crate::support::repartition::{await_control_group, start, until};
+use crate::support::{Cluster, PATIENCE, http, node_binary, operator, replace_file};
+use serde_json::{Value, json};
+use std::time::Duration;
+use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+use tim_wire::extension::message::{ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE};
+use tim_wire::extension::{TimAttachment, TimRequest, op};
+use tim_wire::structs::{business, operation};
+use tim_wire::{Command, TimMessage};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+fn content(size: usize) -> Vec<u8> {
+    let mut content = (0..=250).collect::<Vec<u8>>().repeat(size / 251 + 1);
+    content.truncate(size);
+    content
+}
+
+fn upload_request(conversation: TimRequest, size: usize) -> TimRequest {
+    TimRequest {
+        name: Some("photo.png".to_owned()),
+        media_type: Some("image/png".to_owned()),
+        size: Some(size as i64),
+        ..conversation
+    }
+}
+
+async fn reserve(client: &mut Raw, peer: &str, size: usize) -> TimAttachment {
+    let response = client
+        .call(upload_request(with_peer(op::UPLOAD, peer), size))
+        .await;
+    response.attachment.unwrap()
+}
+
+async fn put(port: u16, path: &str, content: &[u8]) -> u16 {
+    http::request(port, "PUT", path, content).await.unwrap().0
+}
+
+async fn get(port: u16, path: &str) -> (u16, Vec<u8>) {
+    http::request(port, "GET", path, &[]).await.unwrap()
+}
+
+fn carrying(mut message: TimMessage, attachment: &str) -> TimMessage {
+    let forged = (ATTACHMENT_SIZE.to_owned(), "1".to_owned());
+    message.extend = Some([(ATTACHMENT.to_owned(), attachment.to_owned()), forged].into());
+    message
+}
+
+/// Sends a message and returns its echo.
+async fn send(client: &mut Raw, message: &TimMessage) -> TimMessage {
+    client.send_struct(Command::Message, message).await;
+    loop {
+        let echo = client.message().await;
+        if echo.od_type == message.od_type {
+            return echo;
+        }
+    }
+}
+
+async fn refusal(client: &mut Raw, message: &TimMessage) -> String {
+    client.send_struct(Command::Message, message).await;
+    client.ack(Command::Message).await.error.unwrap().info.unwrap()
+}
+
+/// Uploads and sends a file, and returns the message's `mid`.
+async fn share(client: &mut Raw, port: u16, peer: &str, content: &[u8]) -> i64 {
+    let upload = reserve(client, peer, content.len()).await;
+    assert_eq!(put(port, &upload.path, content).await, 201);
+    let message = carrying(TimMessage::direct(peer, operation::NORMAL), &upload.id);
+    send(client, &message).await.mid.unwrap()
+}
+
+async fn revoke(client: &mut Raw, peer: &str, mid: i64) {
+    let mut message = TimMessage::direct(peer, operation::REVOKE);
+    message.mid = Some(mid);
+    send(client, &message).await;
+}
+
+async fn download_path(client: &mut Raw, mut request: TimRequest, mid: i64) -> String {
+    request.mid = Some(mid);
+    client.call(request).await.attachment.unwrap().path
+}
+
+async fn used_bytes(client: &mut Raw) -> i64 {
+    client
+        .call(request(op::INFO))
+        .await
+        .limits
+        .unwrap()
+        .attachment_used_bytes
+}
+
+async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let poll = async {
+        while !holds().await {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    assert!(tokio::time::timeout(PATIENCE, poll).await.is_ok(), "{what}");
+}
+
+/// Begins a `PUT` whose body the caller writes.
+async fn begin_put(port: u16, path: &str, framing: &str) -> TcpStream {
+    let mut socket = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+    let head = format!("PUT {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{framing}\r\n\r\n");
+    socket.write_all(head.as_bytes()).await.unwrap();
+    socket
+}
+
+/// Begins an upload to oneself and leaves it unfinished after `sent` bytes.
+async fn partial_upload(client: &mut Raw, port: u16, own_id: &str, sent: usize) -> TcpStream {
+    let upload = reserve(client, own_id, sent + 1_000).await;
+    let mut socket = begin_put(port, &upload.path, &format!("Content-Length: {}", upload.size)).await;
+    socket.write_all(&content(sent)).await.unwrap();
+    socket
+}
+
+async fn response(mut socket: TcpStream) -> String {
+    let mut response = String::new();
+    let read = socket.read_to_string(&mut response);
+    tokio::time::timeout(PATIENCE, read).await.unwrap().unwrap();
+    response
+}
+
+/// Kills the only node and starts it two hours later, when all paths and pending uploads have expired.
+async fn crash_and_restart_later(cluster: &mut Cluster) {
+    cluster.kill(0);
+    let mut command = std::process::Command::new(node_binary());
+    command
+        .args(["run", "--config"])
+        .arg(cluster.nodes[0].directory.join("node.toml"));
+    command.env("TIM_TEST_CLOCK_OFFSET_SECONDS", "7200");
+    cluster.spawn_as(0, command);
+    cluster.ready(0).await;
+}
+
+/// Reads a file of 300,000 bytes in every way.
+async fn check_downloads(ports: [u16; 2], path: &str, content: &[u8]) {
+    assert!(get(ports[0], path).await == (200, content.to_vec()));
+    assert_eq!(get(ports[0], &path[..path.len() - 4]).await.0, 403);
+    let range = [("Range", "bytes=65000-70000"), ("Origin", "https://app.example")];
+    let part = http::exchange(ports[1], "GET", path, &range).await.unwrap();
+    assert!((part.code, &part.body[..]) == (206, &content[65_000..=70_000]));
+    assert_eq!(part.headers["content-range"], "bytes 65000-70000/300000");
+    assert_eq!(part.headers["x-content-type-options"], "nosniff");
+    assert_eq!(part.headers["access-control-allow-origin"], "*");
+    assert!(part.headers["content-security-policy"].starts_with("sandbox;"));
+    let head = http::exchange(ports[0], "HEAD", path, &[]).await.unwrap();
+    assert_eq!(
+        (head.headers["content-length"].as_str(), head.body.len()),
+        ("300000", 0)
+    );
+}
+
+#[tokio::test]
+async fn room_members_download_a_file_until_its_message_is_revoked() {
+    let mut cluster = Cluster::prepare(2, &["d0", "d1"]).steady().with_attachments("");
+    cluster.run_all().await;
+    let ports = [0, 1].map(|node| cluster.nodes[node].client_port);
+    let mut people = People::online_at(cluster, &["alice", "bob", "carol"]).await;
+    let room = people.room("alice", 2).await;
+    people.join("bob", &room).await;
+    let content = content(300_000);
+
+    let reservation = upload_request(in_room(op::UPLOAD, &room), content.len());
+    let outsider = people.at("carol").try_call(reservation.clone()).await;
+    assert_eq!(outsider.error.unwrap().code, Some(4105));
+    let upload = people.at("alice").call(reservation).await.attachment.unwrap();
+    let mut message = carrying(to_room(&room, operation::NORMAL, "look"), &upload.id);
+    message.id = Some(7);
+    let refused = refusal(people.at("alice"), &message).await;
+    assert!(refused.contains("has not been uploaded"), "{refused}");
+    assert_eq!(put(ports[1], &upload.path, &content).await, 201);
+    assert_eq!(put(ports[0], &upload.path, &content).await, 409);
+    assert_eq!(get(ports[0], &upload.path).await.0, 403);
+    assert!(refusal(people.at("bob"), &message).await.starts_with("TIM-P110"));
+    let elsewhere = carrying(
+        TimMessage::direct(people.id("alice"), operation::NORMAL),
+        &upload.id,
+    );
+    let refused = refusal(people.at("alice"), &elsewhere).await;
+    assert!(refused.starts_with("TIM-P110"), "{refused}");
+
+    let mid = send(people.at("alice"), &message).await.mid.unwrap();
+    assert_eq!(send(people.at("alice"), &message).await.mid, Some(mid), "a retry");
+    message.id = Some(8);
+    let refused = refusal(people.at("alice"), &message).await;
+    assert!(refused.contains("another message"), "{refused}");
+    let extend = people.hears("bob").await.extend.unwrap();
+    assert_eq!(
+        [&extend[ATTACHMENT_NAME], &extend[ATTACHMENT_SIZE]],
+        ["photo.png", "300000"]
+    );
+
+    let mut download = in_room(op::DOWNLOAD, &room);
+    download.mid = Some(mid);
+    let outsider = people.at("carol").try_call(download.clone()).await;
+    assert_eq!(outsider.error.unwrap().code, Some(4105));
+    let path = download_path(people.at("bob"), download.clone(), mid).await;
+    check_downloads(ports, &path, &content).await;
+
+    people
+        .done("alice", business::KICK_ROOM, &room, Some("bob"))
+        .await;
+    assert_eq!(get(ports[0], &path).await.0, 403);
+    let path = download_path(people.at("alice"), download, mid).await;
+    let mut revocation = to_room(&room, operation::REVOKE, "");
+    revocation.mid = Some(mid);
+    send(people.at("alice"), &revocation).await;
+    assert_eq!(get(ports[0], &path).await.0, 404);
+    eventually("the file is deleted", async || {
+        people.cluster.attachment_files().is_empty()
+    })
+    .await;
+    assert_eq!(used_bytes(people.at("alice")).await, 0);
+}
+
+#[tokio::test]
+async fn failed_uploads_are_explained_and_leave_nothing_behind() {
+    let limits = "file_bytes_max = 500000\nquota_bytes = 600000\nidle_timeout_millis = 2000";
+    let mut cluster = Cluster::prepare(1, &["d0"]).with_attachments(limits);
+    cluster.run_all().await;
+    let (port, id) = (cluster.nodes[0].client_port, cluster.register(0, "alice").await);
+    let mut alice = cluster.login(0, "alice").await;
+
+    let held = reserve(&mut alice, &id, 200_000).await;
+    for (size, code) in [(500_001, "TIM-P113"), (400_001, "TIM-P114")] {
+        let refused = alice
+            .try_call(upload_request(with_peer(op::UPLOAD, &id), size))
+            .await;
+        assert!(refused.error.unwrap().info.unwrap().starts_with(code));
+    }
+    assert_eq!(put(port, &held.path, &content(200_000)).await, 201);
+    assert_eq!(
+        http::request(port, "DELETE", &held.path, &[]).await.unwrap().0,
+        204
+    );
+
+    for (sent, status, code) in [(400_001, 413, "TIM-P113"), (399_999, 400, "TIM-P116")] {
+        let upload = reserve(&mut alice, &id, 400_000).await;
+        assert_eq!(put(port, &upload.path, &content(sent)).await, status);
+        assert_eq!(put(port, &upload.path, &content(400_000)).await, 404);
+
+        let upload = reserve(&mut alice, &id, 400_000).await;
+        let mut socket = begin_put(port, &upload.path, "Transfer-Encoding: chunked").await;
+        let body = [
+            format!("{sent:x}\r\n").as_bytes(),
+            &content(sent),
+            b"\r\n0\r\n\r\n",
+        ]
+        .concat();
+        socket.write_all(&body).await.unwrap();
+        let response = response(socket).await;
+        assert!(
+            response.starts_with(&format!("HTTP/1.1 {status}")) && response.contains(code),
+            "{response}"
+        );
+    }
+    let stalled = response(partial_upload(&mut alice, port, &id, 300_000).await).await;
+    assert!(
+        stalled.starts_with("HTTP/1.1 408") && stalled.contains("idle_timeout_millis"),
+        "{stalled}"
+    );
+    assert_eq!(
+        (used_bytes(&mut alice).await, cluster.attachment_files()),
+        (0, Vec::new())
+    );
+
+    drop(partial_upload(&mut alice, port, &id, 300_000).await);
+    let is_clean = async || used_bytes(&mut alice).await == 0 && cluster.attachment_files().is_empty();
+    eventually("the interrupted upload is deleted", is_clean).await;
+}
+
+#[tokio::test]
+async fn files_survive_a_repartition_and_the_sweep_follows_crashes_and_account_deletion() {
+    let mut cluster = Cluster::prepare(1, &["d0", "d1"]).with_attachments("sweep_interval_seconds = 1");
+    cluster.attachments += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
+    let mut it = Administered::start_on(cluster, "[accounts.deletion]\nsettle_seconds = 1").await;
+    let (port, id) = (it.cluster.nodes[0].client_port, it.register("alice").await);
+    let post = async |path: &str, body: Value| it.call(0, &it.admin, ("POST", path), body).await;
+    let uploads = format!("/accounts/{id}/attachments");
+    let (code, upload) = post(
+        &uploads,
+        json!({"peer": id, "name": "a.html", "mediaType": "text/html", "size": 5}),
+    )
+    .await;
+    assert_eq!(code, 201, "{upload}");
+    assert_eq!(put(port, upload["path"].as_str().unwrap(), b"<svg>").await, 201);
+    let message = format!("{uploads}/{}/message", upload["id"].as_str().unwrap());
+    let (code, sent) = post(&message, json!({"peer": id})).await;
+    assert_eq!((code, &sent), (200, &post(&message, json!({"peer": id})).await.1));
+    let attachment = format!("/accounts/{id}/history/{id}/{}/attachment", sent["number"]);
+    let (_, old) = it.call(0, &it.admin, ("GET", &attachment), Value::Null).await;
+
+    await_control_group(&it.cluster).await;
+    let mut control = operator::connect(&it.cluster, 0).await;
+    let split = StartRepartitionRequest {
+        operation_id: "split".to_owned(),
+        operation: RepartitionOperation::Split.into(),
+        at: 1,
+        target_database: "d1".to_owned(),
+        write_pause_max_ms: 10_000,
+        ..Default::default()
+    };
+    assert_eq!(start(&mut control, split).await, None);
+    until(&mut control, "split", |split| {
+        split.phase() == RepartitionPhase::Succeeded
+    })
+    .await;
+
+    let mut alice = it.cluster.login(0, "alice").await;
+    let unsent = reserve(&mut alice, &id, 3).await;
+    assert_eq!(put(port, &unsent.path, b"abc").await, 201);
+    let _socket = partial_upload(&mut alice, port, &id, 300_000).await;
+    eventually("the upload is staged", async || {
+        it.cluster.attachment_files().len() == 3
+    })
+    .await;
+    crash_and_restart_later(&mut it.cluster).await;
+    let usage = async || it.call(0, &it.read, ("GET", &uploads), Value::Null).await.1;
+    let is_swept = async || usage().await["usedBytes"] == 5 && it.cluster.attachment_files().len() == 1;
+    eventually("only the sent file is left", is_swept).await;
+
+    assert_eq!(get(port, old["path"].as_str().unwrap()).await.0, 403, "expired");
+    let (_, new) = it.call(0, &it.admin, ("GET", &attachment), Value::Null).await;
+    let page = http::exchange(port, "GET", new["path"].as_str().unwrap(), &[])
+        .await
+        .unwrap();
+    assert_eq!(page.body, b"<svg>");
+    assert_eq!(page.headers["content-type"], "application/octet-stream");
+
+    let (code, deletion) = it
+        .call(0, &it.admin, ("DELETE", &format!("/accounts/{id}")), Value::Null)
+        .await;
+    assert_eq!(code, 202, "{deletion}");
+    eventually("the file is deleted", async || {
+        it.cluster.attachment_files().is_empty()
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn another_data_center_streams_a_file_from_its_origin() {
+    let mut sites = Deployment::default();
+    for _ in [EAST, WEST] {
+        sites.adopt(Cluster::prepare(1, &["d0"]).steady().with_attachments(""));
+    }
+    sites.run_all().await;
+    let [east, west] = [EAST, WEST].map(|site| sites[site].nodes[0].client_port);
+    let (alice_id, bob_id) = (
+        sites[WEST].register(0, "alice").await,
+        sites[WEST].register(0, "bob").await,
+    );
+    let (mut alice, mut bob) = (
+        sites[EAST].login(0, "alice").await,
+        sites[WEST].login(0, "bob").await,
+    );
+    bob.offline().await;
+    alice.offline().await;
+    alice.add_friend(&bob_id).await;
+    bob.notice(4).await;
+    bob.add_friend(&alice_id).await;
+    alice.notice(5).await;
+    bob.notice(5).await;
+
+    let content = content(1_200_000);
+    let mid = share(&mut alice, east, &bob_id, &content).await;
+    assert_eq!(bob.message().await.mid, Some(mid));
+    let path = download_path(&mut bob, with_peer(op::DOWNLOAD, &alice_id), mid).await;
+    assert!(get(west, &path).await == (200, content.clone()));
+    let tail = http::exchange(west, "GET", &path, &[("Range", "bytes=-600001")]).await;
+    assert!(tail.unwrap().body == content[599_999..]);
+    assert!(sites[WEST].attachment_files().is_empty());
+
+    sites.cut(EAST, WEST);
+    eventually("the origin is unreachable", async || {
+        get(west, &path).await.0 == 503
+    })
+    .await;
+    bob.close().await;
+    alice.close().await;
+    sites.heal(EAST, WEST);
+    revoke(&mut sites[WEST].login(0, "alice").await, &bob_id, mid).await;
+    eventually("the origin deletes the file", async || {
+        sites[EAST].attachment_files().is_empty()
+    })
+    .await;
+}
+
+/// The node's heap and stacks, without the pages of its binary.
+fn anonymous_kib(pid: u32) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    let line = status.lines().find(|line| line.starts_with("RssAnon:")).unwrap();
+    line.split_whitespace().nth(1).unwrap().parse().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
+    let s3 = Seaweed::start().unwrap();
+    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let [key_id, secret] = ["key-id", "secret"].map(|name| cluster.directory.path().join(name));
+    replace_file(&key_id, &format!("\u{feff}{}\r\n", Seaweed::KEY_ID));
+    replace_file(&secret, "wrong");
+    cluster.attachments = format!(
+        "[attachments.s3]\nbucket = {:?}\nendpoint = {:?}\nprefix = \"a/b\"\n\
+         access_key_id_file = {key_id:?}\nsecret_access_key_file = {secret:?}",
+        Seaweed::BUCKET,
+        s3.endpoint()
+    );
+    cluster.run_all().await;
+    let is_reported = |_, status: &str| status.contains("TIM-S122");
+    cluster
+        .until(0, "/status", "aware of the wrong key", is_reported)
+        .await;
+    replace_file(&secret, Seaweed::SECRET_KEY);
+    cluster
+        .until(0, "/status", "using the new key", |code, status| {
+            !is_reported(code, status)
+        })
+        .await;
+    let (port, id) = (cluster.nodes[0].client_port, cluster.register(0, "alice").await);
+    let mut alice = cluster.login(0, "alice").await;
+
+    let (megabyte, before) = (content(1_000_000), anonymous_kib(cluster.pid(0)));
+    let upload = reserve(&mut alice, &id, 100_000_000).await;
+    let (mut socket, mut peak) = (
+        begin_put(port, &upload.path, "Content-Length: 100000000").await,
+        before,
+    );
+    for _ in 0..100 {
+        socket.write_all(&megabyte).await.unwrap();
+        peak = peak.max(anonymous_kib(cluster.pid(0)));
+    }
+    assert!(response(socket).await.starts_with("HTTP/1.1 201"));
+    eprintln!("the upload added {} KiB", peak - before);
+    assert!(
+        (peak - before) * 1_024 < 16_000_000,
+        "{before} KiB grew to {peak} KiB"
+    );
+
+    let mut alice = cluster.login(0, "alice").await;
+    let message = carrying(TimMessage::direct(&id, operation::NORMAL), &upload.id);
+    let mid = send(&mut alice, &message).await.mid.unwrap();
+    let path = download_path(&mut alice, with_peer(op::DOWNLOAD, &id), mid).await;
+    let tail = http::exchange(port, "GET", &path, &[("Range", "bytes=-6000000")]).await;
+    assert!(tail.unwrap().body == megabyte.repeat(6));
+    assert_eq!(s3.contents().unwrap(), (1, 0));
+    revoke(&mut alice, &id, mid).await;
+    eventually("the object is deleted", async || s3.contents().unwrap() == (0, 0)).await;
+
+    for crashes in [false, true] {
+        let socket = partial_upload(&mut alice, port, &id, 12_000_000).await;
+        eventually("the upload has begun", async || s3.contents().unwrap() == (0, 1)).await;
+        if crashes {
+            crash_and_restart_later(&mut cluster).await;
+        }
+        drop(socket);
+        eventually("the upload is aborted", async || s3.contents().unwrap() == (0, 0)).await;
+    }
+}
