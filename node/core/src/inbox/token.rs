@@ -54,9 +54,10 @@ impl Token {
     /// [`BadToken`] for any other bytes.
     pub fn decode(bytes: &[u8], account: &AccountId) -> Result<Self, BadToken> {
         let (content, stated) = bytes.split_last_chunk().ok_or(BadToken::Damaged)?;
-        let [VERSION, entries @ ..] = content else {
+        let (version, entries) = content.split_first().ok_or(BadToken::Damaged)?;
+        if *version != VERSION {
             return Err(BadToken::Format);
-        };
+        }
         let (entries, rest) = entries.as_chunks::<{ Self::ENTRY_BYTES }>();
         if !rest.is_empty() || bytes.len() > Self::MAX_BYTES || checksum(content, account) != *stated {
             return Err(BadToken::Damaged);
