@@ -6,7 +6,7 @@ use crate::support::administered::Administered;
 use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::to_room;
 use crate::support::raw::Raw;
-use crate::support::repartition::{await_control_group, await_feature_level, start, until};
+use crate::support::repartition::{await_control_group, start, until};
 use crate::support::{Cluster, operator};
 use serde_json::{Value, json};
 use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
@@ -138,7 +138,6 @@ async fn list_follows_contacts_messages_and_rooms() {
         "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]",
     )
     .await;
-    await_feature_level(&site.cluster).await;
     let mut alice = User::new(&site, "alice", Encoding::Json).await;
     let mut bob = User::new(&site, "bob", Encoding::Thrift).await;
     friend_requests(&site, &mut alice, &mut bob).await;
