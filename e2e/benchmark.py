@@ -2,44 +2,22 @@
 """Benchmarks one node with `tim bench` and prints Markdown tables. docs/benchmarks.md describes the method."""
 
 import argparse
-import json
 import os
 import resource
 import statistics
-import subprocess
-import sys
 import tempfile
-import time
-import urllib.request
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmarks.databases import DATABASES, Database
+from benchmarks.databases import DATABASES
 from benchmarks.datacenters import datacenters
+from benchmarks.messenger import messenger
+from benchmarks.node import fresh_site
 from benchmarks.repartition import repartition
 from benchmarks.support import Figures, free_port, rate, run, spread
 
 MANIFEST = "{apiVersion: timcluster.io/v1alpha1, kind: TimCluster, metadata: {name: bench}, spec: {replicas: 1}}"
-
-# Only keys that every release knows.
-CONFIG = """
-node = {{name = "bench-0", cluster_id = "default.bench", data_directory = "{data}/control"}}
-storage = {{databases = ["d0"], dsn_directory = "{data}/dsn"}}
-membership.seeds = ["127.0.0.1:{peer}"]
-listeners.peer = "127.0.0.1:{peer}"
-listeners.client.address = "127.0.0.1:{client}"
-listeners.admin.address = "127.0.0.1:{admin}"
-trust.keyring_file = "{keys}/keys/keyring.toml"
-trust.storage_key_file = "{keys}/keys/storage.key"
-trust.tls_directory = "{keys}/tls/nodes"
-accounts.passwords = {{memory_kib = 64, iterations = 1}}
-drain.settle_seconds = 0
-limits.registrations_per_address_per_minute = 0
-limits.session_requests_per_second = 0
-limits.account_requests_per_second = 0
-"""
 
 
 @dataclass(frozen=True)
@@ -70,59 +48,6 @@ WORKLOADS = {
         lower_is_better=True,
     ),
 }
-
-
-class Site:
-    """The configuration, database and bench accounts of one node."""
-
-    def __init__(self, options: argparse.Namespace, directory: Path, database: Database) -> None:
-        self.options, self.directory, self.database = options, directory, database
-        self.ports = {name: free_port() for name in ("peer", "client", "admin")}
-        (directory / "dsn").mkdir()
-        (directory / "dsn/d0").write_text(database.dsn)
-        config = CONFIG.format(data=directory, keys=directory.parent / ".tim/bench", **self.ports)
-        (directory / "node.toml").write_text(config)
-
-    def bench(self, program: Path, arguments: str) -> Figures:
-        """Starts the node, runs one workload and stops the node. Exits if a message is lost, duplicated or reordered."""
-        words = arguments.split()
-        if "--duration" not in words:
-            words += ["--duration", self.options.duration]
-        with (self.directory / "node.log").open("w") as log:
-            command = [str(program), "run", "--config", str(self.directory / "node.toml")]
-            node = subprocess.Popen(command, stdout=log, stderr=log)
-        try:
-            self.await_ready(node)
-            words += ["--url", f"ws://127.0.0.1:{self.ports['client']}/tim", "--server-pid", str(node.pid)]
-            env = os.environ | {"XDG_DATA_HOME": str(self.directory)}
-            figures: Figures = json.loads(run(self.options.tim, "bench", *words, "-o", "json", env=env))["figures"]
-            return figures
-        finally:
-            node.terminate()
-            with suppress(subprocess.TimeoutExpired):
-                node.wait(30)
-            node.kill()
-            node.wait()
-
-    def await_ready(self, node: subprocess.Popen[bytes]) -> None:
-        deadline = time.monotonic() + 60
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        while node.poll() is None and time.monotonic() < deadline:
-            try:
-                opener.open(f"http://127.0.0.1:{self.ports['admin']}/readyz", timeout=5).close()
-                return
-            except OSError:
-                time.sleep(0.05)
-        sys.exit(f"the node did not become ready:\n{(self.directory / 'node.log').read_text()[-2000:]}")
-
-
-@contextmanager
-def fresh_site(options: argparse.Namespace, root: Path, engine: str) -> Iterator[Site]:
-    with tempfile.TemporaryDirectory(dir=root) as name:
-        directory = Path(name)
-        directory.chmod(0o711)
-        with closing(DATABASES[engine](directory)) as database:
-            yield Site(options, directory, database)
 
 
 def cpu_microseconds(figures: Figures) -> float:
@@ -192,8 +117,9 @@ def positive(text: str) -> int:
 
 
 def parse() -> argparse.Namespace:
-    common = argparse.ArgumentParser(add_help=False)
-    common.add_argument("--tim", type=program, required=True, help="the CLI, with a tim-node beside it")
+    cli = argparse.ArgumentParser(add_help=False)
+    cli.add_argument("--tim", type=program, required=True, help="the CLI, with a tim-node beside it")
+    common = argparse.ArgumentParser(add_help=False, parents=[cli])
     common.add_argument("--duration", default="5s", help="of each run (default: 5s)")
     one_node = argparse.ArgumentParser(add_help=False, parents=[common])
     one_node.add_argument("--node", type=program, required=True, help="the tim-node to measure")
@@ -223,6 +149,18 @@ def parse() -> argparse.Namespace:
     part.set_defaults(part=datacenters)
     part.add_argument("--messages", nargs="+", type=positive, default=[100_000, 1_000_000], help="sizes of the backlog")
     part.add_argument("--runs", type=positive, default=3, help="of each latency and throughput measurement")
+    part = parts.add_parser("messenger", parents=[cli], help="list conversations, write to rooms and transfer a file")
+    part.set_defaults(part=messenger)
+    part.add_argument("--node", type=program, required=True, help="the tim-node to measure")
+    part.add_argument("--workloads", nargs="+", choices=["list", "rooms", "files"], default=["list", "rooms", "files"])
+    part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES), help="for the list")
+    part.add_argument("--conversations", type=positive, default=2_000, help="of the listed account")
+    part.add_argument("--unread", type=positive, default=5, help="messages in each conversation")
+    part.add_argument("--samples", type=positive, default=300, help="of each latency")
+    part.add_argument("--members", nargs="+", type=positive, default=[10, 1_000], help="sizes of the rooms")
+    part.add_argument("--megabytes", type=positive, default=100, help="size of the file")
+    s3 = ("ENDPOINT", "BUCKET", "ACCESS_KEY_ID_FILE", "SECRET_ACCESS_KEY_FILE")
+    part.add_argument("--s3", nargs=4, metavar=s3, help="also transfer the file through this existing bucket")
     return parser.parse_args()
 
 
