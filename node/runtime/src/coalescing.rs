@@ -54,7 +54,7 @@ mod tests {
     use futures::FutureExt as _;
 
     #[test]
-    fn full_queue_rejects_new_keys_and_still_merges_known_ones() {
+    fn queue_at_its_limit_rejects_new_keys_and_still_merges_known_ones() {
         let queue = CoalescingQueue::<usize, u32>::default();
         let add = |key| queue.push(key, |count| *count += 1).is_some();
         assert!((0..KEYS_MAX).all(add));

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::Cluster;
+use crate::support::messenger::{messenger_auth, request};
 use crate::support::raw::{Raw, auth};
 use axum::http::StatusCode;
 use axum::routing::get;
@@ -12,6 +13,7 @@ use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
+use tim_wire::extension::op;
 use tim_wire::{Command, TimAck, TimAuth, Token};
 
 /// Another user system: it signs, and publishes its keys as long as it is up.
@@ -141,6 +143,15 @@ async fn who_has_a_token_of_the_issuer_is_in_and_nobody_else() {
     let mut client = client;
     client.notice(4).await;
     drop(again);
+    let named = TimAuth {
+        token: Some(Token::Text(token)),
+        extend: messenger_auth("tim1", Some("phone")).extend,
+        ..TimAuth::default()
+    };
+    let mut phone = Raw::connect(cluster.nodes[1].client_port).await;
+    phone.send_struct(Command::Auth, &named).await;
+    let devices = phone.call(request(op::DEVICES)).await.devices.unwrap();
+    assert!(devices[0].id == "phone" && devices[0].current, "{devices:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

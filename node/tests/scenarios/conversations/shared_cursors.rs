@@ -8,7 +8,7 @@
 
 use crate::support::Cluster;
 use crate::support::raw::{self, Raw};
-use tim_wire::{Command, TimAuth};
+use tim_wire::{Command, Encoding, TimAuth};
 
 async fn cluster(cursors: &str) -> Cluster {
     let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
@@ -55,6 +55,9 @@ async fn classes_of_a_set_get_everything_once_together() {
     assert_eq!(waited, ["hello"]);
     third.close().await;
     is_durable(&cluster, 3).await;
+    let port = cluster.nodes[0].client_port;
+    let named = async || Raw::messenger(port, "bob", Some("watch"), Encoding::Thrift).await;
+    named().await.offline().await;
     let texts: Vec<String> = (0..15).map(|number| number.to_string()).collect();
     for text in &texts {
         alice.say(&bob, text).await;
@@ -72,6 +75,8 @@ async fn classes_of_a_set_get_everything_once_together() {
     assert_eq!(waited, [""; 0], "the other device of the set has it");
     let (mut other, waited) = device(&cluster, 1, 3).await;
     assert_eq!(waited, texts, "another class has a cursor of its own");
+    let waited = named().await.offline().await;
+    assert_eq!(waited.len(), texts.len(), "a named device is in no set");
     // What comes while both are there reaches both, as with the reference.
     let (mut tablet, _) = device(&cluster, 0, 2).await;
     alice.say(&bob, "live").await;
@@ -95,4 +100,13 @@ async fn all_devices_of_an_account_may_share_one() {
     for class in [0, 1, -4] {
         assert_eq!(device(&cluster, 2, class).await.1, [""; 0], "{class}");
     }
+    let port = cluster.nodes[0].client_port;
+    let named = async || Raw::messenger(port, "bob", Some("watch"), Encoding::Thrift).await;
+    let mut watch = named().await;
+    assert_eq!(watch.offline().await, []);
+    watch.close().await;
+    alice.say(&bob, "twice").await;
+    alice.message().await;
+    is_durable(&cluster, 7).await;
+    assert_eq!(named().await.offline().await, [], "a named device shares it");
 }
