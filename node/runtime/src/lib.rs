@@ -5,6 +5,7 @@
 pub mod backlog;
 pub mod board;
 pub mod clock;
+pub mod coalescing;
 pub mod databases;
 pub mod datacenters;
 pub mod engine;

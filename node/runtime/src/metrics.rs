@@ -27,7 +27,9 @@ pub struct Metrics {
     limit_refused: Counter,
     pub strangers_yielded: Counter,
     admin_requests: Counter,
+    request_duration: Histogram,
     accounts_deleted: Counter,
+    client_events: Counter,
     webhook_events: Counter,
     webhook_duration: Histogram,
     pub frames_pushed: Counter,
@@ -62,7 +64,9 @@ impl Default for Metrics {
             limit_refused: counter(&names::LIMIT_REFUSED),
             strangers_yielded: counter(&names::STRANGER_YIELDED),
             admin_requests: counter(&names::ADMIN_REQUESTS),
+            request_duration: histogram(&names::REQUEST_DURATION),
             accounts_deleted: counter(&names::ACCOUNT_DELETED),
+            client_events: counter(&names::CLIENT_EVENTS),
             webhook_events: counter(&names::WEBHOOK_EVENTS),
             webhook_duration: histogram(&names::WEBHOOK_DURATION),
             frames_pushed: counter(&names::STREAM_FRAMES_PUSHED),
@@ -136,6 +140,14 @@ impl Metrics {
             .add(1, &[attribute(&names::PASSWORD_SOURCE, source)]);
     }
 
+    /// A request of command 98 that arrived at `since` was answered, with an error or without.
+    pub fn request_answered(&self, op: &'static str, since: Instant, error_type: Option<&'static str>) {
+        let mut attributes = vec![attribute(&names::REQUEST_OP, op)];
+        attributes.extend(error_type.map(|error_type| attribute(&names::ERROR_TYPE, error_type)));
+        self.request_duration
+            .record(since.elapsed().as_secs_f64(), &attributes);
+    }
+
     /// An administrator was answered, or refused for a cause.
     pub fn administered(&self, operation: &'static str, cause: Option<&'static str>) {
         let operation = attribute(&names::ADMIN_OPERATION, operation);
@@ -145,6 +157,15 @@ impl Metrics {
                 .admin_requests
                 .add(1, &[operation, attribute(&names::ERROR_TYPE, cause)]),
         }
+    }
+
+    /// Counts `changed`, `read` or `typing` events.
+    pub fn client_events(&self, count: u64, kind: &'static str, outcome: &'static str) {
+        let labels = [
+            attribute(&names::EVENT_KIND, kind),
+            attribute(&names::EVENT_OUTCOME, outcome),
+        ];
+        self.client_events.add(count, &labels);
     }
 
     /// Events were accepted by a webhook, or given up.

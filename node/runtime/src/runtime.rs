@@ -6,7 +6,7 @@ use crate::datacenters::DataCenters;
 use crate::engine::Engine;
 use crate::foreign_sessions::ForeignSessions;
 use crate::metrics::Metrics;
-use crate::peers::Peers;
+use crate::peers::{Peers, ToPeer};
 use crate::session::{Input, LocalAccounts, Relayed, SessionTable, Whereabouts};
 use crate::streams::Streams;
 use arc_swap::ArcSwap;
@@ -198,6 +198,16 @@ impl Runtime {
                 self.engine.call(self.name.clone(), message).await;
             }
             Some(primary) => self.peers.forget_sessions(primary, &registrations).await,
+        }
+    }
+
+    /// Logs out a session of this data centre: its client is told not to reconnect. It does not wait for that.
+    pub fn log_out_session(&self, entry: &SessionEntry) {
+        if entry.node == self.name {
+            let _ = self.sessions.post(entry.session, Input::LogOut);
+        } else {
+            let message = PeerMessage::Evict(vec![entry.session]);
+            self.peers.send(&entry.node, ToPeer::Engine(message, Vec::new()));
         }
     }
 

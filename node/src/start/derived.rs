@@ -55,7 +55,7 @@ pub(super) fn id_scheme(config: &NodeConfig) -> IdScheme {
 pub(super) fn cursor_sets(sessions: &tim_config::Sessions) -> CursorSets {
     match sessions.cursors {
         Cursors::PerAccount => CursorSets::one_for_all(),
-        Cursors::PerDeviceClass => CursorSets::shared(&sessions.shared_cursors),
+        Cursors::PerDeviceClass | Cursors::PerDevice => CursorSets::shared(&sessions.shared_cursors),
     }
 }
 

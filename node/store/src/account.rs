@@ -1,5 +1,6 @@
 //! Accounts: made once, found by their keyed id, with a sealed credential and a sealed profile.
 
+mod devices;
 mod digest;
 mod record;
 
@@ -22,6 +23,7 @@ use crate::statement::{Cell, Row, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
+pub use devices::DeviceChange;
 pub use digest::AccountDigest;
 pub use record::Merged;
 

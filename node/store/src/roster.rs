@@ -76,6 +76,8 @@ pub struct AccountList {
 pub(crate) const CONVERSATION: i64 = 1;
 /// `listed` of a class of devices.
 pub(crate) const DEVICE_CLASS: i64 = 2;
+/// `listed` of the row that holds the named devices.
+pub(crate) const DEVICES: i64 = 3;
 
 /// What became of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -39,6 +39,7 @@ impl Site {
             messages: true,
             rooms: true,
             content: true,
+            ..Announce::default()
         };
         let store = Store::announcing(config, announce);
         store.configure([(database_name("d0"), &fresh.dsn)]).unwrap();
