@@ -1,0 +1,366 @@
+//! Edits, reactions, member states, mutes and attachments through a split, across data centres, and when they are deleted.
+
+#![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
+
+use crate::support::administered::Administered;
+use crate::support::databases::Databases;
+use crate::support::datacenters::{Deployment, EAST, WEST};
+use crate::support::messenger::{in_room, request, with_peer};
+use crate::support::people::{PRIVATE, to_room};
+use crate::support::raw::Raw;
+use crate::support::repartition::{await_control_group, start, until};
+use crate::support::{Cluster, PATIENCE, http, operator};
+use serde_json::Value;
+use std::time::{Duration, Instant};
+use tim_core::id::{AccountId, Seq};
+use tim_core::placement;
+use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+use tim_store::Annotated;
+use tim_wire::extension::{TimConversation, TimEvent, TimHistoryItem, TimRequest, event, message, op};
+use tim_wire::structs::{business, operation};
+use tim_wire::{Command, Encoding, TimMessage, TimReq};
+
+const CONTENT: &[u8] = b"the content of the file";
+/// A data centre may not know yet that a session in the other one has ended.
+const SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
+
+fn one_node(databases: &[&str]) -> Cluster {
+    Cluster::prepare(1, databases)
+        .steady()
+        .with_attachments("sweep_interval_seconds = 1")
+}
+
+fn data_center() -> Cluster {
+    let mut cluster = one_node(&["d0"]);
+    SESSIONS.clone_into(&mut cluster.extra);
+    cluster
+}
+
+/// Ends the grace period of an account's uploads. Until then the sweep keeps a file without a message, as not sent yet.
+async fn end_grace_period(cluster: &Cluster, owner: &AccountId) {
+    let (database, epoch) = Databases::of(cluster).await.at(owner.as_bytes());
+    for mut attachment in database.scan_attachments(None).await.unwrap().0 {
+        attachment.expires_ms = 0;
+        assert!(
+            database
+                .replace_attachment(epoch, &attachment)
+                .await
+                .unwrap()
+                .is_some()
+        );
+    }
+}
+
+async fn eventually<T: PartialEq + std::fmt::Debug>(expected: T, mut read: impl AsyncFnMut() -> T) {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let found = read().await;
+        if found == expected {
+            return;
+        }
+        assert!(
+            Instant::now() < deadline,
+            "expected {expected:?}, found {found:?}"
+        );
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// A logged-in account and its friend.
+struct User {
+    client: Raw,
+    port: u16,
+    friend: String,
+}
+
+impl User {
+    async fn login(cluster: &Cluster, name: &str, friend: &str) -> Self {
+        let port = cluster.nodes[0].client_port;
+        let mut client = Raw::messenger(port, name, None, Encoding::Thrift).await;
+        client.offline().await;
+        let friend = friend.to_owned();
+        Self { client, port, friend }
+    }
+
+    fn request(&self, op: &str, mid: Option<i64>) -> TimRequest {
+        TimRequest {
+            mid,
+            ..with_peer(op, &self.friend)
+        }
+    }
+
+    fn message(&self, od_type: i8, mid: Option<i64>, text: &str) -> TimMessage {
+        TimMessage {
+            mid,
+            data_string: Some(text.to_owned()),
+            ..TimMessage::direct(&self.friend, od_type)
+        }
+    }
+
+    /// Returns the `mid` of the echo. Every text is used only once.
+    async fn submit(&mut self, message: TimMessage) -> i64 {
+        self.client.send_struct(Command::Message, &message).await;
+        loop {
+            let echo = self.client.message().await;
+            if echo.data_string == message.data_string {
+                return echo.mid.unwrap();
+            }
+        }
+    }
+
+    async fn send(&mut self, od_type: i8, mid: Option<i64>, text: &str) -> i64 {
+        self.submit(self.message(od_type, mid, text)).await
+    }
+
+    async fn send_file(&mut self, text: &str) -> i64 {
+        let upload = TimRequest {
+            name: Some("notes.txt".to_owned()),
+            media_type: Some("text/plain".to_owned()),
+            size: Some(CONTENT.len() as i64),
+            ..self.request(op::UPLOAD, None)
+        };
+        let attachment = self.client.call(upload).await.attachment.unwrap();
+        let (code, _) = http::request(self.port, "PUT", &attachment.path, CONTENT)
+            .await
+            .unwrap();
+        assert_eq!(code, 201);
+        let mut message = self.message(operation::NORMAL, None, text);
+        message.extend = Some([(message::ATTACHMENT.to_owned(), attachment.id)].into());
+        self.submit(message).await
+    }
+
+    async fn download(&mut self, mid: i64) -> Vec<u8> {
+        let response = self.client.call(self.request(op::DOWNLOAD, Some(mid))).await;
+        let path = response.attachment.unwrap().path;
+        http::request(self.port, "GET", &path, &[]).await.unwrap().1
+    }
+
+    async fn mark_read(&mut self, mid: i64) {
+        self.client.call(self.request(op::READ, Some(mid))).await;
+    }
+
+    async fn set_preferences(&mut self, pinned: Option<bool>, muted: Option<bool>) {
+        let preferences = TimRequest {
+            pinned,
+            muted,
+            ..self.request(op::PREFERENCES, None)
+        };
+        self.client.call(preferences).await;
+    }
+
+    /// Returns each message's text followed by its reactions, newest first.
+    async fn history(&mut self) -> String {
+        let shown = |item: TimHistoryItem| {
+            let reactions = item.reactions.into_iter().flatten().map(|reaction| reaction.text);
+            let texts: Vec<String> = item.message.data_string.into_iter().chain(reactions).collect();
+            texts.join(" ")
+        };
+        let page = self.client.call(self.request(op::HISTORY, None)).await;
+        let items: Vec<String> = page.messages.into_iter().flatten().map(shown).collect();
+        items.join(", ")
+    }
+
+    async fn listed(&mut self, is_room: bool) -> Option<TimConversation> {
+        let list = self.client.call(request(op::CONVERSATIONS)).await.conversations;
+        list.into_iter()
+            .flatten()
+            .find(|item| item.room.is_some() == is_room)
+    }
+
+    /// Returns the read position in the chat, and whether it is pinned and muted.
+    async fn state(&mut self) -> Option<(Option<i64>, bool, bool)> {
+        let item = self.listed(false).await?;
+        Some((item.read_mid, item.pinned, item.muted))
+    }
+
+    /// Creates a room with hidden history in which the friend is muted.
+    async fn moderated_room(&mut self) -> String {
+        let mut business = TimReq {
+            rtype: Some(business::NEW_ROOM),
+            node: Some("topic".to_owned()),
+            req_int: Some(PRIVATE),
+            ..TimReq::default()
+        };
+        self.client.send_struct(Command::Business, &business).await;
+        let room = self.client.ack(Command::Business).await.n.unwrap();
+        (business.rtype, business.req_int) = (Some(business::PULL_ROOM), None);
+        (business.node, business.node2) = (Some(room.clone()), Some(self.friend.clone()));
+        self.client.send_struct(Command::Business, &business).await;
+        assert!(self.client.ack(Command::Business).await.ok);
+        let mute = TimRequest {
+            account: Some(self.friend.clone()),
+            seconds: Some(3_600),
+            ..in_room(op::MUTE_MEMBER, &room)
+        };
+        self.client.call(mute).await;
+        let hide = TimRequest {
+            history_hidden: Some(true),
+            ..in_room(op::CONFIGURE_ROOM, &room)
+        };
+        self.client.call(hide).await;
+        room
+    }
+
+    async fn assert_muted_in(&mut self, room: &str) {
+        let is_hidden = async || self.listed(true).await.and_then(|room| room.history_hidden);
+        eventually(Some(true), is_hidden).await;
+        assert!(self.listed(true).await.unwrap().muted_until.is_some());
+        let message = to_room(room, operation::NORMAL, "refused");
+        self.client.send_struct(Command::Message, &message).await;
+        assert_eq!(
+            self.client.ack(Command::Message).await.error.unwrap().code,
+            Some(4105)
+        );
+    }
+}
+
+/// Returns alice and bob, who are friends.
+async fn friends(cluster: &Cluster) -> (User, User) {
+    let (alice, bob) = cluster.friends("alice", "bob").await;
+    (
+        User::login(cluster, "alice", &bob).await,
+        User::login(cluster, "bob", &alice).await,
+    )
+}
+
+/// Alice sends a file and edits its text; bob reacts, reads it and pins the chat. Returns the `mid`.
+async fn chat(alice: &mut User, bob: &mut User) -> i64 {
+    let mid = alice.send_file("original").await;
+    alice.send(message::EDIT, Some(mid), "edited").await;
+    bob.send(message::REACTION, Some(mid), "+1").await;
+    bob.mark_read(mid).await;
+    bob.set_preferences(Some(true), None).await;
+    mid
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn messenger_state_survives_a_split() {
+    let mut cluster = one_node(&["d0", "d1"]);
+    cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
+    cluster.run_all().await;
+    await_control_group(&cluster).await;
+    let (mut alice, mut bob) = friends(&cluster).await;
+    let mid = chat(&mut alice, &mut bob).await;
+    let room = alice.moderated_room().await;
+
+    let mut control = operator::connect(&cluster, 0).await;
+    let split = StartRepartitionRequest {
+        operation_id: "split".to_owned(),
+        operation: RepartitionOperation::Split.into(),
+        at: 1,
+        target_database: "d1".to_owned(),
+        write_pause_max_ms: 60_000,
+        ..Default::default()
+    };
+    assert_eq!(start(&mut control, split).await, None);
+    bob.set_preferences(None, Some(true)).await;
+    alice.send(message::EDIT, Some(mid), "moved").await;
+    until(&mut control, "split", |found| {
+        found.phase() == RepartitionPhase::Succeeded
+    })
+    .await;
+
+    assert_eq!(bob.history().await, "moved +1");
+    assert_eq!(bob.state().await, Some((Some(mid), true, true)));
+    assert_eq!(bob.download(mid).await, CONTENT);
+    bob.assert_muted_in(&room).await;
+    bob.send(message::REACTION, Some(mid), "+2").await;
+    assert_eq!(alice.history().await, "moved +2");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn messenger_state_joins_merges_and_is_restored_across_data_centers() {
+    let mut deployment = Deployment::default();
+    assert_eq!(deployment.adopt(data_center()), EAST);
+    deployment.run_all().await;
+    let (mut alice, mut bob) = friends(&deployment[EAST]).await;
+    let first = chat(&mut alice, &mut bob).await;
+
+    // The join copies what exists.
+    assert_eq!(deployment.adopt(data_center()), WEST);
+    deployment.run_all().await;
+    let alice_id = bob.friend;
+    bob.client.close().await;
+    let backup = deployment.backup(WEST);
+    let mut bob = User::login(&deployment[WEST], "bob", &alice_id).await;
+    assert_eq!(bob.history().await, "edited +1");
+    assert_eq!(bob.state().await, Some((Some(first), true, false)));
+    assert_eq!(bob.download(first).await, CONTENT);
+
+    // Changes on both sides of a cut are merged.
+    deployment.cut(EAST, WEST);
+    alice.send(message::EDIT, Some(first), "east").await;
+    let room = alice.moderated_room().await;
+    bob.send(message::REACTION, Some(first), "west").await;
+    let second = bob.send(operation::NORMAL, None, "second").await;
+    bob.mark_read(second).await;
+    bob.set_preferences(Some(false), Some(true)).await;
+    deployment.heal(EAST, WEST);
+    for user in [&mut alice, &mut bob] {
+        eventually("second, east west".to_owned(), async || user.history().await).await;
+    }
+    eventually(Some(second), async || {
+        alice.listed(false).await.unwrap().peer_read_mid
+    })
+    .await;
+    bob.assert_muted_in(&room).await;
+
+    // Nothing is owed any more, so only the sweep can return what the backup lacks.
+    bob.client.close().await;
+    deployment.in_sync().await;
+    deployment.isolate(WEST);
+    deployment.restore(WEST, &backup);
+    deployment.run(WEST).await;
+    let mut bob = User::login(&deployment[WEST], "bob", &alice_id).await;
+    assert_eq!(bob.state().await, Some((Some(first), true, false)));
+    deployment.reconnect(WEST);
+    eventually(Some((Some(second), false, true)), async || bob.state().await).await;
+    let is_chat = |event: &TimEvent| event.kind == event::CHANGED && event.peer.is_some();
+    bob.client.event_where(is_chat).await;
+    eventually("second, east west".to_owned(), async || bob.history().await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retention_and_account_deletion_remove_messenger_state() {
+    let sections = "[storage.retention]\nentries_per_conversation_max = 6\ninterval_seconds = 1\n\
+                    [accounts.deletion]\nsettle_seconds = 1";
+    let it = Administered::start_on(one_node(&["d0", "d1"]), sections).await;
+    let (mut alice, mut bob) = friends(&it.cluster).await;
+    let [alice_id, bob_id] = [&bob, &alice].map(|user| AccountId::new(&user.friend).unwrap());
+    let conversation = placement::direct_conversation(&alice_id, &bob_id);
+    let (database, epoch) = Databases::of(&it.cluster).await.at(&conversation.0);
+    let is_annotated = async |mid: i64| {
+        let message = [((conversation, Seq(mid.unsigned_abs())), epoch)];
+        database.annotations(&message, 0).await.unwrap() != [Ok(Some(Annotated::default()))]
+    };
+    let old = chat(&mut alice, &mut bob).await;
+    assert!(is_annotated(old).await);
+
+    let of_alice = alice.send_file("draft").await;
+    alice.send(message::EDIT, Some(of_alice), "of alice").await;
+    let of_bob = bob.send(operation::NORMAL, None, "of bob").await;
+    alice.send(message::REACTION, Some(of_bob), "like").await;
+    alice.mark_read(of_bob).await;
+    eventually("of bob like, of alice".to_owned(), async || bob.history().await).await;
+    assert!(!is_annotated(old).await);
+    let expired = bob.client.try_call(bob.request(op::DOWNLOAD, Some(old))).await;
+    assert!(expired.error.is_some());
+    end_grace_period(&it.cluster, &alice_id).await;
+    eventually(1, async || it.cluster.attachment_files().len()).await;
+    assert_eq!(bob.download(of_alice).await, CONTENT);
+
+    let path = format!("/accounts/{}", alice_id.as_str());
+    assert_eq!(it.call(0, &it.admin, ("DELETE", &path), Value::Null).await.0, 202);
+    let readers = async || {
+        database
+            .receipts(epoch, &conversation, None, 10)
+            .await
+            .unwrap()
+            .receipts
+            .len()
+    };
+    eventually(1, readers).await;
+    assert_eq!(bob.history().await, "of bob");
+    assert!(!is_annotated(of_alice).await && !is_annotated(of_bob).await);
+    eventually(0, async || it.cluster.attachment_files().len()).await;
+}
