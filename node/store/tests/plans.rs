@@ -25,6 +25,10 @@ mod support;
 
 #[path = "plans/forgetting.rs"]
 mod forgetting;
+#[path = "plans/inbox.rs"]
+mod inbox;
+#[path = "plans/messenger.rs"]
+mod messenger;
 #[path = "plans/outside.rs"]
 mod outside;
 #[path = "plans/replication.rs"]
@@ -93,12 +97,15 @@ async fn no_statement_of_the_hot_path_reads_a_whole_table() {
         let fresh = Fresh::new(engine).await;
         let database = fresh.node().await;
         let pairs = fill(&database).await;
+        messenger::fill(&database, &pairs).await;
         outside::fill(&database, &pairs).await;
         let mut filled = rooms::fill(&database).await;
         analyze(&fresh).await;
         database.explain_from_now_on();
         chat(&database, &pairs).await;
+        messenger::read(&database, &pairs[PAIRS / 2]).await;
         rooms::talk(&database, &mut filled[ROOM]).await;
+        inbox::list(&database, &pairs[0].other, pairs[0].id).await;
         outside::hand_over(&database, &pairs[0]).await;
         outside::look_through(&database).await;
         forgetting::old_messages(&database).await;
@@ -228,7 +235,7 @@ async fn analyze(fresh: &Fresh) {
     match fresh.engine {
         Engine::Sqlite | Engine::Postgres => raw.run("ANALYZE").await,
         Engine::MariaDb => {
-            raw.run("ANALYZE TABLE tim_account, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed")
+            raw.run("ANALYZE TABLE tim_account, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed, tim_annotation, tim_member_state")
                 .await;
         }
     }
@@ -323,7 +330,7 @@ const HEAD: &str = "# Statements and their plans
 <!-- Generated: TIM_WRITE_PLANS=1 cargo test -p tim-store --test plans -->
 
 The query plans of the statements used for login, chat, webhooks, retention, account deletion and replication, on each engine. The
-databases hold 600 accounts, 300 direct conversations with 12,600 entries, and 30 rooms of 61 members, with fresh statistics.
+databases hold 600 accounts, 300 direct conversations with 14,100 entries, and 30 rooms of 61 members, with fresh statistics.
 For replication, they also hold 300 conversations with 7,080 events, each owed to seven peers.
 
 A test checks that no statement scans a whole table or reads a conversation from its start. The exceptions are `tim_fence`
