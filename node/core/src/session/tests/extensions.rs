@@ -26,12 +26,15 @@ fn ready(extensions: bool) -> Rig {
 #[test]
 fn live_and_fetched_edits_are_skipped_without_opt_in() {
     let mut plain = ready(false);
-    assert_eq!(plain.event(pushed(edit("peer", 1))), [moved(0, 1)]);
+    assert_eq!(plain.event(pushed(edit("peer", 1))), []);
+    let unsaved: Vec<_> = plain.session.unsaved().collect();
+    assert_eq!(unsaved, [(CHAT, Seq(0), Seq(1))]);
     assert_eq!(plain.push(3..=3, 0), [fetch(1, FIRST)]);
     assert_eq!(
         written(&plain.fetched(vec![edit("peer", 2)], 0, 3)),
         [(3, Some(1))]
     );
+    assert_eq!(plain.confirm(1), [moved(0, 3)]);
 
     let mut extended = ready(true);
     assert_eq!(written(&extended.event(pushed(edit("peer", 1)))), [(1, Some(1))]);
