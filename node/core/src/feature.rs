@@ -18,6 +18,8 @@ pub enum Feature {
     RepartitionControl,
     /// Replication between data centres.
     DataCenters,
+    /// Command 98, edits, reactions, moderation, named devices and attachments.
+    Messenger,
 }
 
 impl Feature {
@@ -25,7 +27,9 @@ impl Feature {
     #[must_use]
     pub const fn level(self) -> FeatureLevel {
         match self {
-            Self::VersionedRows | Self::RepartitionControl | Self::DataCenters => FeatureLevel(2),
+            Self::VersionedRows | Self::RepartitionControl | Self::DataCenters | Self::Messenger => {
+                FeatureLevel(2)
+            }
         }
     }
 }

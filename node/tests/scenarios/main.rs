@@ -114,3 +114,14 @@ mod operation {
 mod browser;
 mod client_examples;
 mod datacenters;
+
+mod messenger {
+    //! The extensions that messenger apps use.
+
+    mod attachments;
+    mod client;
+    mod devices;
+    mod lifecycle;
+    mod lists;
+    mod messages;
+}

@@ -20,6 +20,7 @@ mod decode_error;
 mod element_memory;
 mod encoding;
 mod error_code;
+pub mod extension;
 pub mod forwarded;
 pub mod frame;
 pub mod http_call;

@@ -1,0 +1,63 @@
+//! Command 98: the requests, responses and events that TimCluster adds to the tim protocol.
+//!
+//! The number is not a [`Command`](crate::Command), because that enum is released and exhaustive. A client receives this
+//! command only in response to a request, or after it has set [`login::EXTENSIONS`].
+
+mod request;
+mod response;
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+
+use crate::{Encoding, WireStruct as _};
+
+pub use request::{TimRequest, op};
+pub use response::{
+    TimAttachment, TimConversation, TimDevice, TimEvent, TimHistoryItem, TimLimits, TimReaction, TimReceipt,
+    TimResponse, contact, event,
+};
+
+/// The command number.
+pub const COMMAND: u8 = 98;
+
+/// Builds the frame that carries a response or an event.
+#[must_use]
+pub fn response_frame(response: &TimResponse, encoding: Encoding) -> Bytes {
+    let payload = response.encode_payload(encoding);
+    let mut frame = BytesMut::with_capacity(1 + payload.len());
+    frame.put_u8(COMMAND);
+    frame.put_slice(&payload);
+    frame.freeze()
+}
+
+pub mod login {
+    //! Keys of `TimAuth.extend`.
+
+    /// With the value `1`, the session receives edits, reactions and events.
+    pub const EXTENSIONS: &str = "tim.extensions";
+    /// A stable device ID of 1 to 64 bytes. The device gets its own delivery cursor.
+    pub const DEVICE: &str = "tim.device";
+}
+
+pub mod message {
+    //! Additions to `TimMessage`.
+
+    /// `odType`: replaces the content of the sender's message `mid`.
+    pub const EDIT: i8 = 20;
+    /// `odType`: sets the sender's reaction to the message `mid` to `dataString`. An empty one removes it.
+    pub const REACTION: i8 = 21;
+    /// The maximum length of a reaction in bytes.
+    pub const REACTION_BYTES_MAX: usize = 64;
+
+    /// Key of `extend`: the decimal `mid` of the message that this one replies to.
+    pub const REPLY_TO: &str = "tim.reply_to";
+    /// Key of `extend`, set by the server: this edit has no content because the room hides its history. Read the message from history.
+    pub const CONTENT_WITHHELD: &str = "tim.content_withheld";
+    /// Key of `extend`: the ID of an uploaded attachment.
+    pub const ATTACHMENT: &str = "tim.attachment";
+    /// Key of `extend`, set by the server: the attachment's file name.
+    pub const ATTACHMENT_NAME: &str = "tim.attachment_name";
+    /// Key of `extend`, set by the server: the attachment's media type, as its uploader declared it.
+    pub const ATTACHMENT_TYPE: &str = "tim.attachment_type";
+    /// Key of `extend`, set by the server: the attachment's decimal size in bytes.
+    pub const ATTACHMENT_SIZE: &str = "tim.attachment_size";
+}

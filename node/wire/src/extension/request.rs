@@ -1,0 +1,87 @@
+//! Requests of command 98.
+
+use std::fmt;
+
+use crate::wire_struct::wire_struct;
+
+wire_struct! {
+    /// A request of command 98. `op` selects the operation, and either `peer` or `room` names its conversation.
+    pub struct TimRequest {
+        /// Chosen by the client and repeated in the response.
+        required 1 "id" id: i64,
+        /// The operation.
+        required 2 "op" op: String,
+        /// The other account of a direct conversation, or the caller's own.
+        optional 3 "peer" peer: String,
+        /// A room.
+        optional 4 "room" room: String,
+        /// `read`: the newest message read. `history`: only older messages are returned. `download`: the message.
+        optional 5 "mid" mid: i64,
+        /// The maximum number of items in the page.
+        optional 6 "limit" limit: i32,
+        /// `conversations`, `receipts`: the token from the previous response.
+        optional 7 "token" token: String,
+        /// `preferences`: whether the conversation is listed first.
+        optional 8 "pinned" pinned: bool,
+        /// `preferences`: whether notifications are off.
+        optional 9 "muted" muted: bool,
+        /// `muteMember`: the member.
+        optional 10 "account" account: String,
+        /// `muteMember`: the duration in seconds. 0 ends the mute.
+        optional 11 "seconds" seconds: i64,
+        /// `configureRoom`: whether the room rejects messages and new members.
+        optional 12 "closed" closed: bool,
+        /// `configureRoom`: whether members see only the messages sent since they joined.
+        optional 13 "historyHidden" history_hidden: bool,
+        /// `upload`: the file name.
+        optional 14 "name" name: String,
+        /// `upload`: the media type.
+        optional 15 "mediaType" media_type: String,
+        /// `upload`: the size in bytes.
+        optional 16 "size" size: i64,
+        /// `removeDevice`: the device ID.
+        optional 17 "device" device: String,
+    }
+}
+
+pub mod op {
+    //! Values of `TimRequest.op`.
+
+    /// Returns the server's `limits`.
+    pub const INFO: &str = "info";
+    /// Returns the `conversations` that the `token` does not cover, pinned first and then by latest activity.
+    pub const CONVERSATIONS: &str = "conversations";
+    /// Returns `messages`, newest first, with their edits and reactions.
+    pub const HISTORY: &str = "history";
+    /// Advances the caller's read position to `mid`.
+    pub const READ: &str = "read";
+    /// Returns the read positions of a conversation's members.
+    pub const RECEIPTS: &str = "receipts";
+    /// Sets `pinned` or `muted` for the caller.
+    pub const PREFERENCES: &str = "preferences";
+    /// Sends a `typing` event to the other members.
+    pub const TYPING: &str = "typing";
+    /// Stops an `account` from sending to a `room` for `seconds`.
+    pub const MUTE_MEMBER: &str = "muteMember";
+    /// Sets `closed` or `historyHidden` of a `room`.
+    pub const CONFIGURE_ROOM: &str = "configureRoom";
+    /// Returns an `attachment` with the path to `PUT` its content to.
+    pub const UPLOAD: &str = "upload";
+    /// Returns the `attachment` of the message `mid`, with the path to `GET` its content from.
+    pub const DOWNLOAD: &str = "download";
+    /// Returns the caller's named `devices`.
+    pub const DEVICES: &str = "devices";
+    /// Deletes a named `device` and ends its session.
+    pub const REMOVE_DEVICE: &str = "removeDevice";
+}
+
+/// Omits every field that names an account or holds users' text.
+impl fmt::Debug for TimRequest {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_struct("TimRequest")
+            .field("id", &self.id)
+            .field("mid", &self.mid)
+            .finish_non_exhaustive()
+    }
+}

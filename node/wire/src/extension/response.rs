@@ -1,0 +1,205 @@
+//! Responses and events of command 98.
+
+use crate::wire_struct::wire_struct;
+use crate::{TimError, TimMessage};
+
+wire_struct! {
+    /// A frame of command 98 from the server: a response with an `id`, or an `event` without one.
+    #[derive(Debug)]
+    pub struct TimResponse {
+        /// The `id` of the request.
+        optional 1 "id" id: i64,
+        /// Set if the request failed.
+        optional 2 "error" error: TimError,
+        /// An unsolicited notification.
+        optional 3 "event" event: TimEvent,
+        /// Whether another page follows.
+        optional 4 "more" more: bool,
+        /// The token for the next page, or for the next sync.
+        optional 5 "token" token: String,
+        /// `conversations`: those that are new or have changed.
+        optional 6 "conversations" conversations: Vec<TimConversation>,
+        /// `conversations`: the `key`s of those that are no longer listed.
+        optional 7 "removed" removed: Vec<String>,
+        /// `history`: the page.
+        optional 8 "messages" messages: Vec<TimHistoryItem>,
+        /// `receipts`: the page.
+        optional 9 "receipts" receipts: Vec<TimReceipt>,
+        /// `upload`, `download`: the attachment.
+        optional 10 "attachment" attachment: TimAttachment,
+        /// `devices`: the account's named devices.
+        optional 11 "devices" devices: Vec<TimDevice>,
+        /// `info`: the limits.
+        optional 12 "limits" limits: TimLimits,
+    }
+}
+
+wire_struct! {
+    /// One item of an account's conversation list.
+    #[derive(Debug)]
+    pub struct TimConversation {
+        /// An opaque name for `removed`.
+        required 1 "key" key: String,
+        /// The other account of a direct conversation, or the caller's own.
+        optional 2 "peer" peer: String,
+        /// The room.
+        optional 3 "room" room: String,
+        /// The time of the latest activity, in Unix nanoseconds.
+        required 4 "timestamp" timestamp: i64,
+        /// The newest message or the open friend request, with at most 256 bytes of text and no binary data.
+        optional 5 "preview" preview: TimMessage,
+        /// The number of unread messages, at most 100.
+        required 6 "unread" unread: i32,
+        /// The `mid` of the newest message that the caller has read.
+        optional 7 "readMid" read_mid: i64,
+        /// The `mid` of the newest message that the peer has read.
+        optional 8 "peerReadMid" peer_read_mid: i64,
+        /// Whether the caller has pinned it.
+        required 9 "pinned" pinned: bool,
+        /// Whether the caller has turned its notifications off.
+        required 10 "muted" muted: bool,
+        /// Direct conversations: `friend`, `incoming` or `outgoing` (an open request), `blocked` (by the caller), `self` or `none`.
+        optional 11 "contact" contact: String,
+        /// The room's topic.
+        optional 12 "topic" topic: String,
+        /// The room's number of members.
+        optional 13 "members" members: i32,
+        /// Whether the caller is the room's founder or a manager.
+        optional 14 "moderator" moderator: bool,
+        /// Whether the room is closed.
+        optional 15 "closed" closed: bool,
+        /// Whether the room hides earlier messages from new members.
+        optional 16 "historyHidden" history_hidden: bool,
+        /// When the caller may send to the room again after a mute, in Unix nanoseconds.
+        optional 17 "mutedUntil" muted_until: i64,
+    }
+}
+
+pub mod contact {
+    //! Values of `TimConversation.contact`.
+
+    /// The two accounts are friends.
+    pub const FRIEND: &str = "friend";
+    /// The peer has sent a friend request.
+    pub const INCOMING: &str = "incoming";
+    /// The caller has sent a friend request.
+    pub const OUTGOING: &str = "outgoing";
+    /// The caller has blocked the peer.
+    pub const BLOCKED: &str = "blocked";
+    /// The caller's conversation with itself.
+    pub const SELF: &str = "self";
+    /// None of the others.
+    pub const NONE: &str = "none";
+}
+
+wire_struct! {
+    /// A message in history.
+    #[derive(Debug)]
+    pub struct TimHistoryItem {
+        /// The message, with its latest content.
+        required 1 "message" message: TimMessage,
+        /// The time of the latest edit, in Unix nanoseconds.
+        optional 2 "editedAt" edited_at: i64,
+        /// At most one per account.
+        optional 3 "reactions" reactions: Vec<TimReaction>,
+    }
+}
+
+wire_struct! {
+    /// One account's reaction to a message.
+    #[derive(Debug)]
+    pub struct TimReaction {
+        /// The account.
+        required 1 "account" account: String,
+        /// The reaction, usually an emoji. Empty if it was removed.
+        required 2 "text" text: String,
+        /// When it was set, in Unix nanoseconds. The later one wins.
+        required 3 "timestamp" timestamp: i64,
+    }
+}
+
+wire_struct! {
+    /// One member's read position.
+    #[derive(Debug)]
+    pub struct TimReceipt {
+        /// The member.
+        required 1 "account" account: String,
+        /// The newest message that it has read.
+        required 2 "mid" mid: i64,
+    }
+}
+
+wire_struct! {
+    /// A file, and temporary access to its content.
+    #[derive(Debug)]
+    pub struct TimAttachment {
+        /// The value for `extend["tim.attachment"]`.
+        required 1 "id" id: String,
+        /// The file name.
+        required 2 "name" name: String,
+        /// The media type that the uploader declared.
+        required 3 "mediaType" media_type: String,
+        /// The size in bytes.
+        required 4 "size" size: i64,
+        /// The path and query on the client port of any node in this data centre. It includes the credential.
+        required 5 "path" path: String,
+        /// When the path expires, in Unix nanoseconds.
+        required 6 "expiresAt" expires_at: i64,
+    }
+}
+
+wire_struct! {
+    /// A device that has logged in with an ID.
+    #[derive(Debug)]
+    pub struct TimDevice {
+        /// Its ID.
+        required 1 "id" id: String,
+        /// The `resource` of its login.
+        optional 2 "resource" resource: String,
+        /// Its latest login, in Unix nanoseconds. Updated at most once a day.
+        required 3 "lastLogin" last_login: i64,
+        /// Whether it is the caller.
+        required 4 "current" current: bool,
+    }
+}
+
+wire_struct! {
+    /// The limits that a client can check before it sends.
+    #[derive(Debug)]
+    pub struct TimLimits {
+        /// The maximum size of an attachment in bytes. 0 if attachments are not configured.
+        required 1 "attachmentBytesMax" attachment_bytes_max: i64,
+        /// The total size of one account's attachments in bytes.
+        required 2 "attachmentQuotaBytes" attachment_quota_bytes: i64,
+        /// How much of the quota the caller uses, in bytes.
+        required 3 "attachmentUsedBytes" attachment_used_bytes: i64,
+    }
+}
+
+wire_struct! {
+    /// A notification that is neither stored nor confirmed. A sync recovers what a lost one announced.
+    #[derive(Debug)]
+    pub struct TimEvent {
+        /// `changed`, `read` or `typing`.
+        required 1 "kind" kind: String,
+        /// The other account of a direct conversation, from the receiver's point of view.
+        optional 2 "peer" peer: String,
+        /// The room.
+        optional 3 "room" room: String,
+        /// `read`, `typing`: the account that reads or types.
+        optional 4 "account" account: String,
+        /// `read`: the new read position.
+        optional 5 "mid" mid: i64,
+    }
+}
+
+pub mod event {
+    //! Values of `TimEvent.kind`.
+
+    /// A friendship, a room or the account's preferences have changed.
+    pub const CHANGED: &str = "changed";
+    /// An account has advanced its read position.
+    pub const READ: &str = "read";
+    /// An account is typing.
+    pub const TYPING: &str = "typing";
+}
