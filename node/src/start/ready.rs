@@ -30,6 +30,7 @@ pub(super) async fn wait_until_ready(node: &Arc<Node>) -> Result<(), Report> {
         map = map_of_fences(node) => map,
         map = map_of_peers(node) => map,
     };
+    Box::pin(node.databases.refresh_level()).await;
     node.databases.begin_with(Arc::clone(&map));
     node.engine.post(engine::Input::Map(map));
     // Read while databases were still being opened, it may be a guess for some.

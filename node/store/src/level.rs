@@ -61,14 +61,22 @@ impl Database {
             .await?;
         }
         // A separate transaction, so that this node uses a level only once it is committed.
+        self.refresh_level().await?;
+        Ok(self.stored_level() == Some(wanted))
+    }
+
+    /// Reads the recorded levels and adopts them.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn refresh_level(&self) -> Result<(), StoreError> {
         self.transact(Access::Read, &|transaction| {
             Box::pin(async move {
                 transaction.check_binding().await?;
                 Ok((transaction, ()))
             })
         })
-        .await?;
-        Ok(self.stored_level() == Some(wanted))
+        .await
     }
 
     /// Adopts the levels that were read from this database.

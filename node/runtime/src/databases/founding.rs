@@ -3,16 +3,22 @@
 use super::Databases;
 use super::map::founding_map;
 use std::sync::Arc;
+use std::time::Duration;
 use tim_config::{NodeConfig, Partitioning};
+use tim_core::feature::FeatureLevel;
+use tim_core::feature::upgrade::Support;
 use tim_core::id::DatabaseName;
 use tim_core::map::PartitionMap;
 use tim_store::{BootstrapReplica, BootstrapReplicas, StoreError};
+
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The configured databases and layout. They can change until the cluster has been founded.
 #[derive(Debug, Default)]
 pub(super) struct InitialLayout {
     databases: Vec<DatabaseName>,
     partitioning: Partitioning,
+    hold_feature_level: u32,
 }
 
 impl Databases {
@@ -22,6 +28,7 @@ impl Databases {
         *self.initial_layout.write() = InitialLayout {
             databases: names.filter_map(|name| DatabaseName::new(name).ok()).collect(),
             partitioning: config.partitioning.clone(),
+            hold_feature_level: config.upgrade.hold_feature_level,
         };
         self.declare(&config.storage);
     }
@@ -31,11 +38,28 @@ impl Databases {
     /// # Errors
     /// A database that may hold a range does not respond, or the fences leave slots out.
     pub async fn founding_map(&self) -> Result<PartitionMap, StoreError> {
-        let (names, partitioning) = {
+        let (names, partitioning, hold) = {
             let layout = self.initial_layout.read();
-            (layout.databases.clone(), layout.partitioning.clone())
+            (
+                layout.databases.clone(),
+                layout.partitioning.clone(),
+                layout.hold_feature_level,
+            )
         };
-        founding_map(&self.store, &partitioning, &names).await
+        let level = Support::reported(FeatureLevel::SUPPORTED, hold).limit();
+        founding_map(&self.store, &partitioning, &names, level).await
+    }
+
+    /// Adopts the feature level of a cluster that another node has founded since this one opened the databases. If that
+    /// fails, their next probe does it.
+    pub async fn refresh_level(&self) {
+        let open = self.declared().into_iter().filter(|name| self.is_open(name));
+        let mut databases = open.filter_map(|name| self.store.database(&name).ok());
+        if self.store.features().level() < FeatureLevel::SUPPORTED
+            && let Some(database) = databases.next()
+        {
+            let _ = tokio::time::timeout(REFRESH_TIMEOUT, database.refresh_level()).await;
+        }
     }
 
     /// Returns the map in use, unless all or part of it is still a guess from the configuration.

@@ -9,6 +9,8 @@ use crate::engine::{Engine, Input};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tim_core::feature::FeatureLevel;
+use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
 use tim_core::placement::SLOT_COUNT;
@@ -193,6 +195,7 @@ async fn read_fences(store: &Store, names: &[DatabaseName]) -> Seen {
 }
 
 /// The map of the cluster when the node starts; founds the cluster if it is new, for which all databases must answer.
+/// A new cluster starts at the feature level `level`.
 ///
 /// Several nodes may do this at once: a database gets fences only while it has none, and only as long as the fences of
 /// all databases together leave slots out, so a database that is added later stays empty until ranges are moved to it.
@@ -200,6 +203,7 @@ pub(super) async fn founding_map(
     store: &Store,
     partitioning: &tim_config::Partitioning,
     names: &[DatabaseName],
+    level: FeatureLevel,
 ) -> Result<PartitionMap, StoreError> {
     let mut seen = read_fences(store, names).await;
     // All nodes may have stopped between the two commits of a cutover.
@@ -235,6 +239,14 @@ pub(super) async fn founding_map(
         });
     }
     if !founded && let Ok(first) = PartitionMap::new(ranges, 1) {
+        // No node serves before there is a fence, so an older one need not be waited for.
+        for name in seen.answered.iter().filter(|_| seen.fences.is_empty()) {
+            let base = StoredLevel::at(FeatureLevel::BASE);
+            store
+                .database(name)?
+                .replace_level(base, StoredLevel::at(level))
+                .await?;
+        }
         for name in first.databases() {
             store.database(name)?.create_fences(&first).await?;
         }
@@ -498,7 +510,9 @@ mod tests {
             database.unwrap().prepare().await.unwrap();
         }
         let partitioning = tim_config::Partitioning::default();
-        founding_map(&store, &partitioning, &names[..1]).await.unwrap();
+        founding_map(&store, &partitioning, &names[..1], FeatureLevel::BASE)
+            .await
+            .unwrap();
         let plan = Plan {
             operation: OperationId("move".to_owned()),
             from: Slot(0),
@@ -520,7 +534,9 @@ mod tests {
         ] {
             store.run_step(&plan, Term(1), &step).await.unwrap();
         }
-        let map = founding_map(&store, &partitioning, &names).await.unwrap();
+        let map = founding_map(&store, &partitioning, &names, FeatureLevel::BASE)
+            .await
+            .unwrap();
         assert_eq!(map.databases(), [&names[1]]);
         assert_eq!(store.database(&names[2]).unwrap().fences().await.unwrap(), []);
     }

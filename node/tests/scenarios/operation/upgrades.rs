@@ -88,6 +88,15 @@ fn texts(messages: Vec<TimMessage>) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_cluster_serves_at_the_newest_level_from_the_start() {
+    let mut cluster = Cluster::prepare(2, &["d0", "d1"]);
+    start(&mut cluster, &[Build::Current, Build::Current]).await;
+    for index in 0..2 {
+        assert_eq!(cluster.status(index).await["featureLevel"]["active"], NEWEST);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn level_rises_once_no_node_holds_it_and_outlives_the_raft_state() {
     let mut cluster = Cluster::prepare(2, &["d0", "d1"]);
     // The first node founds the control group, so the hold has to reach it from its peer.
