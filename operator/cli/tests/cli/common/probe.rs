@@ -27,7 +27,8 @@ pub(crate) struct Attempt {
 pub(crate) struct Probe {
     attempts: Arc<Mutex<Vec<Attempt>>>,
     stop: Arc<AtomicBool>,
-    quiet: Arc<AtomicBool>,
+    /// The sender holds the lock while a message is in flight.
+    quiet: Arc<tokio::sync::Mutex<bool>>,
     sender: Option<JoinHandle<()>>,
 }
 
@@ -35,7 +36,8 @@ impl Probe {
     /// Two friends, one of whom writes to the other from now on; both know all nodes.
     pub(crate) fn start(urls: &[String]) -> Self {
         let server = Server::at(urls.iter().map(|url| url.parse::<Address>().unwrap()));
-        let (attempts, stop, quiet): (Arc<Mutex<_>>, Arc<AtomicBool>, Arc<AtomicBool>) = Default::default();
+        let (attempts, stop): (Arc<Mutex<_>>, Arc<AtomicBool>) = Default::default();
+        let quiet = Arc::new(tokio::sync::Mutex::new(false));
         let (kept, stopped, silent) = (Arc::clone(&attempts), Arc::clone(&stop), Arc::clone(&quiet));
         let sender = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
@@ -60,9 +62,9 @@ impl Probe {
         self.attempts.lock().unwrap().clone()
     }
 
-    /// Sends nothing, until it is told to go on.
+    /// Pauses or resumes sending. Returns once no message is in flight.
     pub(crate) fn be_quiet(&self, quiet: bool) {
-        self.quiet.store(quiet, Ordering::Relaxed);
+        *self.quiet.blocking_lock() = quiet;
     }
 
     /// Waits until so many more messages have failed.
@@ -102,7 +104,12 @@ impl Drop for Probe {
     }
 }
 
-async fn send(server: &Server, attempts: &Mutex<Vec<Attempt>>, stop: &AtomicBool, quiet: &AtomicBool) {
+async fn send(
+    server: &Server,
+    attempts: &Mutex<Vec<Attempt>>,
+    stop: &AtomicBool,
+    quiet: &tokio::sync::Mutex<bool>,
+) {
     let (sender, sender_events, _) = person(server, "probe-sender").await;
     let (receiver, receiver_events, to) = person(server, "probe-receiver").await;
     for mut events in [sender_events, receiver_events] {
@@ -112,17 +119,17 @@ async fn send(server: &Server, attempts: &Mutex<Vec<Attempt>>, stop: &AtomicBool
     sender.add_friend(&to, "probe").await.unwrap();
     receiver.add_friend(&from, "probe").await.unwrap();
     while !stop.load(Ordering::Relaxed) {
-        if quiet.load(Ordering::Relaxed) {
-            tokio::time::sleep(PACE).await;
-            continue;
+        let is_quiet = quiet.lock().await;
+        if !*is_quiet {
+            let began = Instant::now();
+            let outcome = sender.send_text(&to, "still there?").await;
+            let attempt = Attempt {
+                began,
+                error: outcome.err().map(|error| error.to_string()),
+            };
+            attempts.lock().unwrap().push(attempt);
         }
-        let began = Instant::now();
-        let outcome = sender.send_text(&to, "still there?").await;
-        let attempt = Attempt {
-            began,
-            error: outcome.err().map(|error| error.to_string()),
-        };
-        attempts.lock().unwrap().push(attempt);
+        drop(is_quiet);
         tokio::time::sleep(PACE).await;
     }
 }
