@@ -52,6 +52,59 @@ spec:
           spec:
             description: A cluster of chat nodes, defined by its replica count, image and databases.
             properties:
+              attachments:
+                description: |-
+                  The storage for attachments. By default, `tim up` uses a local directory, and on Kubernetes uploads are disabled. A change
+                  triggers a rolling restart and does not move existing files.
+                properties:
+                  s3:
+                    description: Stores attachments in a bucket of S3 or a compatible server.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      credentialsSecretRef:
+                        description: Secret that contains the access keys. Nodes reload its content without a restart.
+                        properties:
+                          accessKeyIdKey:
+                            default: AWS_ACCESS_KEY_ID
+                            description: Key in the Secret that holds the access key ID.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          secretAccessKeyKey:
+                            default: AWS_SECRET_ACCESS_KEY
+                            description: Key in the Secret that holds the secret access key.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      endpoint:
+                        description: '`https://` or `http://` URL of an S3-compatible server. Omit it for AWS.'
+                        maxLength: 300
+                        type: string
+                      prefix:
+                        description: Prefix of all object names.
+                        maxLength: 512
+                        type: string
+                      region:
+                        description: Region of the bucket. If omitted, `us-east-1`.
+                        maxLength: 63
+                        type: string
+                    required:
+                    - bucket
+                    - credentialsSecretRef
+                    type: object
+                type: object
               clusterId:
                 description: Identifies the cluster in databases, certificates and handshakes. Immutable. Defaults to NAMESPACE.NAME.
                 maxLength: 105
