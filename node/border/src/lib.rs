@@ -7,10 +7,8 @@
 
 mod accounts;
 mod attachments;
-mod cursors;
 mod join;
 pub mod link;
-mod member_states;
 mod receiving;
 mod sessions;
 mod shipments;

@@ -7,7 +7,8 @@ mod arrival;
 mod lists;
 
 use crate::shipments::encode_answer;
-use crate::{Border, MESSAGE_BYTES_MAX, caller, cursors, member_states};
+use crate::states::{cursors, member_states};
+use crate::{Border, MESSAGE_BYTES_MAX, caller};
 use arrival::Arrival;
 use lists::Lists;
 use parking_lot::Mutex;

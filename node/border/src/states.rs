@@ -2,7 +2,10 @@
 //!
 //! Both travel as their current value, so any number of changes to one of them cost one transfer.
 
-use crate::{Border, MESSAGE_BYTES_MAX, cursors, member_states};
+pub(crate) mod cursors;
+pub(crate) mod member_states;
+
+use crate::{Border, MESSAGE_BYTES_MAX};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use std::time::Duration;
 use tim_catalogue::Report;
