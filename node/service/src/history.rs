@@ -1,7 +1,7 @@
 //! Reads stored messages: history, and what has not been delivered yet.
 
+use crate::chat::{Chat, Visibility};
 use crate::error::Error;
-use crate::messenger::{Chat, Visibility};
 use crate::principal::Principal;
 use crate::service::Service;
 use std::collections::HashSet;

@@ -1,10 +1,10 @@
 //! Stored messages: direct, to rooms, and from the system.
 
+use crate::chat::Chat;
 use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::listing::{list_both, list_own};
-use crate::messenger::Chat;
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::authorisation::{self, Basis};

@@ -3,8 +3,8 @@
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::audience::Audiences;
-use crate::messenger::events::Events;
 use crate::online_news::OnlineNews;
+use crate::pending_events::PendingEvents;
 use std::sync::Arc;
 use tim_node_runtime::Runtime;
 
@@ -16,7 +16,7 @@ pub struct Service {
     pub attachments: Arc<Attachments>,
     pub online_news: Arc<OnlineNews>,
     pub(crate) audiences: Audiences,
-    pub(crate) events: Events,
+    pub(crate) events: PendingEvents,
 }
 
 impl Service {
@@ -27,7 +27,7 @@ impl Service {
             online_news: Arc::new(OnlineNews::new(Arc::clone(&runtime))),
             runtime,
             audiences: Audiences::default(),
-            events: Events::default(),
+            events: PendingEvents::default(),
         }
     }
 }

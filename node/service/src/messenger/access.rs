@@ -1,37 +1,13 @@
 //! Who may read a conversation, and who may write to it.
 
-use super::Chat;
+use super::{Chat, Visibility};
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
 use std::sync::Arc;
-use tim_core::conversation::{Refusal, Room, RoomMember, Windows};
-use tim_core::id::{AccountId, RoomId, Seq};
+use tim_core::conversation::{Refusal, Room, RoomMember};
+use tim_core::id::{AccountId, RoomId};
 use tim_node_runtime::clock;
-
-/// The entries of a conversation that an account may read.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Visibility(Option<Windows>);
-
-impl Visibility {
-    pub fn all() -> Self {
-        Self(None)
-    }
-
-    /// Everything, or only the periods of membership if the room hides its history.
-    pub fn of(room: &Room, member: &RoomMember) -> Self {
-        Self(room.settings.history_hidden.then(|| member.windows.clone()))
-    }
-
-    pub fn shows(&self, seq: Seq) -> bool {
-        self.0.as_ref().is_none_or(|windows| windows.contains(seq))
-    }
-
-    /// Returns the readable ranges, or `None` if nothing is hidden.
-    pub(crate) fn windows(&self) -> Option<&Windows> {
-        self.0.as_ref()
-    }
-}
 
 impl Service {
     /// Returns what an account may read. Only members may read a room; former friends keep their history.

@@ -8,14 +8,12 @@ use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
 use futures::StreamExt as _;
-use moka::sync::Cache;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::change::{Change, Scope};
 use tim_core::conversation::{Relation, Room, Side, Standing};
 use tim_core::id::{AccountId, ConversationId, Mid, RoomId, SessionId};
-use tim_node_runtime::coalescing::CoalescingQueue;
 use tim_node_runtime::session::{Relayed, Whereabouts};
 use tim_wire::extension::{TimEvent, event};
 use tim_wire::{Encoding, WireStruct as _};
@@ -24,33 +22,11 @@ use tim_wire::{Encoding, WireStruct as _};
 const ROOM_MEMBERS_MAX: u32 = 1_000;
 /// In larger rooms, `read` goes only to the reader.
 const READ_ROOM_MEMBERS_MAX: u32 = 100;
-/// A node sends at most one `typing` event per account and conversation in this time.
-const TYPING_INTERVAL: Duration = Duration::from_secs(2);
-const TYPISTS_MAX: u64 = 100_000;
 /// The pause after each batch, in which further events coalesce.
 const COALESCE_FOR: Duration = Duration::from_millis(100);
 /// Conversations per queue whose recipients are looked up concurrently, and the time allowed for one.
 const CONCURRENCY: usize = 8;
 const TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The events that this node has yet to send, or has just sent.
-#[derive(Debug)]
-pub(crate) struct Events {
-    reads: CoalescingQueue<(AccountId, Chat), Mid>,
-    typists: Cache<(AccountId, ConversationId), ()>,
-}
-
-impl Default for Events {
-    fn default() -> Self {
-        Self {
-            reads: CoalescingQueue::default(),
-            typists: Cache::builder()
-                .max_capacity(TYPISTS_MAX)
-                .time_to_live(TYPING_INTERVAL)
-                .build(),
-        }
-    }
-}
 
 fn event_of(kind: &str, account: Option<&AccountId>) -> TimEvent {
     TimEvent {
@@ -112,7 +88,7 @@ pub async fn run(service: Arc<Service>) {
 }
 
 impl Service {
-    /// Notifies the other members that the caller is typing. A repeat within [`TYPING_INTERVAL`] has no effect.
+    /// Notifies the other members that the caller is typing. A repeat within 2 s has no effect.
     pub async fn typing(&self, principal: &Principal, chat: &Chat) -> Result<(), Error> {
         let me = &principal.account;
         let key = (me.clone(), chat.conversation(me));

@@ -2,8 +2,8 @@
 
 use super::{account, room};
 use crate::command::{Body, Command, Transient};
+use crate::content::sanitize;
 use crate::error::Error;
-use crate::messenger::sanitize;
 use tim_core::conversation::{Entry, Operation, RoomOperation};
 use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
 use tim_node_runtime::session::{Envelope, Receiver};
@@ -114,7 +114,7 @@ fn to_room(ids: &IdScheme, mut message: TimMessage) -> Result<Command, Error> {
 fn target(message: &TimMessage) -> Result<Mid, Error> {
     let number = message.mid.and_then(|mid| u64::try_from(mid).ok());
     number.filter(|number| *number > 0).map(Mid).ok_or_else(|| {
-        Error::Invalid("message.mid: missing; the number of the target message is required".to_owned())
+        Error::Invalid("message.mid: missing; the number of the message to act on is required".to_owned())
     })
 }
 

@@ -1,6 +1,6 @@
 //! The content of replies, edits and reactions, and the keys of `extend` that the server reserves.
 
-use super::Chat;
+use crate::chat::Chat;
 use crate::command::Body;
 use crate::error::Error;
 use crate::principal::Principal;
