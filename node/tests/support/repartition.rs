@@ -1,9 +1,11 @@
 //! Starts and observes repartitions through the control API.
 
-use super::{Cluster, PATIENCE};
+use super::{Cluster, PATIENCE, operator};
 use std::time::Duration;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
-use tim_proto::control::v1::{Repartition, RepartitionStatusRequest, StartRepartitionRequest};
+use tim_proto::control::v1::{
+    Repartition, RepartitionOperation, RepartitionStatusRequest, StartRepartitionRequest,
+};
 use tonic::transport::Channel;
 
 pub type Control = NodeControlClient<Channel>;
@@ -15,7 +17,7 @@ async fn await_everywhere(cluster: &Cluster, what: &str, wanted: impl Fn(&serde_
     }
 }
 
-/// Waits until every node votes and knows a leader.
+/// Waits until every node votes, knows a leader and has the partition map in its control state.
 pub async fn await_control_group(cluster: &Cluster) {
     await_everywhere(cluster, "a control group leader", |status| {
         let control = &status["control"];
@@ -23,14 +25,26 @@ pub async fn await_control_group(cluster: &Cluster) {
             && control["voters"].as_array().map(Vec::len) == Some(cluster.nodes.len())
     })
     .await;
-}
-
-/// Waits until every node allows everything that it supports.
-pub async fn await_feature_level(cluster: &Cluster) {
-    await_everywhere(cluster, "the highest feature level", |status| {
-        status["featureLevel"]["active"] == status["featureLevel"]["supported"]
-    })
-    .await;
+    // No range begins at this slot, so a node that has the map rejects the request without a query.
+    let split = StartRepartitionRequest {
+        operation_id: "probe".to_owned(),
+        operation: RepartitionOperation::Split.into(),
+        from: 1,
+        at: 2,
+        ..Default::default()
+    };
+    let deadline = tokio::time::Instant::now() + PATIENCE;
+    for index in 0..cluster.nodes.len() {
+        let mut control = operator::connect(cluster, index).await;
+        loop {
+            let reply = control.estimate_repartition(split.clone()).await.unwrap();
+            match reply.into_inner().cause.filter(|cause| cause.code == "TIM-N111") {
+                Some(cause) => assert!(tokio::time::Instant::now() < deadline, "{cause:?}"),
+                None => break,
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
 }
 
 /// Returns the error code, if the request is refused.

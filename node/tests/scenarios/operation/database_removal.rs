@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::load::Pair;
-use crate::support::repartition::{self, Control, await_control_group, await_feature_level};
+use crate::support::repartition::{self, Control, await_control_group};
 use crate::support::{Cluster, operator, replace_file};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -133,7 +133,6 @@ async fn replace_first_database(cluster: &mut Cluster) {
     let pair = Pair::begin(cluster, 0, Duration::from_millis(20)).await;
     configure(cluster, &["d0", "d1"]);
     await_open(cluster, &["d0", "d1"]).await;
-    await_feature_level(cluster).await;
     let mut control = operator::connect(cluster, 0).await;
     start_move(&mut control, "d1", 3_600).await;
     await_phase(&mut control, "to-d1", RepartitionPhase::Switched).await;
@@ -175,7 +174,6 @@ async fn full_cluster_survives_the_removal_of_its_first_database() {
     let reply = control.recover_control_group(request).await.unwrap();
     assert_eq!(reply.into_inner().cause, None);
     await_control_group(&cluster).await;
-    await_feature_level(&cluster).await;
     let backlog = cluster.login(2, "bob").await.offline().await;
     let texts: Vec<_> = backlog
         .into_iter()

@@ -7,7 +7,7 @@
 
 use crate::support::database::{Kind, Server};
 use crate::support::load::Pair;
-use crate::support::repartition::{await_control_group, await_feature_level, find, start};
+use crate::support::repartition::{await_control_group, find, start};
 use crate::support::{Cluster, PATIENCE, operator, replace_file};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -92,7 +92,6 @@ impl Scenario {
             quarters.insert(placement::slot(&placement::direct_conversation(&one, &other).0).0 / QUARTER);
             it.pairs.push(pair);
         }
-        await_feature_level(&it.cluster).await;
         it
     }
 

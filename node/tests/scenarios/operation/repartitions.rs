@@ -4,7 +4,7 @@
 
 use crate::support::database::{Kind, Server};
 use crate::support::load::Pair;
-use crate::support::repartition::{Control, await_control_group, await_feature_level, start, until};
+use crate::support::repartition::{Control, await_control_group, start, until};
 use crate::support::{Cluster, operator, replace_file};
 use std::time::Duration;
 use tim_proto::control::v1::{
@@ -252,7 +252,6 @@ async fn held_feature_level_allows_only_a_plain_split() {
 async fn estimate_changes_nothing_and_invalid_requests_name_their_cause() {
     let cluster = cluster(1).await;
     cluster.friends("alice", "bob").await;
-    await_feature_level(&cluster).await;
     let mut control = operator::connect(&cluster, 0).await;
     let throttled = StartRepartitionRequest {
         rows_per_second: 1,
@@ -328,7 +327,6 @@ async fn full_hanging_or_unreachable_target_shows_its_cause_and_can_be_cancelled
     replace_file(&cluster.directory.path().join("dsn/d1"), &server.dsn(&target));
     let cluster = run(cluster).await;
     let pair = Pair::begin(&cluster, 0, Duration::from_millis(20)).await;
-    await_feature_level(&cluster).await;
     let mut control = operator::connect(&cluster, 0).await;
     let manual = StartRepartitionRequest {
         manual_cutover: true,

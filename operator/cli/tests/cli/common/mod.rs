@@ -236,12 +236,15 @@ pub(crate) fn kill(signal: &str, pid: u64) {
         .status();
 }
 
+/// Looks at every thread: the first can be a zombie while another still holds the process's locks and ports.
 pub(crate) fn is_alive(pid: u64) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    let state = stat
-        .rfind(')')
-        .and_then(|end| stat[end + 1..].split_whitespace().next().map(str::to_owned));
-    state.is_some_and(|state| state != "Z")
+    entries(Path::new(&format!("/proc/{pid}/task"))).any(|thread| {
+        let stat = std::fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+        let state = stat
+            .rsplit_once(')')
+            .and_then(|(_, rest)| rest.split_whitespace().next());
+        state.is_some_and(|state| state != "Z")
+    })
 }
 
 /// The first line of the answer to a request without a body.
