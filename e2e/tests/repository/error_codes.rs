@@ -425,10 +425,11 @@ fn expression(text: &str, start: usize) -> &str {
 }
 
 /// Answers that are no failure.
-const WELL: [&str; 4] = [
+const WELL: [&str; 5] = [
     "StatusCode::OK",
     "StatusCode::CREATED",
     "StatusCode::NO_CONTENT",
+    "StatusCode::PARTIAL_CONTENT",
     "StatusCode::NOT_MODIFIED",
 ];
 

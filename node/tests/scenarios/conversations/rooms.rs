@@ -196,7 +196,7 @@ async fn refusals_come_as_clients_know_them(nodes: usize) {
         (operation::NORMAL, &elsewhere, 4106),
         (operation::BURN, &open, 4104),
         (operation::BUSINESS, &open, 4104),
-        (operation::APPLICATION_FIRST, &open, 4104),
+        (operation::APPLICATION_FIRST - 1, &open, 4104),
         (operation::STREAM, &private, 4105),
     ] {
         let message = to_room(room, od_type, "text");
