@@ -20,6 +20,8 @@ pub enum Feature {
     DataCenters,
     /// Command 98, edits, reactions, moderation, named devices and attachments.
     Messenger,
+    /// End-to-end encryption, push notifications and storage key rotation.
+    Privacy,
 }
 
 impl Feature {
@@ -27,9 +29,11 @@ impl Feature {
     #[must_use]
     pub const fn level(self) -> FeatureLevel {
         match self {
-            Self::VersionedRows | Self::RepartitionControl | Self::DataCenters | Self::Messenger => {
-                FeatureLevel(2)
-            }
+            Self::VersionedRows
+            | Self::RepartitionControl
+            | Self::DataCenters
+            | Self::Messenger
+            | Self::Privacy => FeatureLevel(2),
         }
     }
 }

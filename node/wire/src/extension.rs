@@ -3,6 +3,7 @@
 //! The number is not a [`Command`](crate::Command), because that enum is released and exhaustive. A client receives this
 //! command only in response to a request, or after it has set [`login::EXTENSIONS`].
 
+mod encryption;
 mod request;
 mod response;
 
@@ -10,10 +11,11 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 
 use crate::{Encoding, WireStruct as _};
 
+pub use encryption::{TimGrant, TimKeyBox, TimKeyRecord, TimSessionName};
 pub use request::{TimRequest, op};
 pub use response::{
-    TimAttachment, TimConversation, TimDevice, TimEvent, TimHistoryItem, TimLimits, TimReaction, TimReceipt,
-    TimResponse, contact, event,
+    TimAttachment, TimConversation, TimDevice, TimEvent, TimHistoryItem, TimLimits, TimPush, TimReaction,
+    TimReceipt, TimResponse, contact, event,
 };
 
 /// The command number.
@@ -47,6 +49,11 @@ pub mod message {
     pub const REACTION: i8 = 21;
     /// The maximum length of a reaction in bytes.
     pub const REACTION_BYTES_MAX: usize = 64;
+
+    /// Key of `extend`: the key epoch of an encrypted message, whose ciphertext is `dataBinary`.
+    pub const KEY_EPOCH: &str = "e2";
+    /// The `dataString` of an encrypted message, edit or reaction.
+    pub const ENCRYPTED_PLACEHOLDER: &str = "[Encrypted message]";
 
     /// Key of `extend`: the decimal `mid` of the message that this one replies to.
     pub const REPLY_TO: &str = "tim.reply_to";

@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+use bytes::Bytes;
+
+use super::{TimKeyBox, TimSessionName};
 use crate::wire_struct::wire_struct;
 
 wire_struct! {
@@ -19,7 +22,7 @@ wire_struct! {
         optional 5 "mid" mid: i64,
         /// The maximum number of items in the page.
         optional 6 "limit" limit: i32,
-        /// `conversations`, `receipts`: the token from the previous response.
+        /// `conversations`, `receipts`: the token from the previous response. `putKeys`: the token from `keys`.
         optional 7 "token" token: String,
         /// `preferences`: whether the conversation is listed first.
         optional 8 "pinned" pinned: bool,
@@ -41,13 +44,41 @@ wire_struct! {
         optional 16 "size" size: i64,
         /// `removeDevice`: the device ID.
         optional 17 "device" device: String,
+        /// `records`: at most 256 accounts.
+        optional 18 "accounts" accounts: Vec<String>,
+        /// `putKeys`: the signed key record.
+        optional 19 "record" record: Bytes,
+        /// `putKeys`: the encrypted vault.
+        optional 20 "vault" vault: Bytes,
+        /// `putKeys`: whether the record has a new reader, so that every encrypted conversation needs a new key epoch.
+        optional 21 "rekey" rekey: bool,
+        /// `putGrants`, `putMemberList`: the key epoch from `conversationKeys`.
+        optional 22 "epoch" epoch: String,
+        /// `putGrants`: the ID of the Megolm session.
+        optional 23 "session" session: String,
+        /// `putGrants`: the session's signed header.
+        optional 24 "header" header: Bytes,
+        /// `putGrants`: the session key for each of at most 256 accounts.
+        optional 25 "boxes" boxes: Vec<TimKeyBox>,
+        /// `grants`: at most 100 sessions.
+        optional 26 "sessions" sessions: Vec<TimSessionName>,
+        /// `putMemberList`: the signed list.
+        optional 27 "memberList" member_list: Bytes,
+        /// `putMemberList`: its version. The highest is kept.
+        optional 28 "version" version: i64,
+        /// `registerPush`: `web`, `apns` or `fcm`.
+        optional 29 "provider" provider: String,
+        /// `registerPush`: the Web Push endpoint, the APNs device token or the FCM registration.
+        optional 30 "address" address: String,
+        /// `deleteAccount`: the password, or a JSON Web Token if the account logs in with one.
+        optional 31 "password" password: String,
     }
 }
 
 pub mod op {
     //! Values of `TimRequest.op`.
 
-    /// Returns the server's `limits`.
+    /// Returns the server's `limits` and `push` providers.
     pub const INFO: &str = "info";
     /// Returns the `conversations` that the `token` does not cover, pinned first and then by latest activity.
     pub const CONVERSATIONS: &str = "conversations";
@@ -73,6 +104,28 @@ pub mod op {
     pub const DEVICES: &str = "devices";
     /// Deletes a named `device` and ends its session.
     pub const REMOVE_DEVICE: &str = "removeDevice";
+    /// Returns the caller's key record in `records`, its `vault`, and a `token` for `putKeys`.
+    pub const KEYS: &str = "keys";
+    /// Replaces the caller's `record` and `vault` if they are unchanged since `token`, and returns the new `token`.
+    pub const PUT_KEYS: &str = "putKeys";
+    /// Returns the key `records` of `accounts`.
+    pub const RECORDS: &str = "records";
+    /// Makes a conversation encrypted, which is final.
+    pub const ENCRYPT: &str = "encrypt";
+    /// Returns a conversation's key `epoch` and `members`, and a room's `founder` and `memberList`.
+    pub const CONVERSATION_KEYS: &str = "conversationKeys";
+    /// Stores the founder's signed `memberList` of a `room`.
+    pub const PUT_MEMBER_LIST: &str = "putMemberList";
+    /// Stores the `header` and `boxes` of one of the caller's sessions.
+    pub const PUT_GRANTS: &str = "putGrants";
+    /// Returns the caller's `grants` for `sessions`, and the `records` of their senders.
+    pub const GRANTS: &str = "grants";
+    /// Registers or renews this device for push notifications.
+    pub const REGISTER_PUSH: &str = "registerPush";
+    /// Deletes this device's push registration.
+    pub const UNREGISTER_PUSH: &str = "unregisterPush";
+    /// Deletes the caller's account.
+    pub const DELETE_ACCOUNT: &str = "deleteAccount";
 }
 
 /// Omits every field that names an account or holds users' text.

@@ -1,5 +1,8 @@
 //! Responses and events of command 98.
 
+use bytes::Bytes;
+
+use super::{TimGrant, TimKeyRecord};
 use crate::wire_struct::wire_struct;
 use crate::{TimError, TimMessage};
 
@@ -31,6 +34,22 @@ wire_struct! {
         optional 11 "devices" devices: Vec<TimDevice>,
         /// `info`: the limits.
         optional 12 "limits" limits: TimLimits,
+        /// `keys`, `records`, `grants`: the key records. Accounts without one are left out.
+        optional 13 "records" records: Vec<TimKeyRecord>,
+        /// `keys`: the encrypted vault.
+        optional 14 "vault" vault: Bytes,
+        /// `conversationKeys`: the key epoch, an opaque decimal number. Absent in a plain conversation.
+        optional 15 "epoch" epoch: String,
+        /// `conversationKeys`: the members of an encrypted conversation, including the caller.
+        optional 16 "members" members: Vec<String>,
+        /// `conversationKeys`: the founder's signed list.
+        optional 17 "memberList" member_list: Bytes,
+        /// `conversationKeys`: the room's founder.
+        optional 18 "founder" founder: String,
+        /// `grants`: the grants. Sessions without one for the caller are left out.
+        optional 19 "grants" grants: Vec<TimGrant>,
+        /// `info`: the push providers.
+        optional 20 "push" push: TimPush,
     }
 }
 
@@ -72,6 +91,8 @@ wire_struct! {
         optional 16 "historyHidden" history_hidden: bool,
         /// When the caller may send to the room again after a mute, in Unix nanoseconds.
         optional 17 "mutedUntil" muted_until: i64,
+        /// Set if the conversation is end-to-end encrypted.
+        optional 18 "encrypted" encrypted: bool,
     }
 }
 
@@ -115,6 +136,8 @@ wire_struct! {
         required 2 "text" text: String,
         /// When it was set, in Unix nanoseconds. The later one wins.
         required 3 "timestamp" timestamp: i64,
+        /// In an encrypted conversation, the ciphertext. `text` is then a placeholder.
+        optional 4 "data" data: Bytes,
     }
 }
 
@@ -173,6 +196,17 @@ wire_struct! {
         required 2 "attachmentQuotaBytes" attachment_quota_bytes: i64,
         /// How much of the quota the caller uses, in bytes.
         required 3 "attachmentUsedBytes" attachment_used_bytes: i64,
+    }
+}
+
+wire_struct! {
+    /// The push providers that the cluster is configured for.
+    #[derive(Debug)]
+    pub struct TimPush {
+        /// Any of `web`, `apns` and `fcm`.
+        required 1 "providers" providers: Vec<String>,
+        /// The `applicationServerKey` for Web Push, in base64url.
+        optional 2 "vapidKey" vapid_key: String,
     }
 }
 
