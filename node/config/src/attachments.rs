@@ -115,12 +115,12 @@ impl Attachments {
 }
 
 /// Whether `text` is not empty and has only ASCII letters, digits and `others`.
-fn is_word(text: &str, others: &str) -> bool {
+pub(crate) fn is_word(text: &str, others: &str) -> bool {
     let is_allowed = |character: char| character.is_ascii_alphanumeric() || others.contains(character);
     !text.is_empty() && text.chars().all(is_allowed)
 }
 
-fn is_endpoint(url: &str) -> bool {
+pub(crate) fn is_endpoint(url: &str) -> bool {
     let Some(authority) = url.strip_prefix("https://").or(url.strip_prefix("http://")) else {
         return false;
     };

@@ -21,6 +21,7 @@ pub mod pod;
 pub mod port_holder;
 mod presence;
 mod proxies;
+mod push;
 #[cfg(feature = "schema")]
 pub mod reference;
 mod retention;
@@ -51,6 +52,7 @@ pub use membership::Membership;
 pub use partitioning::{Partitioning, RangeStart, SLOT_COUNT};
 pub use presence::{Presence, Redis};
 pub use proxies::{ForwardedHeader, ListenerName, TrustedProxy};
+pub use push::{Apns, Fcm, Push, WebPush};
 pub use retention::Retention;
 pub use sessions::{Cursors, Sessions};
 pub use storage::Storage;
@@ -93,6 +95,8 @@ pub struct NodeConfig {
     pub admin: Admin,
     /// Event delivery to webhook endpoints.
     pub webhooks: Webhooks,
+    /// Push notifications.
+    pub push: Push,
     /// Graceful shutdown.
     pub drain: Drain,
     /// Rolling upgrades.
@@ -122,6 +126,7 @@ impl NodeConfig {
         self.accounts.validate()?;
         self.admin.validate()?;
         self.webhooks.validate()?;
+        self.push.validate()?;
         self.drain.validate()?;
         self.upgrade.validate()?;
         self.limits.validate()?;
