@@ -4,6 +4,7 @@ pub mod database;
 pub mod fixture;
 mod port;
 mod proxy;
+pub mod push;
 
 pub use port::free_port;
 pub use proxy::Proxy;
