@@ -266,6 +266,18 @@ pub static ATTACHMENT_STORE: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// The storage key file lacks a key that the cluster uses.
+pub static KEY_RING_INCOMPLETE: Cause = Cause {
+    code: "TIM-S123",
+    name: "storage_key_ring_incomplete",
+    reason: "StorageKeyRingIncomplete",
+    what: "The storage key file lacks a key that the cluster uses.",
+    why: "A rotation has not reached this node's file yet, the file comes from an older backup, or a line was changed or removed.",
+    meaning: "Nothing was changed. A running node keeps the keys that it has loaded. A node without the key does not use the database.",
+    remedy: "restore the complete storage.key, with its lines in their original order",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &UNKNOWN_SCHEME,
@@ -290,4 +302,5 @@ pub(crate) static ALL: &[&Cause] = &[
     &ROW_TOO_NEW,
     &DATABASE_IN_USE,
     &ATTACHMENT_STORE,
+    &KEY_RING_INCOMPLETE,
 ];

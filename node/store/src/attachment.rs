@@ -209,7 +209,8 @@ impl Database {
                 let text = format!(
                     "UPDATE tim_attachment SET size = ?, sealed = ?, version = ? WHERE {BY_KEY} AND version = ?"
                 );
-                let mut values = vec![attachment.charged_bytes().into(), sealed.clone().into(), version.into()];
+                let sealed = transaction.with_active_key(place(&[&key.account, &key.attachment]), sealed.clone());
+                let mut values = vec![attachment.charged_bytes().into(), sealed.into(), version.into()];
                 values.extend(key.values());
                 values.push(attachment.version.into());
                 let what = summary("UPDATE", ATTACHMENT.name);

@@ -169,6 +169,14 @@ pub enum StoreError {
         /// The database's name.
         database: DatabaseName,
     },
+    /// The database was rotated to a key that this node's ring lacks. Nothing changed; retry once the ring has it.
+    #[error("database {database} requires storage key {generation}, which is not on line {generation} of this node's key file")]
+    StorageKeyMissing {
+        /// The database's name.
+        database: DatabaseName,
+        /// The key's position in the ring, from 1.
+        generation: u32,
+    },
     /// The accounts in the database have their ids by another rule than this node makes them. Nothing changed; it stays so.
     #[error(
         "the account IDs in database {database} were created with different settings: accounts.ids, salt, seed or mask_seed was changed"
@@ -315,6 +323,7 @@ impl StoreError {
             | Self::LevelTooHigh { .. }
             | Self::RowTooNew { .. }
             | Self::WrongStorageKey { .. }
+            | Self::StorageKeyMissing { .. }
             | Self::OtherAccountIds { .. }
             | Self::TooLarge { .. }
             | Self::UnknownSchema { .. }
@@ -347,6 +356,7 @@ impl StoreError {
             Self::SchemaTooNew { .. } | Self::LevelTooHigh { .. } => &storage::SCHEMA_TOO_NEW,
             Self::RowTooNew { .. } => &storage::ROW_TOO_NEW,
             Self::WrongStorageKey { .. } => &storage::WRONG_STORAGE_KEY,
+            Self::StorageKeyMissing { .. } => &storage::KEY_RING_INCOMPLETE,
             Self::OtherAccountIds { .. } => &storage::OTHER_ACCOUNT_IDS,
             Self::DamagedRow { .. } => &storage::DAMAGED_ROW,
             Self::TooLarge { .. } => &storage::TOO_LARGE,

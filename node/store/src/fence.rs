@@ -158,6 +158,9 @@ impl Fence {
 /// The columns of `tim_fence`, in the order of [`read`].
 pub(crate) const COLUMNS: &str = "from_slot, to_slot, epoch, state, closing, moved_to, operation, moving_from, other, copying, term, closings";
 
+/// How many [`COLUMNS`] there are.
+const COLUMN_COUNT: usize = 12;
+
 pub(crate) const STATE_OPEN: i16 = 1;
 pub(crate) const STATE_CLOSING: i16 = 2;
 const STATE_MOVED: i16 = 3;

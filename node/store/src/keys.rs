@@ -13,8 +13,23 @@ use crate::seal::SealKeys;
 /// Bytes of a storage key.
 pub const STORAGE_KEY_BYTES: usize = 32;
 
-/// Most generations of the storage key that may be in use at once.
-pub const MAX_STORAGE_KEYS: usize = 16;
+/// Most keys in a ring. A rotation adds one, and none is removed.
+pub const MAX_STORAGE_KEYS: usize = 256;
+
+/// One key of the ring.
+pub type StorageKey = Zeroizing<[u8; STORAGE_KEY_BYTES]>;
+
+/// Identifies a key without revealing it: its generation in the upper 32 bits, and a hash of it in the lower.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeyTag(pub u64);
+
+impl KeyTag {
+    /// Returns the key's position in the ring, from 1.
+    #[must_use]
+    pub fn generation(self) -> u32 {
+        (self.0 >> 32) as u32
+    }
+}
 
 /// A keyed id as it stands in a database.
 pub(crate) type RowKey = [u8; KEY_BYTES];
@@ -36,6 +51,12 @@ pub enum BadStorageKeys {
     /// One key twice.
     #[error("duplicate storage key")]
     Twice,
+    /// The ring no longer has a key that is loaded.
+    #[error("key {generation} was changed or removed")]
+    Replaced {
+        /// Its position, from 1.
+        generation: u32,
+    },
     /// The library refused to derive a key.
     #[error("keys could not be derived from the storage key")]
     Derivation,
@@ -52,16 +73,13 @@ pub struct StorageKeys {
 }
 
 impl StorageKeys {
-    /// Derives from the generations of the storage key, oldest first; the newest seals, all of them open.
+    /// Derives from the generations of the storage key, oldest first. Each database decides which one encrypts.
     ///
     /// # Errors
     /// [`BadStorageKeys`] for none, too many, or one twice.
-    pub fn new(generations: &[Zeroizing<[u8; STORAGE_KEY_BYTES]>]) -> Result<Self, BadStorageKeys> {
+    pub fn new(generations: &[StorageKey]) -> Result<Self, BadStorageKeys> {
         let count = generations.len();
-        let first = generations.first().filter(|_| count <= MAX_STORAGE_KEYS);
-        let Some(first) = first else {
-            return Err(BadStorageKeys::Count { count });
-        };
+        let first = generations.first().ok_or(BadStorageKeys::Count { count })?;
         let ids = derive(first.as_slice(), LABEL_IDS)?;
         let check = derive(first.as_slice(), LABEL_CHECK)?;
         let password_tags = derive(first.as_slice(), LABEL_PASSWORD_TAGS)?;
@@ -143,9 +161,32 @@ impl StorageKeys {
         self.keyed(b"member state", &[&conversation.0, account.as_bytes()])
     }
 
+    /// The lowest and the highest [`Self::session`] of a sender.
+    pub(crate) fn sessions_of(&self, conversation: &ConversationId, sender: &AccountId) -> [RowKey; 2] {
+        let key = self.keyed(b"session sender", &[&conversation.0, sender.as_bytes()]);
+        [0, u8::MAX]
+            .map(|fill| std::array::from_fn(|index| if index < KEY_BYTES / 2 { key[index] } else { fill }))
+    }
+
+    /// The key of an encryption session. Its first half depends only on the sender, so that a deletion finds one range.
+    pub(crate) fn session(&self, conversation: &ConversationId, sender: &AccountId, session: &str) -> RowKey {
+        let mut key = self.keyed(
+            b"session",
+            &[&conversation.0, sender.as_bytes(), session.as_bytes()],
+        );
+        let [lowest, _] = self.sessions_of(conversation, sender);
+        key[..KEY_BYTES / 2].copy_from_slice(&lowest[..KEY_BYTES / 2]);
+        key
+    }
+
     /// The key of an attachment.
     pub(crate) fn attachment(&self, id: tim_core::id::MessageKey) -> RowKey {
         self.keyed(b"attachment", &[&id.0])
+    }
+
+    /// The key of a sender's push notice in a conversation.
+    pub(crate) fn push_notice(&self, conversation: &ConversationId, sender: &AccountId) -> RowKey {
+        self.keyed(b"push notice", &[&conversation.0, sender.as_bytes()])
     }
 
     /// The key of a login token.

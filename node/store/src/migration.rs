@@ -55,6 +55,7 @@ impl Database {
                 Err(error) => backoff.next(self, error).await?,
             }
         }
+        self.refresh_key_state().await?;
         match &self.inner.shared.account_rule {
             Some(rule) => self.keep_account_rule(rule).await,
             None => Ok(()),

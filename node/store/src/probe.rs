@@ -36,6 +36,7 @@ impl Transaction {
         if !self.check_binding().await? {
             return Err(self.database.damaged("tim_binding"));
         }
+        self.check_key_state().await?;
         if self.engine() != Engine::Sqlite {
             self.run_plain(summary("INSERT", "tim_message"), EMPTY_WRITES)
                 .await?;

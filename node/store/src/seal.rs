@@ -9,12 +9,13 @@
 //! the value was written. From level 2 on it ends the additional data, so it cannot be changed.
 
 use std::fmt;
+use std::sync::OnceLock;
 
 use aws_lc_rs::{aead, hkdf};
 use tim_core::feature::{Feature, FeatureLevel};
 use zeroize::Zeroizing;
 
-use crate::keys::{BadStorageKeys, RowKey, STORAGE_KEY_BYTES, derive};
+use crate::keys::{BadStorageKeys, KeyTag, MAX_STORAGE_KEYS, RowKey, StorageKey, derive};
 use crate::schema::Table;
 
 const KEY_ID_BYTES: usize = 4;
@@ -83,9 +84,9 @@ fn additional_data(mut place: Vec<u8>, level: FeatureLevel) -> aead::Aad<Vec<u8>
     aead::Aad::from(place)
 }
 
-/// The generations of the seal secret.
+/// The generations of the seal secret, numbered from 1. They are only appended, so readers need no lock.
 pub(crate) struct SealKeys {
-    generations: Vec<Generation>,
+    generations: Box<[OnceLock<Generation>]>,
 }
 
 struct Generation {
@@ -95,35 +96,86 @@ struct Generation {
 
 impl fmt::Debug for SealKeys {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "SealKeys({} generations)", self.generations.len())
+        write!(formatter, "SealKeys({} generations)", self.count())
     }
 }
 
 impl SealKeys {
-    pub(crate) fn new(keys: &[Zeroizing<[u8; STORAGE_KEY_BYTES]>]) -> Result<Self, BadStorageKeys> {
-        let mut generations: Vec<Generation> = Vec::with_capacity(keys.len());
-        for key in keys {
-            let full = derive(key.as_slice(), LABEL_KEY_ID)?;
-            let mut id = [0; KEY_ID_BYTES];
-            id.copy_from_slice(&full[..KEY_ID_BYTES]);
-            if generations.iter().any(|generation| generation.id == id) {
-                return Err(BadStorageKeys::Twice);
-            }
-            let secret = derive(key.as_slice(), LABEL_SEAL)?;
-            let secret = hkdf::Prk::new_less_safe(hkdf::HKDF_SHA256, secret.as_slice());
-            generations.push(Generation { id, secret });
-        }
-        Ok(Self { generations })
+    pub(crate) fn new(ring: &[StorageKey]) -> Result<Self, BadStorageKeys> {
+        let generations = (0..MAX_STORAGE_KEYS).map(|_| OnceLock::new()).collect();
+        let keys = Self { generations };
+        keys.extend(ring)?;
+        Ok(keys)
     }
 
-    /// Seals under the newest generation.
+    /// Adds the keys by which `ring` is longer, and returns the tag of its last. Must not run concurrently with itself.
+    pub(crate) fn extend(&self, ring: &[StorageKey]) -> Result<KeyTag, BadStorageKeys> {
+        let count = ring.len();
+        if count > MAX_STORAGE_KEYS {
+            return Err(BadStorageKeys::Count { count });
+        }
+        let mut derived: Vec<Generation> = Vec::with_capacity(count);
+        for key in ring {
+            let generation = Generation::new(key)?;
+            if derived.iter().any(|other| other.id == generation.id) {
+                return Err(BadStorageKeys::Twice);
+            }
+            derived.push(generation);
+        }
+        for (generation, loaded) in self.loaded() {
+            if derived.get(generation as usize - 1).map(|key| key.id) != Some(loaded.id) {
+                return Err(BadStorageKeys::Replaced { generation });
+            }
+        }
+        for (cell, generation) in self.generations.iter().zip(derived) {
+            cell.get_or_init(|| generation);
+        }
+        self.tag(count as u32).ok_or(BadStorageKeys::Count { count })
+    }
+
+    fn loaded(&self) -> impl Iterator<Item = (u32, &Generation)> {
+        (1..).zip(self.generations.iter().map_while(OnceLock::get))
+    }
+
+    fn get(&self, generation: u32) -> Option<&Generation> {
+        self.generations.get(generation.checked_sub(1)? as usize)?.get()
+    }
+
+    pub(crate) fn count(&self) -> u32 {
+        self.loaded().count() as u32
+    }
+
+    pub(crate) fn tag(&self, generation: u32) -> Option<KeyTag> {
+        let id = u32::from_be_bytes(self.get(generation)?.id);
+        Some(KeyTag((u64::from(generation) << 32) | u64::from(id)))
+    }
+
+    /// Returns the generation that a sealed value names, if it is loaded.
+    pub(crate) fn generation_of(&self, sealed: &[u8]) -> Option<u32> {
+        let id = sealed.get(1..NONCE_START)?;
+        let (generation, _) = self.loaded().find(|(_, key)| key.id == id)?;
+        Some(generation)
+    }
+
+    /// Seals a value again under another generation. It keeps its feature level, which decides how it is decoded.
+    pub(crate) fn reseal(
+        &self,
+        generation: u32,
+        place: Place<'_>,
+        sealed: &[u8],
+    ) -> Result<Vec<u8>, Unsealable> {
+        let plain = self.open(place, sealed.to_vec())?;
+        self.seal(generation, FeatureLevel(sealed[0]), place, &plain)
+    }
+
     pub(crate) fn seal(
         &self,
+        generation: u32,
         level: FeatureLevel,
         place: Place<'_>,
         plain: &[u8],
     ) -> Result<Vec<u8>, Unsealable> {
-        let generation = self.generations.last().ok_or(Unsealable::Key)?;
+        let generation = self.get(generation).ok_or(Unsealable::Key)?;
         let place = place.bytes();
         let key = generation.row_key(&place)?;
         let nonce: [u8; aead::NONCE_LEN] = rand::random();
@@ -152,12 +204,8 @@ impl SealKeys {
         if level > FeatureLevel::SUPPORTED {
             return Err(Unsealable::TooNew(level.0));
         }
-        let id = &sealed[1..NONCE_START];
-        let generation = self
-            .generations
-            .iter()
-            .find(|generation| generation.id == id)
-            .ok_or(Unsealable::Key)?;
+        let generation = self.generation_of(&sealed).and_then(|number| self.get(number));
+        let generation = generation.ok_or(Unsealable::Key)?;
         let place = place.bytes();
         let key = generation.row_key(&place)?;
         let mut nonce = [0; aead::NONCE_LEN];
@@ -177,6 +225,14 @@ impl SealKeys {
 }
 
 impl Generation {
+    fn new(key: &StorageKey) -> Result<Self, BadStorageKeys> {
+        let mut id = [0; KEY_ID_BYTES];
+        id.copy_from_slice(&derive(key.as_slice(), LABEL_KEY_ID)?[..KEY_ID_BYTES]);
+        let secret = derive(key.as_slice(), LABEL_SEAL)?;
+        let secret = hkdf::Prk::new_less_safe(hkdf::HKDF_SHA256, secret.as_slice());
+        Ok(Self { id, secret })
+    }
+
     fn row_key(&self, place: &[u8]) -> Result<aead::LessSafeKey, Unsealable> {
         let mut key = Zeroizing::new([0; 32]);
         self.secret
@@ -216,7 +272,7 @@ mod tests {
         ) {
             prop_assume!(message != other);
             let sealer = keys(&[1]);
-            let sealed = sealer.seal(FeatureLevel(level), place(&[&conversation, &message]), &plain).unwrap();
+            let sealed = sealer.seal(1, FeatureLevel(level), place(&[&conversation, &message]), &plain).unwrap();
             prop_assert_eq!(sealed.len(), plain.len() + SEAL_OVERHEAD_BYTES);
             let opened = sealer.open(place(&[&conversation, &message]), sealed.clone());
             prop_assert_eq!(opened.as_ref(), Ok(&plain));
@@ -240,7 +296,9 @@ mod tests {
             (2, 0, Unsealable::Form),
             (200, 200, Unsealable::TooNew(200)),
         ] {
-            let mut sealed = keys.seal(FeatureLevel(written), place(&[&row]), b"text").unwrap();
+            let mut sealed = keys
+                .seal(1, FeatureLevel(written), place(&[&row]), b"text")
+                .unwrap();
             assert_eq!(sealed[0], written);
             sealed[0] = claimed;
             assert_eq!(keys.open(place(&[&row]), sealed), Err(error));
@@ -248,14 +306,30 @@ mod tests {
     }
 
     #[test]
+    fn ring_only_grows() {
+        let ring =
+            |bytes: &[u8]| -> Vec<StorageKey> { bytes.iter().map(|byte| [*byte; 32].into()).collect() };
+        let loaded = keys(&[1, 2]);
+        for (bytes, generation) in [(&[1][..], 2), (&[1, 3], 2), (&[2, 1, 3], 1), (&[], 1)] {
+            assert_eq!(
+                loaded.extend(&ring(bytes)),
+                Err(BadStorageKeys::Replaced { generation })
+            );
+        }
+        assert_eq!(loaded.extend(&ring(&[1, 2, 3, 1])), Err(BadStorageKeys::Twice));
+        assert_eq!(loaded.count(), 2);
+        assert_eq!(loaded.extend(&ring(&[1, 2, 3])).map(KeyTag::generation), Ok(3));
+    }
+
+    #[test]
     fn a_new_generation_seals_and_the_old_one_still_opens() {
         let row = [7; 16];
         let old = keys(&[1])
-            .seal(FeatureLevel::BASE, place(&[&row]), b"text")
+            .seal(1, FeatureLevel::BASE, place(&[&row]), b"text")
             .unwrap();
         let both = keys(&[1, 2]);
         assert_eq!(both.open(place(&[&row]), old).unwrap(), b"text");
-        let new = both.seal(FeatureLevel::BASE, place(&[&row]), b"text").unwrap();
+        let new = both.seal(2, FeatureLevel::BASE, place(&[&row]), b"text").unwrap();
         assert_eq!(keys(&[2]).open(place(&[&row]), new.clone()).unwrap(), b"text");
         assert_eq!(keys(&[1]).open(place(&[&row]), new), Err(Unsealable::Key));
         assert_eq!(both.open(place(&[&row]), vec![1; 8]), Err(Unsealable::Form));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, RwLock};
 
 use sea_orm::{DatabaseBackend, DbErr, Statement, Value};
@@ -18,6 +18,7 @@ use crate::error::{DriverError, Fault, StoreError};
 use crate::keys::{RowKey, StorageKeys};
 use crate::outbox::Announce;
 use crate::replication::Topology;
+use crate::rotation::KeyState;
 use crate::seal::{MAX_SEALED_BYTES, Place, Unsealable};
 use crate::statement::placeholders;
 use crate::transaction::{Summary, count};
@@ -48,6 +49,8 @@ pub(crate) struct Shared {
     /// By which rule accounts get their ids; nothing for who makes none.
     pub(crate) account_rule: Option<RowKey>,
     features: FeatureGate,
+    /// The newest key generation that any database has shown as active.
+    pub(crate) ticket_key: AtomicU32,
     pub(crate) skipped_entries: AtomicU64,
     pub(crate) topology: RwLock<Option<Arc<Topology>>>,
 }
@@ -66,6 +69,9 @@ pub(crate) struct Inner {
     pub(crate) shared: Arc<Shared>,
     layout: RwLock<Layout>,
     pub(crate) level: RwLock<Option<StoredLevel>>,
+    pub(crate) key_state: RwLock<Option<KeyState>>,
+    /// The active key generation as last seen. Each transaction reads it again.
+    pub(crate) active_key: AtomicU32,
     statements: Arc<AtomicU64>,
     #[cfg(feature = "explain")]
     plans: crate::explain::Plans,
@@ -118,6 +124,7 @@ impl Store {
             announce,
             account_rule,
             features: FeatureGate::default(),
+            ticket_key: AtomicU32::new(1),
             skipped_entries: AtomicU64::default(),
             topology: RwLock::default(),
         };
@@ -184,6 +191,8 @@ impl Store {
                 shared: self.shared.clone(),
                 layout: RwLock::default(),
                 level: RwLock::default(),
+                key_state: RwLock::default(),
+                active_key: AtomicU32::new(1),
                 statements: Arc::default(),
                 #[cfg(feature = "explain")]
                 plans: crate::explain::Plans::default(),
@@ -293,9 +302,10 @@ impl Database {
                 limit,
             });
         }
+        let generation = self.inner.active_key.load(Ordering::Relaxed);
         self.keys()
             .seal
-            .seal(self.features().level(), place, plain)
+            .seal(generation, self.features().level(), place, plain)
             .map_err(|error| StoreError::DamagedRow {
                 database: database(),
                 table,

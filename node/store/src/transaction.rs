@@ -49,6 +49,8 @@ pub(crate) struct Transaction {
     pub(crate) database: Database,
     /// The fences taken so far.
     pub(crate) fences: Vec<Fence>,
+    /// The generation of the key that writes use, as read with the fences.
+    pub(crate) active_key: u32,
     changes: Vec<Row>,
 }
 
@@ -212,12 +214,23 @@ impl Transaction {
         table: &'static Table,
         rows: Vec<Row>,
     ) -> Result<(), StoreError> {
-        self.write(table, rows, Manner::Upsert).await?;
+        self.admit_copies(table, &rows).await?;
+        self.write_verbatim(table, rows, Manner::Upsert).await?;
         Ok(())
     }
 
     /// Writes rows; how many were touched, of those whose number counts.
     pub(crate) async fn write(
+        &self,
+        table: &'static Table,
+        mut rows: Vec<Row>,
+        manner: Manner,
+    ) -> Result<u64, StoreError> {
+        self.use_active_key(table, &mut rows);
+        self.write_verbatim(table, rows, manner).await
+    }
+
+    async fn write_verbatim(
         &self,
         table: &'static Table,
         mut rows: Vec<Row>,
@@ -363,6 +376,7 @@ impl Database {
             inner,
             database: self.clone(),
             fences: Vec::new(),
+            active_key: self.inner.active_key.load(Ordering::Relaxed),
             changes: Vec::new(),
         }
     }

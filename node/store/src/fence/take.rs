@@ -7,10 +7,11 @@ use sea_orm::{QueryResult, Value};
 use tim_core::conversation::FenceRefusal;
 use tim_core::id::{Epoch, Slot};
 
-use super::{ADVISORY_NAMESPACE, Access, COLUMNS, Fence, read};
+use super::{ADVISORY_NAMESPACE, Access, COLUMN_COUNT, COLUMNS, Fence, read};
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::queries::Query;
+use crate::rotation::FENCE_COLUMNS;
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Layout;
 use crate::transaction::{Transaction, summary};
@@ -53,6 +54,9 @@ impl Transaction {
 
     /// Takes fences as they were read under their locks.
     pub(crate) fn hold(&mut self, rows: &[QueryResult]) -> Result<(), StoreError> {
+        if let Some(row) = rows.first() {
+            (_, self.active_key) = self.database.adopt_key(row, COLUMN_COUNT)?;
+        }
         let fences: Result<Vec<Fence>, _> = rows.iter().map(read).collect();
         self.fences
             .extend(fences.map_err(|error| self.database.error(error))?);
@@ -210,7 +214,7 @@ impl Transaction {
         };
         Query::over(keys, summary("SELECT", FENCE), || {
             format!(
-                "SELECT {COLUMNS} FROM {keys} {join} tim_fence ON from_slot = k.start{suffix}",
+                "SELECT {COLUMNS}, {FENCE_COLUMNS} FROM {keys} {join} tim_fence ON from_slot = k.start{suffix}",
                 keys = key_rows(engine, &[KeyColumn::Number("start")]),
                 join = join(engine),
             )

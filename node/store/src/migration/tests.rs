@@ -14,7 +14,7 @@ use crate::transaction::summary;
 use tim_test_support::database::{Kind, Server};
 
 /// Tables that only this module's statements know: the steps alone say what they are.
-const OWN: [&str; 7] = [
+const OWN: [&str; 8] = [
     "tim_account_rule",
     "tim_binding",
     "tim_bootstrap",
@@ -22,6 +22,7 @@ const OWN: [&str; 7] = [
     "tim_data_center",
     "tim_fence",
     "tim_migration",
+    "tim_storage_key",
 ];
 
 /// A column or an index: table, its name, and what it is like.

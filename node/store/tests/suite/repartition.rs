@@ -33,7 +33,7 @@ use tim_store::{FenceState, StoreError, step_result};
 use crate::support::{EPOCH, Engine, database_name, within_limit};
 
 use fixture::*;
-pub(crate) use fixture::{HALF, Split};
+pub(crate) use fixture::{HALF, Split, check_filled, fill, pairs};
 
 macro_rules! between {
     ($($name:ident: $source:ident -> $target:ident),+ $(,)?) => {$(

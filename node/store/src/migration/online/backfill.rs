@@ -139,7 +139,7 @@ impl Transaction {
     /// Whether a range is being copied from or to this database. A backfill leaves no change records, so it must pause.
     ///
     /// Holds all fences until the transaction ends, so no copy from this database can begin meanwhile.
-    async fn is_being_repartitioned(&mut self) -> Result<bool, StoreError> {
+    pub(crate) async fn is_being_repartitioned(&mut self) -> Result<bool, StoreError> {
         let slots: Vec<Slot> = self.all_fences().await?.iter().map(|fence| fence.from).collect();
         self.take(&slots).await?;
         Ok(self

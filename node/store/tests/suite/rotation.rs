@@ -1,0 +1,165 @@
+//! Storage key rotation: no row keeps the old key, whatever else happens to the database.
+
+use std::time::Duration;
+
+use tim_store::keys::StorageKey;
+use tim_store::rotation::{KeyState, RotationStep};
+use tim_store::{Database, Store, StoreError};
+
+use crate::repartition::{Split, check_filled, fill, pairs};
+use crate::support::{Engine, Fresh, KEY, Pair, Raw, append_one, database_name, on_every_engine, state_of};
+
+on_every_engine!(
+    rotation_survives_a_restart_after_each_step_and_late_writers,
+    rotation_waits_for_running_transactions,
+    repartition_pauses_the_scan_and_restarts_it_in_the_target,
+);
+
+const COMPLETE: KeyState = KeyState {
+    required: 2,
+    active: 2,
+    completed: 2,
+};
+
+/// The encrypted columns that these tests fill.
+const COLUMNS: [(&str, &str); 9] = [
+    ("account", "credential"),
+    ("account", "profile"),
+    ("token", "owner"),
+    ("account_conversation", "sealed"),
+    ("message", "sealed"),
+    ("account_block", "sealed"),
+    ("room", "sealed"),
+    ("room_member", "sealed"),
+    ("outbox", "sealed"),
+];
+
+fn ring() -> [StorageKey; 2] {
+    [KEY.into(), [2; 32].into()]
+}
+
+/// A node that has just started with both keys.
+fn restarted(fresh: &Fresh) -> Database {
+    let (store, database) = fresh.raw_node();
+    store.extend_keys(&ring()).unwrap();
+    database
+}
+
+/// Counts the cells that have the first key, in SQL.
+async fn with_old_key(fresh: &Fresh) -> u64 {
+    let id = fresh.raw_node().0.extend_keys(&ring()[..1]).unwrap().0 as u32;
+    let id = match fresh.engine {
+        Engine::Postgres => format!(r"'\x{id:08x}'"),
+        Engine::Sqlite | Engine::MariaDb => format!("X'{id:08x}'"),
+    };
+    let counts = COLUMNS.map(|(table, column)| {
+        format!("(SELECT COUNT(*) FROM tim_{table} WHERE substr({column}, 2, 4) = {id})")
+    });
+    let sum = fresh.sql(&format!("SELECT {}", counts.join(" + "))).await;
+    sum.parse().unwrap()
+}
+
+/// Rotates until the scan is done or paused.
+async fn rotate(database: &Database) -> RotationStep {
+    loop {
+        if let step @ (RotationStep::Done | RotationStep::Paused) = database.rotate(2).await.unwrap() {
+            return step;
+        }
+    }
+}
+
+async fn rotation_survives_a_restart_after_each_step_and_late_writers(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (store, without_key) = fresh.raw_node();
+    let (writer, pair) = (fresh.node().await, Pair::new("alice", "bob"));
+    pair.befriend(&writer).await;
+    // More than one batch.
+    let messages = (0..1_100).map(|_| pair.message(b"text")).collect();
+    append_one(&writer, pair.batch(2, messages)).await;
+    fresh
+        .sql("UPDATE tim_message SET sealed = substr(sealed, 1, 40) WHERE seq = 1")
+        .await;
+    assert_eq!(with_old_key(&fresh).await, 1_102);
+    let (ticket, late_writer) = (store.issue_ticket(&7_u8).unwrap(), restarted(&fresh));
+
+    let mut version = 3;
+    loop {
+        let node = restarted(&fresh);
+        if node.rotate(2).await.unwrap() == RotationStep::Done {
+            assert_eq!(node.key_state(), Some(COMPLETE));
+            break;
+        }
+        pair.send(&node, version).await.unwrap();
+        version += 1;
+        node.close().await;
+    }
+    // It encrypts with the first key before its transaction reads the fence.
+    pair.send(&late_writer, version).await.unwrap();
+    for error in [
+        pair.send(&without_key, version + 1).await,
+        without_key.probe().await,
+    ] {
+        assert!(
+            matches!(error, Err(StoreError::StorageKeyMissing { generation: 2, .. })),
+            "{error:?}"
+        );
+    }
+    assert_eq!(with_old_key(&fresh).await, 1, "the corrupt row blocks nothing");
+    assert_eq!(state_of(&late_writer, &pair).await.version.0, version + 1);
+
+    assert_eq!(store.open_ticket(&ticket), Some(7_u8));
+    store.extend_keys(&ring()).unwrap();
+    pair.send(&without_key, version + 1).await.unwrap();
+    assert_eq!(store.open_ticket::<u8>(&ticket), None);
+    assert_eq!(store.open_ticket(&store.issue_ticket(&8_u8).unwrap()), Some(8_u8));
+
+    let (other, other_key) = fresh.raw_node();
+    other.extend_keys(&[KEY.into(), [3; 32].into()]).unwrap();
+    assert_eq!(other_key.prepare().await.unwrap_err().cause().code, "TIM-S123");
+}
+
+async fn rotation_waits_for_running_transactions(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    fresh.node().await;
+    let database = restarted(&fresh);
+    let mut running = Raw::open(&fresh).await;
+    let hold_fence = match engine {
+        Engine::Sqlite => "BEGIN IMMEDIATE",
+        Engine::Postgres => "BEGIN; SELECT pg_advisory_xact_lock_shared(1414090054, 0)",
+        Engine::MariaDb => "BEGIN; SELECT epoch FROM tim_fence LOCK IN SHARE MODE",
+    };
+    // Before the activation, and before the scan.
+    for _ in 0..2 {
+        assert_eq!(database.rotate(2).await.unwrap(), RotationStep::Switched);
+        running.run(hold_fence).await;
+        let step = tokio::time::timeout(Duration::from_millis(200), database.rotate(2)).await;
+        assert!(!matches!(step, Ok(Ok(_))), "{step:?}");
+        running.run("ROLLBACK").await;
+    }
+    assert_eq!(rotate(&database).await, RotationStep::Done);
+}
+
+async fn repartition_pauses_the_scan_and_restarts_it_in_the_target(engine: Engine) {
+    let split = Split::new(engine, engine).await;
+    let store: Store = split.node().await;
+    let pairs = pairs(10);
+    fill(&store, &pairs).await;
+    store.extend_keys(&ring()).unwrap();
+    let [source, target] = ["d0", "d1"].map(|name| store.database(&database_name(name)).unwrap());
+    target.prepare().await.unwrap();
+    assert_eq!(rotate(&target).await, RotationStep::Done);
+
+    split.copied(&store).await;
+    for database in [&source, &target] {
+        assert_eq!(rotate(database).await, RotationStep::Paused);
+    }
+    assert!(split.is_equal(&store).await);
+    split.finish(&store).await;
+
+    for (database, fresh) in [(&source, &split.source), (&target, &split.target)] {
+        assert!(with_old_key(fresh).await > 0);
+        assert_eq!(rotate(database).await, RotationStep::Done);
+        assert_eq!(with_old_key(fresh).await, 0);
+    }
+    check_filled(&store, &pairs).await;
+}
