@@ -117,6 +117,7 @@ impl Control {
             protocol_version_max: status.feature_level.supported,
             feature_level_hold: status.feature_level.hold.unwrap_or(0),
             data_center: self.0.data_centers.as_deref().map(crate::data_centers::reply),
+            storage_key: Some(status.storage_key.into()),
             zone: status.zone.clone(),
             node: status.node,
             cluster_id: status.cluster_id,

@@ -1,7 +1,7 @@
 //! What the node is doing, as one structure: printed as JSON on `/status`, given to the operator as gRPC.
 
 use crate::node::Node;
-use crate::{data_centers, repartition};
+use crate::{data_centers, repartition, storage_key};
 use serde::Serialize;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -52,6 +52,8 @@ pub(crate) struct Status {
     pub(crate) homes: u64,
     /// The formats that the cluster and this node use.
     pub(crate) feature_level: FeatureLevels,
+    /// The generations of the storage key.
+    pub(crate) storage_key: storage_key::Status,
     /// Where it listens.
     pub(crate) addresses: Addresses,
     /// The other nodes as this one sees them.
@@ -273,6 +275,7 @@ impl Status {
             ack_p99_milliseconds: recent.p99_milliseconds,
             homes: node.engine.figures.homes.load(Ordering::Relaxed),
             feature_level: feature_levels(node),
+            storage_key: node.rotation.status(&node.databases),
             addresses: Addresses {
                 client: node.addresses.client.to_string(),
                 admin: node.addresses.admin.to_string(),

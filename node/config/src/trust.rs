@@ -12,7 +12,8 @@ pub struct Trust {
     /// Cluster key ring: a TOML file with `primary` and `[[key]]` tables, each with an `id` and a `secret` (32 bytes,
     /// base64).
     pub keyring_file: PathBuf,
-    /// File with the encryption key for stored data (32 bytes, base64).
+    /// File with the encryption keys for stored data, one per line (32 bytes, base64). Appending a line starts a rotation.
+    /// Never change or remove one.
     pub storage_key_file: PathBuf,
     /// Directory that contains `ca.crt`, `NAME.crt` and `NAME.key`, where NAME is the node name.
     pub tls_directory: PathBuf,

@@ -1,17 +1,13 @@
 //! Certificates and keys of a node, waited for until their files are there and can be used.
 
 use super::build::RETRY;
-use std::path::Path;
-use tim_catalogue::{Report, configuration};
+use crate::storage_key;
+use tim_catalogue::Report;
 use tim_cluster::tls::{PeerIdentity, TrustFiles, TrustReloader};
 use tim_config::NodeConfig;
 use tim_core::id::NodeName;
 use tim_node_runtime::board::{Board, Effect, Place};
 use tim_store::StorageKeys;
-use zeroize::Zeroizing;
-
-/// Bytes of the storage key.
-const STORAGE_KEY_BYTES: usize = 32;
 
 /// Certificates and keys, once they are there.
 pub(super) async fn secrets(
@@ -21,7 +17,7 @@ pub(super) async fn secrets(
 ) -> (TrustReloader, StorageKeys) {
     let reloader = wait_for(board, Place::Trust, || trust(config, name)).await;
     let file = &config.trust.storage_key_file;
-    let keys = wait_for(board, Place::Trust, || storage_keys(file)).await;
+    let keys = wait_for(board, Place::Trust, || storage_key::load(file)).await;
     (reloader, keys)
 }
 
@@ -50,23 +46,4 @@ fn trust(config: &NodeConfig, name: &NodeName) -> Result<TrustReloader, Report> 
         keyring_file: config.trust.keyring_file.clone(),
     };
     TrustReloader::load(files).map_err(|error| Report::new(error.cause(), error.to_string()))
-}
-
-fn storage_keys(path: &Path) -> Result<StorageKeys, Report> {
-    use base64::Engine as _;
-    let unreadable = |reason: String| {
-        let observed = format!("{}: {reason}", path.display());
-        Report::new(&configuration::UNREADABLE_FILE, observed)
-    };
-    let text = std::fs::read_to_string(path).map_err(|error| unreadable(error.to_string()))?;
-    let text = Zeroizing::new(text);
-    let decoded = base64::engine::general_purpose::STANDARD
-        .decode(text.trim())
-        .map_err(|_| unreadable("not base64".to_owned()))?;
-    let decoded = Zeroizing::new(decoded);
-    let key: [u8; STORAGE_KEY_BYTES] = decoded
-        .as_slice()
-        .try_into()
-        .map_err(|_| unreadable(format!("{} bytes; expected {STORAGE_KEY_BYTES}", decoded.len())))?;
-    StorageKeys::single(Zeroizing::new(key)).map_err(|error| unreadable(error.to_string()))
 }

@@ -42,11 +42,11 @@ pub struct Handshaker {
     keys: Arc<ArcSwap<KeyRing>>,
     features: FeatureGate,
     hold: u32,
-    describe_data_center: Option<DescribeDataCenter>,
+    describe: Option<Describe>,
 }
 
 /// Fills in the fields about replication between data centres.
-type DescribeDataCenter = Arc<dyn Fn(&mut FeaturesReply) + Send + Sync>;
+type Describe = Arc<dyn Fn(&mut FeaturesReply) + Send + Sync>;
 
 /// Why a handshake failed, for the caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,7 +73,7 @@ impl Handshaker {
             keys,
             features: FeatureGate::default(),
             hold: 0,
-            describe_data_center: None,
+            describe: None,
         }
     }
 
@@ -87,11 +87,11 @@ impl Handshaker {
         }
     }
 
-    /// Lets `describe` add this node's data centre to every [`FeaturesReply`].
+    /// Lets `describe` add this node's data centre and storage key to every [`FeaturesReply`].
     #[must_use]
-    pub fn with_data_center(self, describe: impl Fn(&mut FeaturesReply) + Send + Sync + 'static) -> Self {
+    pub fn with_description(self, describe: impl Fn(&mut FeaturesReply) + Send + Sync + 'static) -> Self {
         Self {
-            describe_data_center: Some(Arc::new(describe)),
+            describe: Some(Arc::new(describe)),
             ..self
         }
     }
@@ -102,7 +102,7 @@ impl Handshaker {
             hold: self.hold,
             ..FeaturesReply::default()
         };
-        if let Some(describe) = &self.describe_data_center {
+        if let Some(describe) = &self.describe {
             describe(&mut reply);
         }
         reply

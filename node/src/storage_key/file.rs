@@ -1,0 +1,68 @@
+//! The file `trust.storage_key_file`: one key per line in base64, oldest first.
+
+use super::Rotation;
+use base64::Engine as _;
+use std::fmt::Display;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tim_catalogue::{Report, configuration, storage};
+use tim_node_runtime::Runtime;
+use tim_node_runtime::board::{Effect, Place};
+use tim_store::keys::{BadStorageKeys, KeyTag, STORAGE_KEY_BYTES, StorageKey};
+use tim_store::{StorageKeys, Store};
+use zeroize::Zeroizing;
+
+/// Reads the ring at startup.
+pub(crate) fn load(path: &Path) -> Result<StorageKeys, Report> {
+    StorageKeys::new(&read(path)?).map_err(|error| unreadable(path, error))
+}
+
+/// Loads appended keys until the process ends. An unusable file is reported, and the loaded keys stay in effect.
+pub(crate) async fn follow(runtime: Arc<Runtime>, rotation: Arc<Rotation>) {
+    let trust = &runtime.config.trust;
+    loop {
+        let newest = reload(&trust.storage_key_file, runtime.databases.store());
+        let tag = newest.as_ref().map_or(0, |tag| tag.0);
+        rotation.newest_key.store(tag, Ordering::Relaxed);
+        runtime
+            .board
+            .observe(Place::StorageKey, Effect::Told, newest.err());
+        tokio::time::sleep(Duration::from_millis(trust.reload_interval_millis)).await;
+    }
+}
+
+fn reload(path: &Path, store: &Store) -> Result<KeyTag, Report> {
+    store.extend_keys(&read(path)?).map_err(|error| match error {
+        BadStorageKeys::Replaced { .. } => {
+            let observed = format!("{}: {error} after this node loaded it", path.display());
+            Report::new(&storage::KEY_RING_INCOMPLETE, observed)
+        }
+        _ => unreadable(path, error),
+    })
+}
+
+fn read(path: &Path) -> Result<Vec<StorageKey>, Report> {
+    let text = Zeroizing::new(std::fs::read_to_string(path).map_err(|error| unreadable(path, error))?);
+    let lines = (1..).zip(text.split_whitespace());
+    lines
+        .map(|(number, line): (u32, _)| {
+            decode(line).map_err(|reason| unreadable(path, format!("key {number}: {reason}")))
+        })
+        .collect()
+}
+
+fn decode(line: &str) -> Result<StorageKey, String> {
+    let decoded = base64::engine::general_purpose::STANDARD.decode(line);
+    let decoded = Zeroizing::new(decoded.map_err(|_| "not base64".to_owned())?);
+    let key = decoded.as_slice().try_into().map(Zeroizing::new);
+    key.map_err(|_| format!("{} bytes; expected {STORAGE_KEY_BYTES}", decoded.len()))
+}
+
+fn unreadable(path: &Path, reason: impl Display) -> Report {
+    Report::new(
+        &configuration::UNREADABLE_FILE,
+        format!("{}: {reason}", path.display()),
+    )
+}

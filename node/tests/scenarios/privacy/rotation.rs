@@ -1,0 +1,101 @@
+//! Storage key rotation under load, with a paused node, a killed leader and a key file that loses a line.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::support::authority::base64_key;
+use crate::support::load::Pair;
+use crate::support::repartition::await_control_group;
+use crate::support::{Cluster, replace_file};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::process::Command;
+use std::time::Duration;
+
+/// Prints the key ID of every encrypted value. Row keys, the only other binary values, are shorter.
+const PRINT_KEY_IDS: &str = r#"
+import sqlite3, sys
+for file in sys.argv[1:]:
+    database = sqlite3.connect(file)
+    for (table,) in database.execute("SELECT name FROM sqlite_master WHERE type = 'table' AND sql LIKE '%version BIGINT%'").fetchall():
+        for row in database.execute(f"SELECT * FROM {table}"):
+            for cell in row:
+                if isinstance(cell, bytes) and len(cell) > 16:
+                    print(cell[1:5].hex())
+"#;
+
+fn key_ids(cluster: &Cluster) -> BTreeSet<String> {
+    let files = ["d0.db", "d1.db"].map(|file| cluster.directory.path().join("data").join(file));
+    let output = Command::new("python3")
+        .args(["-c", PRINT_KEY_IDS])
+        .args(files)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let ids = String::from_utf8(output.stdout).unwrap();
+    ids.lines().map(str::to_owned).collect()
+}
+
+fn write_ring(cluster: &Cluster, keys: &[u8]) {
+    let lines: Vec<String> = keys.iter().map(|key| base64_key(*key)).collect();
+    replace_file(&cluster.directory.path().join("storage.key"), &lines.join("\n"));
+}
+
+async fn until(cluster: &Cluster, node: usize, what: &str, wanted: impl Fn(&Value) -> bool) {
+    let fits = |_, body: &str| wanted(&serde_json::from_str(body).unwrap_or_default());
+    cluster.until(node, "/status", what, fits).await;
+}
+
+async fn until_cause(cluster: &Cluster, node: usize, code: &str) {
+    until(cluster, node, code, |status| {
+        status["causes"].to_string().contains(code)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rotation_under_load_survives_failures_and_leaves_no_old_key() {
+    let mut cluster = Cluster::start(3, &["d0", "d1"]).await;
+    await_control_group(&cluster).await;
+    let mut pairs = Vec::new();
+    for number in 0..2 {
+        pairs.push(Pair::begin(&cluster, number, Duration::from_millis(10)).await);
+    }
+    pairs[0].more(50).await;
+    let old = key_ids(&cluster);
+    assert_eq!(old.len(), 1, "{old:?}");
+
+    let leader = cluster.status(0).await["control"]["leader"].take();
+    let leader = cluster.nodes.iter().position(|node| leader == node.name).unwrap();
+    let (paused, third) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.signal(paused, "STOP");
+    write_ring(&cluster, &[7, 8]);
+    until(&cluster, third, "the new key is active", |status| {
+        status["storageKey"]["active"] == 2
+    })
+    .await;
+    cluster.kill(leader);
+    cluster.signal(paused, "CONT");
+    for node in [paused, third] {
+        until(&cluster, node, "the rotation is complete", |status| {
+            status["storageKey"]["completed"] == 2
+        })
+        .await;
+    }
+
+    // Running nodes keep the key. One that starts without it waits for the file.
+    write_ring(&cluster, &[7]);
+    cluster.spawn(leader);
+    for node in [leader, third] {
+        until_cause(&cluster, node, "TIM-S123").await;
+    }
+    assert_eq!(cluster.status(leader).await["ready"], false);
+    pairs[0].more(20).await;
+    write_ring(&cluster, &[7, 8]);
+    cluster.ready(leader).await;
+
+    for (number, pair) in pairs.into_iter().enumerate() {
+        pair.check_stored(&cluster, number).await;
+    }
+    let new = key_ids(&cluster);
+    assert!(new.len() == 1 && new != old, "{new:?}");
+}
