@@ -8,6 +8,7 @@ mod pod;
 mod presence;
 mod status;
 mod storage;
+mod storage_key;
 
 pub use attachments::{Attachments, S3, S3Credentials};
 pub use data_center::{DataCenter, DataCenterMember, DataCenterSecret, DataCenterState, DataCenterStatus};
@@ -25,6 +26,7 @@ pub use status::{
     TimClusterStatus,
 };
 pub use storage::{Retain, RetainPolicy, Storage};
+pub use storage_key::{StorageKeyPhase, StorageKeyStatus};
 
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};

@@ -31,6 +31,8 @@ pub const ANNOTATION_ZONE: &str = "timcluster.io/zone";
 pub const ANNOTATION_PAUSE: &str = "timcluster.io/pause";
 /// Of the user: a changed value is a rolling restart.
 pub const ANNOTATION_RESTART: &str = "timcluster.io/restart";
+/// Set by `tim rotate` or the user: the operator appends storage keys until there are this many.
+pub const ANNOTATION_STORAGE_KEY: &str = "timcluster.io/storage-key-generation";
 /// Set by `tim recover`: [`RECOVER`] or [`RECOVER_FORCE`]. The operator forwards it to a node once and removes it.
 pub const ANNOTATION_RECOVER: &str = "timcluster.io/recover";
 /// Value of [`ANNOTATION_RECOVER`]: recover only if the quorum is provably lost.

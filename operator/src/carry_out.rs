@@ -31,6 +31,10 @@ pub(crate) async fn action(context: &Context, seen: &Seen, action: &Action) -> R
         Action::AddFinalizer => write_finalizer(context, cluster, true).await,
         Action::RemoveFinalizer => write_finalizer(context, cluster, false).await,
         Action::CreateSecret(kind) => seen.snapshot.secrets.create(context, cluster, *kind).await,
+        Action::AppendStorageKeys { generation } => {
+            let secrets = &seen.snapshot.secrets;
+            secrets.append_storage_keys(context, cluster, *generation).await
+        }
         Action::RenewAuthority => seen.snapshot.secrets.renew_authority(context, cluster).await,
         Action::IssueCertificates { nodes, operator } => {
             seen.snapshot

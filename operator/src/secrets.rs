@@ -1,6 +1,6 @@
 //! The Secrets that the operator makes: reading what they hold, creating, renewing and issuing.
 //!
-//! The storage key is created and never replaced; it has no owner, so that it outlives the TimCluster.
+//! The storage key is created once and only appended to; it has no owner, so that it outlives the TimCluster.
 
 use crate::context::Context;
 use crate::failure::Failure;
@@ -15,12 +15,13 @@ use tim_catalogue::{Report, kubernetes};
 use tim_crds::{TimCluster, labels};
 use tim_plan::SecretKind;
 use tim_plan::action::ObjectId;
-use tim_plan::observed::{Certificate, Secrets};
+use tim_plan::observed::{Certificate, KeyRing, Secrets};
 use tim_plan::ownership::{Ownership, controller_reference, missing_prune_protection};
 use tim_plan::trust::{
     ADMINISTRATOR_TOKEN_FILE, AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, Holder, KEY_RING_FILE,
-    OPERATOR_CERTIFICATE_FILE, OPERATOR_KEY_FILE, STORAGE_KEY_FILE, TrustError, certificate_file, inspect,
-    key_file, new_administrator_token, new_key_ring, new_storage_key,
+    OPERATOR_CERTIFICATE_FILE, OPERATOR_KEY_FILE, STORAGE_KEY_FILE, TrustError, append_storage_keys,
+    certificate_file, count_storage_keys, inspect, key_file, new_administrator_token, new_key_ring,
+    new_storage_key,
 };
 use tim_plan::{data_centers, names};
 use zeroize::Zeroizing;
@@ -34,6 +35,7 @@ pub(crate) struct ClusterSecrets {
     found: BTreeMap<SecretKind, Secret>,
     foreign: BTreeSet<SecretKind>,
     data_center_problem: Option<Report>,
+    storage_keys: Option<KeyRing>,
 }
 
 impl ClusterSecrets {
@@ -53,7 +55,7 @@ impl ClusterSecrets {
             else {
                 continue;
             };
-            // The operator never rewrites these, so another controller may provide them, for example from a vault.
+            // The operator does not need to write these, so another controller may provide them, for example from a vault.
             let read_only = matches!(
                 kind,
                 SecretKind::Cluster | SecretKind::Storage | SecretKind::Administrator
@@ -81,7 +83,14 @@ impl ClusterSecrets {
         }
         let shared = shared_secret(&api, cluster).await?;
         let own = storage_key.as_ref().map(|key| key.as_slice());
+        let ownership = found
+            .get(&SecretKind::Storage)
+            .map(|secret| Ownership::of(&secret.metadata, cluster));
+        let managed = ownership.is_some_and(Ownership::is_ours);
         Ok(Self {
+            storage_keys: own
+                .and_then(count_storage_keys)
+                .map(|keys| KeyRing { keys, managed }),
             data_center_problem: data_centers::check_secret(cluster, shared.as_ref(), own).err(),
             namespace,
             cluster: cluster.name_any(),
@@ -118,6 +127,7 @@ impl ClusterSecrets {
             certificates,
             operator_certificate: vouched(&Holder::Operator, operator),
             data_center_problem: self.data_center_problem.clone(),
+            storage_keys: self.storage_keys,
         }
     }
 
@@ -191,6 +201,40 @@ impl ClusterSecrets {
                 error,
             )),
         }
+    }
+
+    /// Appends keys until the ring has `generation` of them. The write names the version that was read, so it cannot
+    /// replace a key that another operator has just appended.
+    pub(crate) async fn append_storage_keys(
+        &self,
+        context: &Context,
+        cluster: &TimCluster,
+        generation: u32,
+    ) -> Result<(), Failure> {
+        let (api, name) = (
+            self.api(context),
+            names::secret(&self.cluster, SecretKind::Storage),
+        );
+        let read = api.get(&name).await;
+        let mut secret = read.map_err(Failure::api(format!("read Secret {name}")))?;
+        let is_ours = Ownership::of(&secret.metadata, cluster).is_ours();
+        let text = take_storage_key(&mut secret)
+            .filter(|_| is_ours)
+            .unwrap_or_default();
+        let Some(ring) = append_storage_keys(&text, generation).map_err(trust)? else {
+            return Ok(());
+        };
+        let patch = serde_json::json!({
+            "metadata": {"resourceVersion": secret.resource_version()},
+            "data": texts([(STORAGE_KEY_FILE, ring.as_str())]),
+        });
+        context.api_writes.add(1, &[]);
+        let written = api
+            .patch(&name, &PatchParams::default(), &Patch::Merge(patch))
+            .await;
+        written
+            .map(drop)
+            .map_err(Failure::api(format!("write Secret {name}")))
     }
 
     /// Makes a new authority; the old certificate stays in the bundle.

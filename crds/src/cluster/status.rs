@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::DataCenterStatus;
+use super::{DataCenterStatus, StorageKeyStatus};
 use crate::{Condition, Time};
 
 /// Observed state of the cluster.
@@ -80,6 +80,9 @@ pub struct TimClusterStatus {
     /// Expiry and renewal of node certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificates: Option<Certificates>,
+    /// Generations of the storage key, and the progress of a rotation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_key: Option<StorageKeyStatus>,
     /// Replication to each other data centre, as the nodes last reported it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]

@@ -194,6 +194,18 @@ pub static DATA_CENTER_NOT_IN_SYNC: Cause = Cause {
     severity: Severity::Retried,
 };
 
+/// The storage key cannot be rotated.
+pub static ROTATION_REFUSED: Cause = Cause {
+    code: "TIM-K117",
+    name: "rotation_refused",
+    reason: "RotationRefused",
+    what: "The storage key cannot be rotated.",
+    why: "The requested generation is invalid, the operator does not manage the Secret, or the cluster's feature level is too low.",
+    meaning: "No key was added. The cluster continues with its current key.",
+    remedy: "correct what the message names, or remove the annotation timcluster.io/storage-key-generation",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &API_UNREACHABLE,
@@ -212,4 +224,5 @@ pub(crate) static ALL: &[&Cause] = &[
     &DATA_CENTER_SECRET_UNUSABLE,
     &STORAGE_KEY_DIFFERS,
     &DATA_CENTER_NOT_IN_SYNC,
+    &ROTATION_REFUSED,
 ];

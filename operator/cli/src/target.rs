@@ -23,6 +23,7 @@ use kube::ResourceExt;
 use serde_json::Value;
 use std::time::Duration;
 use tim_catalogue::command_line;
+use tim_crds::cluster::StorageKeyStatus;
 use tim_crds::{TimCluster, TimRepartition};
 use tim_plan::observed::RepartitionSummary;
 use tim_proto::control::v1::Cause;
@@ -59,6 +60,10 @@ pub trait Target: Send + Sync {
     async fn observe(&self, cluster: &str) -> Outcome<Observation>;
     /// Reads the cluster's keys.
     async fn keys(&self, cluster: &str) -> Outcome<ClusterKeys>;
+    /// Reads `status.storageKey`.
+    async fn storage_key(&self, cluster: &str) -> Outcome<Option<StorageKeyStatus>>;
+    /// Sets or removes the annotation that requests a generation of the storage key.
+    async fn request_storage_key(&self, cluster: &str, generation: Option<u32>) -> Outcome<()>;
     /// Refuses if nobody would carry a change out.
     async fn check_changeable(&self, cluster: &str) -> Outcome<()>;
     /// What [`Target::scale`] would send, for people to see beforehand; nothing where nothing is sent.

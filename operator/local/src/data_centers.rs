@@ -93,11 +93,13 @@ pub(crate) fn write_link_key(
     Ok(checked.err())
 }
 
-/// Gives a new cluster the shared storage key. A different existing key is never replaced.
+/// Gives a new cluster the shared storage key. An existing file is never replaced: it may hold later keys.
 pub(crate) fn write_storage_key(directory: &LocalDirectory, cluster: &TimCluster) -> Result<(), ObjectError> {
     if let Ok(Some(keys)) = check(directory, cluster, stored_secret(directory, cluster)?.as_ref())? {
         let file = directory.cluster(&cluster.name_any()).storage_key();
-        write_if_changed(&file, keys.storage.as_bytes(), Readers::Owner)?;
+        if !file.exists() {
+            write_if_changed(&file, keys.storage.as_bytes(), Readers::Owner)?;
+        }
     }
     Ok(())
 }

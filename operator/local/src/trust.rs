@@ -14,11 +14,11 @@ use jiff::Timestamp;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use tim_plan::SecretKind;
-use tim_plan::observed::{Certificate, Secrets};
+use tim_plan::observed::{Certificate, KeyRing, Secrets};
 use tim_plan::trust::{
     AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, Holder, KEY_RING_FILE, OPERATOR_CERTIFICATE_FILE,
-    OPERATOR_KEY_FILE, TrustError, certificate_file, inspect, key_file, new_administrator_token,
-    new_key_ring, new_storage_key,
+    OPERATOR_KEY_FILE, TrustError, append_storage_keys, certificate_file, count_storage_keys, inspect,
+    key_file, new_administrator_token, new_key_ring, new_storage_key,
 };
 use zeroize::Zeroizing;
 
@@ -83,6 +83,8 @@ impl TrustFiles {
                 secrets.present.insert(kind);
             }
         }
+        let keys = read_text(&self.storage_key())?.and_then(|text| count_storage_keys(text.as_bytes()));
+        secrets.storage_keys = keys.map(|keys| KeyRing { keys, managed: true });
         let Some(authority) = self.authority()? else {
             return Ok(secrets);
         };
@@ -122,6 +124,18 @@ impl TrustFiles {
                     Readers::Everyone,
                 )?)
             }
+        }
+    }
+
+    /// Appends storage keys until there are `generation` of them.
+    ///
+    /// # Errors
+    /// See [`TrustFileError`].
+    pub fn append_storage_keys(&self, generation: u32) -> Result<(), TrustFileError> {
+        let text = read_text(&self.storage_key())?.unwrap_or_default();
+        match append_storage_keys(text.as_bytes(), generation)? {
+            Some(ring) => write_key(&self.storage_key(), &ring),
+            None => Ok(()),
         }
     }
 

@@ -11,6 +11,11 @@ pub enum Action {
     AddFinalizer,
     /// Make a Secret that does not exist. Create only: if it is there after all, nothing happens.
     CreateSecret(SecretKind),
+    /// Append new keys to the storage key ring until it has this many. Existing keys are never changed.
+    AppendStorageKeys {
+        /// The number of keys afterwards.
+        generation: u32,
+    },
     /// Make a new authority, keep the old certificate in the bundle until its last leaf is gone.
     RenewAuthority,
     /// Make or renew certificates; existing ones of other holders stay as they are.
@@ -125,7 +130,7 @@ pub enum DeleteReason {
 pub enum SecretKind {
     /// Key ring: gossip and handshake.
     Cluster,
-    /// The key that seals what is stored. Made once, never again.
+    /// The keys that encrypt stored data. Created once, and only appended to.
     Storage,
     /// The cluster's authority, and the operator's own certificate.
     Authority,

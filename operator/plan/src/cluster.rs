@@ -10,6 +10,7 @@ mod facts;
 mod layout;
 mod problems;
 mod status;
+mod storage_key;
 mod volumes;
 mod workload;
 
@@ -95,6 +96,7 @@ fn wanted(observed: &Observed, intent: &Intent, problems: &[Problem], work: &mut
         actions.push(Action::AddFinalizer);
     }
     secrets(observed, &mut actions);
+    storage_key::plan(observed, &mut actions);
     certificates::plan(observed, intent, &mut actions);
     objects(observed, intent, &mut actions);
     metadata(observed, &mut actions);

@@ -28,6 +28,8 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
         state,
         version: reply.version,
         feature_level_max: reply.protocol_version_max,
+        feature_level: reply.protocol_version_min,
+        storage_key: reply.storage_key,
         sessions: reply.n_sessions,
         drain: reply.drain.map(|drain| ReportedDrain {
             id: drain.drain_id,

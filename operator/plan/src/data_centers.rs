@@ -7,7 +7,7 @@ use tim_catalogue::{Report, kubernetes};
 use tim_crds::{TimCluster, cluster::ListenerName};
 use zeroize::Zeroizing;
 
-use crate::trust::{LINK_KEY_FILE, STORAGE_KEY_FILE, TrustError, decode_key, new_link_key, new_storage_key};
+use crate::trust::{LINK_KEY_FILE, STORAGE_KEY_FILE, TrustError, decode_keys, new_link_key, new_storage_key};
 
 /// The content of the Secret that all data centres share.
 pub struct SharedKeys {
@@ -46,13 +46,9 @@ fn text(key: &[u8]) -> Zeroizing<String> {
     Zeroizing::new(String::from_utf8_lossy(key).into_owned())
 }
 
-/// `link.key` has several lines while it is being rotated.
-fn is_well_formed(file: &str, text: &str) -> bool {
-    let is_key = |line: &str| decode_key(line.as_bytes()).is_some();
-    match file {
-        LINK_KEY_FILE => !text.trim().is_empty() && text.split_whitespace().all(is_key),
-        _ => is_key(text),
-    }
+/// Data centres share only the first storage key. Each appends its own when it rotates.
+fn first_key(text: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+    decode_keys(text)?.into_iter().next()
 }
 
 /// Validates the Secret of `spec.dataCenter` against the storage key that the cluster already has, if any. Returns
@@ -76,7 +72,7 @@ pub fn check_secret(
     let secret = secret.ok_or_else(|| unusable("does not exist".into()))?;
     let key = |file: &str| match secret.data.as_ref().and_then(|data| data.get(file)) {
         None => Err(unusable(format!("has no {file}"))),
-        Some(key) if !is_well_formed(file, &text(&key.0)) => {
+        Some(key) if decode_keys(&key.0).is_none() => {
             Err(unusable(format!("has a {file} that is not 32 bytes in base64")))
         }
         Some(key) => Ok(text(&key.0)),
@@ -85,7 +81,7 @@ pub fn check_secret(
         storage: key(STORAGE_KEY_FILE)?,
         link: key(LINK_KEY_FILE)?,
     };
-    if own_storage_key.is_none_or(|own| decode_key(own) == decode_key(keys.storage.as_bytes())) {
+    if own_storage_key.is_none_or(|own| first_key(own) == first_key(keys.storage.as_bytes())) {
         return Ok(Some(keys));
     }
     let own = cluster.metadata.name.as_deref().unwrap_or_default();

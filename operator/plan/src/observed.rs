@@ -110,6 +110,17 @@ pub struct Secrets {
     pub operator_certificate: Option<Certificate>,
     /// Why the Secret of `spec.dataCenter` cannot be used; see [`crate::data_centers::check_secret`].
     pub data_center_problem: Option<Report>,
+    /// The storage key ring, if it exists and is well-formed.
+    pub storage_keys: Option<KeyRing>,
+}
+
+/// The storage key ring.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeyRing {
+    /// Number of keys.
+    pub keys: u32,
+    /// Whether the operator may append to it.
+    pub managed: bool,
 }
 
 /// A certificate.
@@ -261,6 +272,10 @@ pub struct NodeReport {
     pub version: String,
     /// Highest feature level that it supports.
     pub feature_level_max: u32,
+    /// The active feature level.
+    pub feature_level: u32,
+    /// Its storage key generations; `None` if its version cannot rotate the key.
+    pub storage_key: Option<tim_proto::control::v1::StorageKeyStatus>,
     /// Sessions it has.
     pub sessions: u64,
     /// Its drain, while there is one.

@@ -10,8 +10,11 @@ mod keys;
 mod tests;
 
 pub use authority::{Authority, Holder, Leaf, inspect};
-pub(crate) use keys::decode_key;
-pub use keys::{new_administrator_token, new_key_ring, new_link_key, new_storage_key};
+pub(crate) use keys::decode_keys;
+pub use keys::{
+    STORAGE_KEYS_MAX, append_storage_keys, count_storage_keys, new_administrator_token, new_key_ring,
+    new_link_key, new_storage_key,
+};
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;

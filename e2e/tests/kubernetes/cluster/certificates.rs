@@ -42,6 +42,24 @@ async fn until_believed(server: &Server) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The storage key also reaches running nodes through a mounted Secret.
+async fn rotate_storage_key(sandbox: &Sandbox) -> anyhow::Result<()> {
+    let template = r#"go-template={{index .data "storage.key" | base64decode}}"#;
+    let read = ["get", "secret", "chat-storage", "--output", template];
+    let before = sandbox.kubectl(&read).await?;
+    let timeout = format!("--timeout={}s", PATIENCE.as_secs());
+    let rotated = sandbox
+        .tim(&["rotate", "storage-key", "--yes", "--wait", &timeout])
+        .await?;
+    anyhow::ensure!(rotated.stdout.contains("with storage key 2"), "{rotated:?}");
+    let after = sandbox.kubectl(&read).await?;
+    anyhow::ensure!(
+        after.starts_with(before.trim()) && after.split_whitespace().count() == 2,
+        "the Secret must keep its first key and gain one"
+    );
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_believe_a_certificate_whose_secret_comes_late_and_is_renewed() -> anyhow::Result<()> {
     Sandbox::run("certificate", async |sandbox| {
@@ -81,6 +99,7 @@ async fn clients_believe_a_certificate_whose_secret_comes_late_and_is_renewed() 
 
         let second = issue(sandbox, address.host().parse()?).await?;
         until_believed(&secured()?.trusting(second.as_bytes())?).await?;
+        rotate_storage_key(sandbox).await?;
         // Those who believe the first one only could not connect again.
         chat.until_all_chat(3, PATIENCE).await?;
         anyhow::ensure!(uids(&cluster).await? == lives, "a node was restarted");

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_catalogue::repartition::OPERATION_UNSUPPORTED;
 use tim_catalogue::{command_line, kubernetes};
-use tim_crds::cluster::{ListenerName, NodeState as StoredState};
+use tim_crds::cluster::{ListenerName, NodeState as StoredState, StorageKeyStatus};
 use tim_crds::{TimCluster, TimRepartition, labels};
 use tim_plan::trust::STORAGE_KEY_FILE;
 use tim_plan::{SecretKind, names};
@@ -139,10 +139,15 @@ impl KubernetesTarget {
 
     /// Sets or removes the recovery request, and removes the result of an earlier one.
     async fn request_recovery(&self, cluster: &str, value: Option<&str>) -> Outcome<()> {
-        let patch = serde_json::json!({"metadata": {"annotations": {
+        let annotations = serde_json::json!({
             labels::ANNOTATION_RECOVER: value,
             labels::ANNOTATION_RECOVER_RESULT: null,
-        }}});
+        });
+        self.annotate(cluster, annotations).await
+    }
+
+    async fn annotate(&self, cluster: &str, annotations: serde_json::Value) -> Outcome<()> {
+        let patch = serde_json::json!({"metadata": {"annotations": annotations}});
         let parameters = PatchParams {
             field_manager: Some(labels::USER_MANAGER.into()),
             ..PatchParams::default()
@@ -328,6 +333,20 @@ impl Target for KubernetesTarget {
             storage_key: storage.and_then(|secret| Some(secret.data?.remove(STORAGE_KEY_FILE)?.0)),
             shared,
         })
+    }
+
+    async fn storage_key(&self, cluster: &str) -> Outcome<Option<StorageKeyStatus>> {
+        Ok(self
+            .cluster(cluster)
+            .await?
+            .status
+            .and_then(|status| status.storage_key))
+    }
+
+    async fn request_storage_key(&self, cluster: &str, generation: Option<u32>) -> Outcome<()> {
+        let value = generation.map(|generation| generation.to_string());
+        let annotations = serde_json::json!({labels::ANNOTATION_STORAGE_KEY: value});
+        self.annotate(cluster, annotations).await
     }
 
     async fn check_changeable(&self, _cluster: &str) -> Outcome<()> {

@@ -14,7 +14,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tim_catalogue::{command_line, node};
-use tim_crds::cluster::{Database, SecretKey};
+use tim_crds::cluster::{Database, SecretKey, StorageKeyStatus};
+use tim_crds::labels::ANNOTATION_STORAGE_KEY;
 use tim_crds::{TimCluster, TimRepartition};
 use tim_local::control::Controls;
 use tim_local::directory::LocalDirectory;
@@ -162,6 +163,24 @@ impl Target for LocalTarget {
             })
         };
         read().map_err(|error| objects_failure(&error))
+    }
+
+    async fn storage_key(&self, cluster: &str) -> Outcome<Option<StorageKeyStatus>> {
+        let object = self.store().get::<TimCluster>(cluster);
+        let object = object.map_err(|error| objects_failure(&error))?;
+        Ok(object.and_then(|object| object.status?.storage_key))
+    }
+
+    async fn request_storage_key(&self, cluster: &str, generation: Option<u32>) -> Outcome<()> {
+        let edited = self.store().edit::<TimCluster, ObjectError>(cluster, |object| {
+            let annotations = object.metadata.annotations.get_or_insert_default();
+            match generation {
+                Some(generation) => annotations.insert(ANNOTATION_STORAGE_KEY.into(), generation.to_string()),
+                None => annotations.remove(ANNOTATION_STORAGE_KEY),
+            };
+            Ok(())
+        });
+        edited.map(drop).map_err(|error| objects_failure(&error))
     }
 
     async fn check_changeable(&self, cluster: &str) -> Outcome<()> {

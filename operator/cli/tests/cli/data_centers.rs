@@ -49,6 +49,25 @@ fn data_centres_chat_and_a_stopped_one_catches_up() {
     let mut bob = place.start(&["chat", "--cluster", "west", "--as", "bob", "alice"]);
     alice.type_line("hello from east");
     bob.await_output("alice: hello from east");
+    // Each data centre rotates on its own, and keeps replicating.
+    let rotate = ["rotate", "storage-key", "--cluster", "west"];
+    assert_eq!(place.exit_code(&rotate), 5, "it needs confirmation");
+    let rotated = output(
+        &place,
+        &[&rotate[..], &["--yes", "--wait", "--timeout=1m"]].concat(),
+    );
+    assert!(
+        rotated.contains("all rows are encrypted with storage key 2"),
+        "{rotated}"
+    );
+    let keys = ["east", "west"].map(|cluster| {
+        let file = place
+            .folder
+            .path()
+            .join(format!(".tim/{cluster}/keys/storage.key"));
+        std::fs::read_to_string(file).unwrap()
+    });
+    assert!(keys[1].starts_with(&keys[0]) && keys[1].lines().count() == 2);
     bob.type_line("hello from west");
     alice.await_output("bob: hello from west");
 

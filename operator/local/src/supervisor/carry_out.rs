@@ -55,6 +55,9 @@ impl Supervisor {
                 self.change_trust(|supervisor| supervisor.trust.create(*kind, Timestamp::now()))
             }
             Action::DeleteSecret(kind) => self.change_trust(|supervisor| supervisor.trust.delete(*kind)),
+            Action::AppendStorageKeys { generation } => {
+                self.change_trust(|supervisor| supervisor.trust.append_storage_keys(*generation))
+            }
             Action::RenewAuthority => {
                 self.change_trust(|supervisor| supervisor.trust.renew_authority(Timestamp::now()))
             }

@@ -158,6 +158,8 @@ fn secrets(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
     if let Some(report) = &observed.secrets.data_center_problem {
         problems.push(Problem::blocking(Area::Spec, report.clone()));
     }
+    let refusal = super::storage_key::refusal(observed);
+    problems.extend(refusal.map(|report| Problem::stalling(Area::Objects, report)));
     let storage_key = SecretKind::Storage;
     if !observed.secrets.present.contains(&storage_key) && has_been_made(observed) {
         let name = names::secret(&intent.name, storage_key);

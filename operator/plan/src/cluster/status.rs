@@ -10,7 +10,7 @@ use tim_crds::{
     cluster::{Certificates, PartitionRange, Partitions},
 };
 
-use super::{Work, certificates, facts, problems::Problem, volumes};
+use super::{Work, certificates, facts, problems::Problem, storage_key, volumes};
 use crate::{
     action::Action,
     condition::{is_true, whole_seconds},
@@ -101,13 +101,16 @@ pub(super) fn build(
         partitions: partitions(observed, before.partitions),
         layout_plan: work.layout.status.clone(),
         certificates: certificates_of(observed, intent),
+        storage_key: storage_key::status(observed, before.storage_key),
         data_centers: data_centers::of(observed, &before.data_centers),
     }
 }
 
 /// Whether the status says that something is under way.
 pub(super) fn is_busy(status: &TimClusterStatus) -> bool {
-    is_true(&status.conditions, "Progressing") || is_true(&status.conditions, "Degraded")
+    is_true(&status.conditions, "Progressing")
+        || is_true(&status.conditions, "Degraded")
+        || status.storage_key.as_ref().is_some_and(storage_key::is_rotating)
 }
 
 fn default_image(observed: &Observed) -> Option<String> {

@@ -13,6 +13,9 @@ use super::TrustError;
 /// Bytes of every key.
 const KEY_BYTES: usize = 32;
 
+/// Most storage keys that a node loads.
+pub const STORAGE_KEYS_MAX: u32 = 256;
+
 /// A new key ring of one key, as the text of `keyring.toml`.
 ///
 /// # Errors
@@ -43,10 +46,35 @@ pub fn new_link_key() -> Result<Zeroizing<String>, TrustError> {
     new_storage_key()
 }
 
-/// Decodes `storage.key` or `link.key` as a node does. Returns `None` if it is malformed.
-pub(crate) fn decode_key(text: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
-    let key = Zeroizing::new(STANDARD.decode(text.trim_ascii()).ok()?);
-    (key.len() == KEY_BYTES).then_some(key)
+/// Decodes the lines of `storage.key` or `link.key` as a node does. Returns `None` if it is empty or malformed.
+pub(crate) fn decode_keys(text: &[u8]) -> Option<Vec<Zeroizing<Vec<u8>>>> {
+    let keys = str::from_utf8(text).ok()?.split_whitespace().map(|line| {
+        let key = Zeroizing::new(STANDARD.decode(line).ok()?);
+        (key.len() == KEY_BYTES).then_some(key)
+    });
+    keys.collect::<Option<Vec<_>>>().filter(|keys| !keys.is_empty())
+}
+
+/// Counts the keys in `storage.key`. Returns `None` if it is malformed.
+pub fn count_storage_keys(text: &[u8]) -> Option<u32> {
+    decode_keys(text)?.len().try_into().ok()
+}
+
+/// Returns `storage.key` with new keys appended until it has `generation` of them. Returns `None` if it already has, or is
+/// malformed.
+///
+/// # Errors
+/// The system's random number generator failed.
+pub fn append_storage_keys(text: &[u8], generation: u32) -> Result<Option<Zeroizing<String>>, TrustError> {
+    let Some(count) = count_storage_keys(text).filter(|count| *count < generation) else {
+        return Ok(None);
+    };
+    let mut ring = Zeroizing::new(String::from_utf8_lossy(text.trim_ascii_end()).into_owned());
+    ring.push('\n');
+    for _ in count..generation {
+        ring.push_str(&new_storage_key()?);
+    }
+    Ok(Some(ring))
 }
 
 /// A new token for the first administrator, one line.

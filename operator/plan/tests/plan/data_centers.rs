@@ -162,6 +162,7 @@ fn shared_secret_is_validated_like_a_node_would() -> anyhow::Result<()> {
         None,
         "during a rotation"
     );
+    assert_eq!(problem("storage.key", Some(format!("{storage}{link}"))), None);
     assert_eq!(problem("storage.key", Some(link.into())), Some("TIM-K115"));
     for file in ["storage.key", "link.key"] {
         for text in [None, Some(String::new()), Some("c2hvcnQ=".into())] {

@@ -8,5 +8,6 @@ mod model;
 mod pages;
 mod rollouts;
 mod scenarios;
+mod storage_key;
 mod volumes;
 mod walks;

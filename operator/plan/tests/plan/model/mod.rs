@@ -270,6 +270,11 @@ impl Model {
         match action {
             Action::AddFinalizer => self.cluster.metadata.finalizers = Some(vec![labels::FINALIZER.into()]),
             Action::CreateSecret(kind) => self.create_secret(*kind),
+            Action::AppendStorageKeys { generation } => {
+                if let Some(ring) = &mut self.secrets.storage_keys {
+                    ring.keys = ring.keys.max(*generation);
+                }
+            }
             Action::RenewAuthority => self.secrets.authority_not_after = Some(self.later(3650 * 24)),
             Action::IssueCertificates { nodes, operator } => self.issue(nodes, *operator),
             Action::ApplyObject(id) => {

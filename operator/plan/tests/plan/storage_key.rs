@@ -1,0 +1,85 @@
+//! Storage key rotation.
+
+use crate::model::running;
+use tim_crds::cluster::StorageKeyPhase as Phase;
+use tim_crds::labels::ANNOTATION_STORAGE_KEY;
+use tim_plan::observed::{KeyRing, Observed};
+use tim_plan::trust::{append_storage_keys, count_storage_keys, new_storage_key};
+use tim_plan::{Action, plan};
+use tim_proto::control::v1::StorageKeyStatus;
+
+/// A cluster with the annotation, that many keys in its Secret, and nodes that report (loaded, active, completed).
+fn observed(annotation: &str, keys: u32, (loaded, active, completed): (u32, u32, u32)) -> Observed {
+    let mut observed = running();
+    let annotations = observed.cluster.metadata.annotations.get_or_insert_default();
+    annotations.insert(ANNOTATION_STORAGE_KEY.into(), annotation.into());
+    observed.secrets.storage_keys = Some(KeyRing { keys, managed: true });
+    for report in observed.nodes.iter_mut().filter_map(|node| node.report.as_mut()) {
+        report.feature_level = 2;
+        report.storage_key = Some(StorageKeyStatus {
+            loaded,
+            active,
+            completed,
+            activity: String::new(),
+        });
+    }
+    observed
+}
+
+fn outcome(observed: &Observed) -> (Vec<Action>, Option<Phase>) {
+    let plan = plan(observed);
+    (plan.actions, plan.status.storage_key.map(|status| status.phase))
+}
+
+#[test]
+fn annotation_appends_once_and_the_status_follows_the_nodes() {
+    let append = vec![Action::AppendStorageKeys { generation: 2 }];
+    for (keys, reported, actions, phase) in [
+        (1, (1, 0, 0), vec![], Phase::Activating),
+        (1, (1, 1, 1), append, Phase::Activating),
+        (2, (1, 1, 1), vec![], Phase::Activating),
+        (2, (2, 2, 1), vec![], Phase::Reencrypting),
+        (2, (2, 2, 2), vec![], Phase::Complete),
+        (3, (3, 3, 3), vec![], Phase::Complete),
+    ] {
+        assert_eq!(
+            outcome(&observed("2", keys, reported)),
+            (actions, Some(phase)),
+            "{reported:?}"
+        );
+    }
+}
+
+#[test]
+fn unsafe_or_invalid_request_is_refused() {
+    let mut unmanaged = observed("2", 1, (1, 1, 1));
+    unmanaged.secrets.storage_keys = Some(KeyRing {
+        keys: 1,
+        managed: false,
+    });
+    let mut held = observed("2", 1, (1, 1, 1));
+    let reports = held.nodes.iter_mut().filter_map(|node| node.report.as_mut());
+    reports.for_each(|report| report.feature_level = 1);
+    for (observed, reason) in [
+        (unmanaged, "not managed by the operator"),
+        (held, "feature level 1"),
+        (observed("2", 1, (2, 2, 2)), "has lost a key"),
+        (observed("2026", 1, (1, 1, 1)), "from 1 to 256"),
+        (observed("now", 1, (1, 1, 1)), "from 1 to 256"),
+    ] {
+        assert_eq!(outcome(&observed), (vec![], Some(Phase::Refused)), "{reason}");
+        let problems = plan(&observed).problems;
+        assert!(problems[0].observed().contains(reason), "{problems:?}");
+    }
+}
+
+#[test]
+fn appending_keeps_the_existing_keys() -> anyhow::Result<()> {
+    let first = new_storage_key()?;
+    let ring = append_storage_keys(first.trim().as_bytes(), 3)?.unwrap_or_default();
+    assert!(ring.starts_with(first.as_str()));
+    assert_eq!(count_storage_keys(ring.as_bytes()), Some(3));
+    assert!(append_storage_keys(ring.as_bytes(), 3)?.is_none());
+    assert!(append_storage_keys(b"", 2)?.is_none());
+    Ok(())
+}
