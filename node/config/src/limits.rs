@@ -68,6 +68,8 @@ pub struct Limits {
     pub atim_field_bytes_max: u32,
     /// Maximum members per room. Joining a full room fails with 4111.
     pub room_members_max: u32,
+    /// Maximum members of an end-to-end encrypted room, from 2 to 1000. A sender encrypts each session key once per member.
+    pub encrypted_room_members_max: u32,
     /// Maximum virtual rooms that a node hosts as relay or backup.
     pub virtual_rooms_max: u32,
     /// Maximum virtual rooms per owner on one node. Creating more fails with 5104. Rooms are distributed across
@@ -109,6 +111,7 @@ impl Default for Limits {
             atim_frame_bytes_max: 8 << 10,
             atim_field_bytes_max: 1 << 10,
             room_members_max: 100_000,
+            encrypted_room_members_max: 256,
             virtual_rooms_max: 100_000,
             virtual_rooms_per_owner_max: 100,
             subscriptions_per_session_max: 64,
@@ -186,6 +189,8 @@ impl Limits {
             ),
         ];
         self.validate_rates()?;
+        let members = u64::from(self.encrypted_room_members_max);
+        LoadError::in_range("limits.encrypted_room_members_max", members, 2..=1_000)?;
         limits
             .into_iter()
             .try_for_each(|(key, value, least)| LoadError::in_range(key, u64::from(value), least..=MOST))

@@ -49,6 +49,15 @@ impl Change {
             Operation::AddFriend | Operation::RemoveFriend | Operation::BlockAccount => {
                 Some(Self::of_contact(submission, outcome.kind))
             }
+            // A baseline does not name the accounts.
+            Operation::Encrypt if !submission.sender.is_reserved() => {
+                let parties = [submission.sender.clone(), submission.peer.clone()];
+                Some(Self {
+                    affected: parties.iter().cloned().collect(),
+                    parties: Some(parties),
+                    scope: Scope::Affected,
+                })
+            }
             Operation::Room(operation) => Self::of_room(submission, operation, outcome),
             _ => None,
         }
@@ -72,7 +81,10 @@ impl Change {
             Op::Message | Op::Application | Op::Revoke(_) | Op::Edit(_) | Op::React(_) | Op::Delete(_) => {
                 return None;
             }
-            Op::Create | Op::Modify | Op::Configure | Op::Cancel | Op::Restate => Scope::Members,
+            Op::Rekey | Op::Grants | Op::MemberList => return None,
+            Op::Create | Op::Modify | Op::Configure | Op::Cancel | Op::Restate | Op::Encrypt => {
+                Scope::Members
+            }
             Op::Mute => Scope::Leaders,
             _ if outcome.moves.is_some() || outcome.is_retry => Scope::Members,
             Op::Block => Scope::Affected,
@@ -127,6 +139,7 @@ mod tests {
             content_hash: ContentHash::default(),
             attempt: 1,
             vouched: false,
+            key_epoch: None,
             body: bytes::Bytes::new(),
             replicated: None,
         };

@@ -21,7 +21,8 @@
 //!      and for each [`Verdict::Store`] the entry is inserted; those it erases become tombstones: the body goes,
 //!      what a retry is recognised by stays. When the verdict's `becomes_friends` is set, both
 //!      accounts' lists of conversations must already be durable in their own partitions (see [`Operation`]). A room
-//!      that differs, the rows of its `members` and the changed `annotations` are written, too.
+//!      that differs, the rows of its `members` and the changed `annotations` are written, too. So are a changed key
+//!      epoch, and the [`Grants`] or [`MemberList`] in the body of a stored submission.
 //! 6. Read the member rows of the conversation's accounts, for [`ConversationOutcome::Done`]'s cursors; where an account
 //!    and class stand is said by [`starting_cursor`]. None for a room, which may have any number of them.
 //! 7. Commit. When the commit's fate is not known, say [`BatchResult::Unknown`] and nothing else.
@@ -31,6 +32,7 @@ mod batch;
 mod entry;
 mod erasure;
 mod judge;
+mod keys;
 mod member_state;
 mod refusal;
 mod relation;
@@ -50,6 +52,10 @@ pub use batch::{BatchResult, ConversationBatch, ConversationOutcome, FenceRefusa
 pub use entry::{Entry, EntryKind, KnownEntry};
 pub use erasure::SentMessages;
 pub use judge::{Decision, Found, decide, may_send, may_send_as_vouched, may_send_between};
+pub use keys::{
+    Grants, KeyOperation, MAX_BOX_BYTES, MAX_BOXES, MAX_HEADER_BYTES, MAX_MEMBER_LIST_BYTES,
+    MAX_SESSION_BYTES, MemberList, next_key_epoch,
+};
 pub use member_state::{Flag, MemberState, MemberStateChange};
 pub use refusal::Refusal;
 pub use relation::{Relation, Relations, Side};
@@ -81,6 +87,8 @@ pub struct ConversationState {
     pub room: Option<Arc<Room>>,
     /// The replication state, once the conversation has an event.
     pub replica: Option<Arc<Replica>>,
+    /// 0 unless the conversation is end-to-end encrypted; see [`next_key_epoch`].
+    pub key_epoch: u64,
 }
 
 /// How far one class of an account's devices has confirmed a conversation.

@@ -185,6 +185,8 @@ pub struct Config {
     pub fence_retry_ms: u64,
     /// Most members of a room.
     pub room_members_max: u32,
+    /// The same limit for an encrypted room.
+    pub encrypted_members_max: u32,
     /// Most conversations kept in memory. If none can be evicted, opening another is answered busy.
     pub max_conversations: usize,
     /// Most members of all rooms kept in memory. If no room can be evicted, opening another is answered busy. A room that
@@ -212,6 +214,7 @@ impl Default for Config {
             retry_max_ms: 1_000,
             fence_retry_ms: 20,
             room_members_max: 100_000,
+            encrypted_members_max: 256,
             max_conversations: 200_000,
             max_room_members_held: 2_000_000,
             idle_ms: 300_000,

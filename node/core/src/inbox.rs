@@ -41,6 +41,8 @@ pub struct Summary {
     pub timestamp_ns: i64,
     /// Whether its history is ordered by `mid` rather than by `seq`.
     pub is_replicated: bool,
+    /// Whether it is end-to-end encrypted.
+    pub is_encrypted: bool,
     /// The account's place in it.
     pub relationship: Relationship,
     /// Whether the account has pinned it.

@@ -57,6 +57,7 @@ fn to_submit(stamp: &LaneStamp, submission: &Submission) -> peer::Submit {
         sent: submission.attempt,
         target: submission.operation.target().map_or(0, |target| target.0),
         vouched: submission.vouched,
+        key_epoch: submission.key_epoch,
         replicated: submission
             .replicated
             .as_deref()
@@ -78,6 +79,9 @@ fn to_operation(operation: Operation) -> peer::Operation {
         Operation::Edit(_) => peer::Operation::Edit,
         Operation::React(_) => peer::Operation::React,
         Operation::Delete(_) => peer::Operation::Delete,
+        Operation::Encrypt => peer::Operation::Encrypt,
+        Operation::Rekey => peer::Operation::Rekey,
+        Operation::Grants => peer::Operation::Grants,
         Operation::Room(operation) => match operation {
             RoomOperation::Message => peer::Operation::RoomMessage,
             RoomOperation::Revoke(_) => peer::Operation::RoomRevoke,
@@ -100,6 +104,10 @@ fn to_operation(operation: Operation) -> peer::Operation {
             RoomOperation::Application => peer::Operation::RoomApplication,
             RoomOperation::Mute => peer::Operation::RoomMute,
             RoomOperation::Configure => peer::Operation::RoomConfigure,
+            RoomOperation::Encrypt => peer::Operation::RoomEncrypt,
+            RoomOperation::Rekey => peer::Operation::RoomRekey,
+            RoomOperation::Grants => peer::Operation::RoomGrants,
+            RoomOperation::MemberList => peer::Operation::RoomMemberList,
         },
     }
 }
@@ -140,6 +148,13 @@ fn operation(operation: peer::Operation, target: u64) -> Option<Operation> {
         peer::Operation::RoomApplication => room(RoomOperation::Application),
         peer::Operation::RoomMute => room(RoomOperation::Mute),
         peer::Operation::RoomConfigure => room(RoomOperation::Configure),
+        peer::Operation::Encrypt => Some(Operation::Encrypt),
+        peer::Operation::Rekey => Some(Operation::Rekey),
+        peer::Operation::Grants => Some(Operation::Grants),
+        peer::Operation::RoomEncrypt => room(RoomOperation::Encrypt),
+        peer::Operation::RoomRekey => room(RoomOperation::Rekey),
+        peer::Operation::RoomGrants => room(RoomOperation::Grants),
+        peer::Operation::RoomMemberList => room(RoomOperation::MemberList),
     }
 }
 
@@ -174,6 +189,7 @@ fn submission(lane: LaneId, submit: peer::Submit) -> Option<Submission> {
         content_hash: ContentHash(bytes16(&submit.content_hash)?),
         attempt: submit.sent,
         vouched: submit.vouched,
+        key_epoch: submit.key_epoch,
         body: submit.body,
         replicated: match submit.replicated.as_ref() {
             [] => None,

@@ -144,6 +144,13 @@ fn to_refusal(refusal: Option<Refusal>) -> peer::Refusal {
         Some(Refusal::Muted) => peer::Refusal::Muted,
         Some(Refusal::RoomClosed) => peer::Refusal::RoomClosed,
         Some(Refusal::TooManyAnnotations) => peer::Refusal::TooManyAnnotations,
+        Some(Refusal::EncryptionRequired) => peer::Refusal::EncryptionRequired,
+        Some(Refusal::StaleKeyEpoch) => peer::Refusal::StaleKeyEpoch,
+        Some(Refusal::AlreadyEncrypted) => peer::Refusal::AlreadyEncrypted,
+        Some(Refusal::NotEncrypted) => peer::Refusal::NotEncrypted,
+        Some(Refusal::NotEncryptable) => peer::Refusal::NotEncryptable,
+        Some(Refusal::FounderOnly) => peer::Refusal::FounderOnly,
+        Some(Refusal::InvalidKeys) => peer::Refusal::InvalidKeys,
     }
 }
 
@@ -173,5 +180,12 @@ fn refusal(refusal: peer::Refusal) -> Option<Refusal> {
         peer::Refusal::Muted => Refusal::Muted,
         peer::Refusal::RoomClosed => Refusal::RoomClosed,
         peer::Refusal::TooManyAnnotations => Refusal::TooManyAnnotations,
+        peer::Refusal::EncryptionRequired => Refusal::EncryptionRequired,
+        peer::Refusal::StaleKeyEpoch => Refusal::StaleKeyEpoch,
+        peer::Refusal::AlreadyEncrypted => Refusal::AlreadyEncrypted,
+        peer::Refusal::NotEncrypted => Refusal::NotEncrypted,
+        peer::Refusal::NotEncryptable => Refusal::NotEncryptable,
+        peer::Refusal::FounderOnly => Refusal::FounderOnly,
+        peer::Refusal::InvalidKeys => Refusal::InvalidKeys,
     })
 }

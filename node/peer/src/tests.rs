@@ -49,6 +49,7 @@ fn sample(client_id: Option<i64>) -> Submission {
         content_hash: ContentHash([2; 16]),
         attempt: 3,
         vouched: false,
+        key_epoch: None,
         body: Bytes::from_static(b"body"),
         replicated: None,
     }
@@ -94,6 +95,10 @@ fn every_operation_arrives() {
         Application,
         Mute,
         Configure,
+        Encrypt,
+        Rekey,
+        Grants,
+        MemberList,
     ];
     let others = [
         Operation::Message,
@@ -102,11 +107,15 @@ fn every_operation_arrives() {
         Operation::Edit(Mid(3)),
         Operation::React(Mid(4)),
         Operation::Delete(Mid(5)),
+        Operation::Encrypt,
+        Operation::Rekey,
+        Operation::Grants,
     ];
     for operation in in_rooms.map(Operation::Room).into_iter().chain(others) {
         let submission = Submission {
             operation,
             vouched: true,
+            key_epoch: Some(7),
             ..sample(None)
         };
         let stamp = LaneStamp {

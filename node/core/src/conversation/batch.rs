@@ -18,6 +18,8 @@ pub struct ConversationBatch {
     pub epoch: Epoch,
     /// Most members a room may have.
     pub room_members_max: u32,
+    /// The same limit for an encrypted room.
+    pub encrypted_members_max: u32,
     /// In the order in which they are to be numbered.
     pub submissions: Vec<Arc<Submission>>,
 }

@@ -1,5 +1,6 @@
 //! The decision: ids first, then rights, then numbers.
 
+mod keys;
 mod merge;
 mod target;
 
@@ -95,6 +96,7 @@ pub fn decide(
         members: rows_by_account(found.members),
         changed_members: BTreeMap::new(),
         members_max: batch.room_members_max,
+        encrypted_members_max: batch.encrypted_members_max,
         now_ns,
         replication: found.replication,
         events: Vec::new(),
@@ -205,6 +207,7 @@ struct Judge<'a> {
     members: BTreeMap<AccountId, RoomMember>,
     changed_members: BTreeMap<AccountId, RoomMember>,
     members_max: u32,
+    encrypted_members_max: u32,
     now_ns: i64,
     replication: Option<Replication<'a>>,
     /// The events that this batch has stored.
@@ -242,7 +245,8 @@ impl Judge<'_> {
         if let Some(entry) = find(known, submission).or_else(|| find(&self.fresh, submission)) {
             return Verdict::Known(entry.clone());
         }
-        match self.rights(submission) {
+        let allowed = self.rights(submission);
+        match allowed.and_then(|allowed| self.check_keys(submission).map(|()| allowed)) {
             Err(refusal) => {
                 self.changed |= submission.attempt > 1;
                 Verdict::Refuse(refusal)
@@ -287,6 +291,8 @@ impl Judge<'_> {
             Operation::Edit(_) => as_sender(EntryKind::Edit),
             Operation::React(_) => as_sender(EntryKind::Reaction),
             Operation::Delete(_) => on_target(EntryKind::Revoke),
+            Operation::Encrypt | Operation::Grants => as_sender(EntryKind::Unannounced),
+            Operation::Rekey => Ok(Allowed::of(EntryKind::Unannounced, relations)),
             Operation::Room(operation) => self.in_room(operation, submission),
         }
     }
@@ -300,12 +306,17 @@ impl Judge<'_> {
     }
 
     fn in_room(&self, operation: RoomOperation, submission: &Submission) -> Result<Allowed, Refusal> {
+        let is_encrypted = self.state.key_epoch != 0;
         let found = room::Found {
             room: self.state.room.as_ref(),
             members: &self.members,
             seq: self.state.head.next(),
             now_ns: self.now_ns,
-            members_max: self.members_max,
+            members_max: match is_encrypted {
+                true => self.members_max.min(self.encrypted_members_max),
+                false => self.members_max,
+            },
+            is_encrypted,
         };
         let step = room::judge(&found, operation, submission)?;
         Ok(Allowed {
@@ -333,6 +344,7 @@ impl Judge<'_> {
             body: match (submission.operation, kind) {
                 // How a room was changed is in the room; of the entry the place is enough.
                 (Operation::Room(_), EntryKind::Unannounced) => Bytes::new(),
+                (operation, _) if operation.on_keys().is_some() => Bytes::new(),
                 _ => submission.body.clone(),
             },
         }
@@ -340,6 +352,7 @@ impl Judge<'_> {
 
     fn store(&mut self, submission: &Submission, allowed: Allowed, entry: Entry) -> Verdict {
         let becomes_friends = allowed.relations.are_friends() && !self.state.relations.are_friends();
+        self.update_key_epoch(submission, &allowed);
         let mut moves = None;
         if let Some(step) = allowed.step {
             moves = step.moves;

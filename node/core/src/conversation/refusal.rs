@@ -75,6 +75,27 @@ pub enum Refusal {
     /// The message has [`MAX_EDITS`](super::MAX_EDITS) edits, or reactions from [`MAX_REACTIONS`](super::MAX_REACTIONS) accounts.
     #[error("the message has reached its limit of edits or reactions")]
     TooManyAnnotations,
+    /// An encrypted conversation accepts no content without a key epoch.
+    #[error("the conversation accepts only encrypted messages")]
+    EncryptionRequired,
+    /// The key epoch has changed since the client read it.
+    #[error("the key epoch has changed")]
+    StaleKeyEpoch,
+    /// Encryption is already enabled.
+    #[error("the conversation is already encrypted")]
+    AlreadyEncrypted,
+    /// A plain conversation has no keys.
+    #[error("the conversation is not encrypted")]
+    NotEncrypted,
+    /// The room is open, has other members or has messages.
+    #[error("only a new private room can be encrypted")]
+    NotEncryptable,
+    /// Only a room's founder encrypts it, and then alone admits members and signs their list. It cannot be handed over.
+    #[error("an encrypted room is controlled by its founder")]
+    FounderOnly,
+    /// Key material is missing, too large, or addressed to an account outside the conversation.
+    #[error("invalid grants or member list")]
+    InvalidKeys,
 }
 
 impl Refusal {
@@ -82,16 +103,27 @@ impl Refusal {
     #[must_use]
     pub fn wire_code(self) -> i32 {
         match self {
-            Self::AlreadyMember | Self::AlreadyApplied | Self::AlreadyReplicated => 4101,
+            Self::AlreadyMember | Self::AlreadyApplied | Self::AlreadyReplicated | Self::AlreadyEncrypted => {
+                4101
+            }
             Self::OtherwiseRelated => 4103,
-            Self::NotRelated | Self::NoSuchMessage | Self::Malformed | Self::MissingDependency => 4104,
+            Self::NotRelated
+            | Self::NoSuchMessage
+            | Self::Malformed
+            | Self::MissingDependency
+            | Self::NotEncrypted
+            | Self::InvalidKeys => 4104,
             Self::NotFriends
             | Self::OwnAccount
             | Self::NotTheirs
             | Self::NotAMember
             | Self::NotAllowed
             | Self::Muted
-            | Self::RoomClosed => 4105,
+            | Self::RoomClosed
+            | Self::EncryptionRequired
+            | Self::StaleKeyEpoch
+            | Self::NotEncryptable
+            | Self::FounderOnly => 4105,
             Self::Cancelled => 4108,
             Self::NoSuchRoom | Self::NothingPending => 4109,
             Self::Blocked | Self::BannedFromPrivate => 4110,

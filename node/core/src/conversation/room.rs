@@ -74,6 +74,14 @@ pub enum RoomOperation {
     Mute,
     /// A manager or the system changes the room's settings; the body is a [`RoomConfiguration`].
     Configure,
+    /// The founder enables end-to-end encryption in a private room without other members or messages.
+    Encrypt,
+    /// See [`Operation::Rekey`].
+    Rekey,
+    /// See [`Operation::Grants`]. Needs the right to send.
+    Grants,
+    /// The founder of an encrypted room stores its signed list; the body is a [`MemberList`](super::MemberList).
+    MemberList,
 }
 
 /// What is told about a room. All of it is free for applications; `None` is "not said".
@@ -369,6 +377,9 @@ pub fn concerned(submission: &Submission) -> Vec<AccountId> {
     {
         accounts.extend(change.founder);
         accounts.extend(change.managers.into_iter().flatten().take(MAX_MANAGERS + 1));
+    }
+    if submission.replicated.is_none() {
+        accounts.extend(submission.grant_accounts());
     }
     accounts
 }

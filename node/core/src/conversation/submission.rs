@@ -38,6 +38,12 @@ pub enum Operation {
     React(Mid),
     /// An administrator revokes the message with this `mid`. The sender is the message's author.
     Delete(Mid),
+    /// Enables end-to-end encryption, which is final. Needs friendship.
+    Encrypt,
+    /// Changes the key epoch of an encrypted conversation. Needs no permission.
+    Rekey,
+    /// Stores a session key for its recipients; the body is a [`Grants`](super::Grants). Needs friendship.
+    Grants,
 }
 
 impl Operation {
@@ -68,7 +74,10 @@ impl Operation {
             | Self::Room(_)
             | Self::System
             | Self::Edit(_)
-            | Self::React(_) => None,
+            | Self::React(_)
+            | Self::Encrypt
+            | Self::Rekey
+            | Self::Grants => None,
         }
     }
 }
@@ -105,6 +114,8 @@ pub struct Submission {
     pub body: Bytes,
     /// Set if another data centre has already decided the operation.
     pub replicated: Option<Arc<Replicated>>,
+    /// The key epoch that the client encrypted for. A plain conversation ignores it.
+    pub key_epoch: Option<u64>,
 }
 
 impl Submission {

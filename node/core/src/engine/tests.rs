@@ -106,6 +106,7 @@ impl Rig {
                 content_hash: ContentHash([0; 16]),
                 attempt: 0,
                 vouched: false,
+                key_epoch: None,
                 body: bytes::Bytes::new(),
                 replicated: None,
             };

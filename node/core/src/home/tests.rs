@@ -31,6 +31,7 @@ fn submission(peer: &str, number: u8) -> Arc<Submission> {
         content_hash: ContentHash([number; 16]),
         attempt: 1,
         vouched: false,
+        key_epoch: None,
         body: Bytes::new(),
         replicated: None,
     })

@@ -232,6 +232,7 @@ fn own_entry(submission: &Submission, entry: &Arc<Entry>) -> Arc<Entry> {
 pub fn rebuild(submission: &Submission, known: &KnownEntry) -> Entry {
     let body = match known.kind {
         EntryKind::Tombstone => Bytes::new(),
+        _ if submission.operation.on_keys().is_some() => Bytes::new(),
         _ => submission.body.clone(),
     };
     Entry {

@@ -22,6 +22,7 @@ fn submission(number: u8) -> Submission {
         content_hash: ContentHash([number; 16]),
         attempt: 0,
         vouched: false,
+        key_epoch: None,
         body: Bytes::new(),
         replicated: None,
     }

@@ -19,6 +19,7 @@ pub(super) fn check(input: &[u8]) {
         expected_version: Version(0),
         epoch: Epoch(0),
         room_members_max: 1,
+        encrypted_members_max: 1,
         submissions: vec![Arc::new(submission), Arc::new(scrubbed)],
     };
     let replication = Replication {

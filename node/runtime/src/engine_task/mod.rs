@@ -88,6 +88,7 @@ fn config(parts: &Parts) -> Config {
     config.home.max_conversations = limits.home_conversations_max as usize;
     config.home.max_room_members_held = limits.home_room_members_max as usize;
     config.home.room_members_max = limits.room_members_max;
+    config.home.encrypted_members_max = limits.encrypted_room_members_max;
     config.home.cursor_sets = parts.cursor_sets;
     config.delivery.cursor_sets = parts.cursor_sets;
     config.presence.devices = Some(parts.devices);

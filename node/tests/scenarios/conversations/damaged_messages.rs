@@ -54,6 +54,7 @@ async fn store(cluster: &Cluster, [from, to]: &[AccountId; 2], texts: &[&str]) {
             content_hash,
             attempt: 1,
             vouched: false,
+            key_epoch: None,
             body: found_later(&body),
             replicated: None,
         })
@@ -63,6 +64,7 @@ async fn store(cluster: &Cluster, [from, to]: &[AccountId; 2], texts: &[&str]) {
         expected_version: state.version,
         epoch,
         room_members_max: 1,
+        encrypted_members_max: 1,
         submissions: submissions.collect(),
     };
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();

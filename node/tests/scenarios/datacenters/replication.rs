@@ -491,6 +491,7 @@ async fn store(deployment: &Deployment, conversations: &[(ConversationId, [Accou
             content_hash,
             attempt: 1,
             vouched: true,
+            key_epoch: None,
             body: body.clone(),
             replicated: None,
         };
@@ -499,6 +500,7 @@ async fn store(deployment: &Deployment, conversations: &[(ConversationId, [Accou
             expected_version: Version(0),
             epoch,
             room_members_max: 1,
+            encrypted_members_max: 1,
             submissions: (1..=count).map(submission).map(Arc::new).collect(),
         };
         let now_ns = i64::try_from(UNIX_EPOCH.elapsed().unwrap().as_nanos()).unwrap();

@@ -82,6 +82,7 @@ impl Log {
             content_hash: ContentHash::default(),
             attempt: 1,
             vouched: false,
+            key_epoch: None,
             body: Bytes::from_static(BODY),
             replicated: Some(Arc::new(Replicated::Event(header))),
         };

@@ -8,9 +8,9 @@ use super::{Allowed, Judge, Target, find};
 use crate::conversation::replica::Shared;
 use crate::conversation::room::Step;
 use crate::conversation::{
-    Applied, Baseline, Entry, EntryKind, EventHeader, EventRecord, EventRef, KnownEntry, KnownEvent,
-    Operation, Refusal, Registers, Relation, Replica, Replicated, Room, RoomMember, RoomMove, RoomOperation,
-    Side, Standing, Submission, Verdict, Write,
+    Applied, Baseline, Entry, EntryKind, EventHeader, EventRecord, EventRef, KeyOperation, KnownEntry,
+    KnownEvent, Operation, Refusal, Registers, Relation, Replica, Replicated, Room, RoomMember, RoomMove,
+    RoomOperation, Side, Standing, Submission, Verdict, Write,
 };
 use crate::id::{AccountId, DataCenterNumber, MessageKey, Mid, Seq};
 
@@ -219,7 +219,13 @@ impl Judge<'_> {
         let allowed = self.apply_writes(&mut replica, submission, writes, (EntryKind::Unannounced, &[]));
         replica.adopt_floor(baseline, |head| self.has(head));
         let member = allowed.step.as_ref().and_then(|step| step.member.as_ref());
-        if replica == before && member.is_none_or(|row| row.registers == self.row(&row.account).registers) {
+        let is_same = member.is_none_or(|row| row.registers == self.row(&row.account).registers);
+        let brings_keys = match submission.operation.on_keys() {
+            Some(KeyOperation::Encrypt) => self.state.key_epoch == 0,
+            Some(_) => submission.event().is_none(),
+            None => false,
+        };
+        if replica == before && is_same && !brings_keys {
             return Err(Refusal::AlreadyReplicated);
         }
         self.state.replica = Some(Arc::new(replica));

@@ -1,4 +1,5 @@
 mod annotations;
+mod encryption;
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -20,6 +21,7 @@ fn submission(from: &str, to: &str, number: u8, operation: Operation) -> Submiss
         content_hash: ContentHash([number; 16]),
         attempt: 1,
         vouched: false,
+        key_epoch: None,
         body: Bytes::from(vec![number]),
         replicated: None,
     }
@@ -42,6 +44,7 @@ fn batch(expected: u64, submissions: Vec<Submission>) -> ConversationBatch {
         expected_version: Version(expected),
         epoch: Epoch(1),
         room_members_max: 100,
+        encrypted_members_max: 100,
         submissions: submissions.into_iter().map(Arc::new).collect(),
     }
 }

@@ -50,8 +50,27 @@ impl Baseline {
             content_hash: ContentHash::default(),
             attempt: 1,
             vouched: false,
+            key_epoch: None,
             body: Bytes::new(),
             replicated: Some(Arc::new(Replicated::Baseline(self))),
+        }
+    }
+}
+
+impl Submission {
+    /// Returns a part of an encrypted conversation's baseline: the [`Operation::on_keys`] with its body, which follows the first
+    /// part. `key` must be random.
+    #[must_use]
+    pub fn key_baseline(
+        conversation: ConversationId,
+        operation: Operation,
+        body: Bytes,
+        key: MessageKey,
+    ) -> Self {
+        Self {
+            operation,
+            body,
+            ..Baseline::default().into_submission(conversation, false, key)
         }
     }
 }

@@ -180,6 +180,7 @@ impl Submission {
             content_hash,
             attempt: 1,
             vouched: false,
+            key_epoch: None,
             body,
             replicated: Some(Arc::new(replicated)),
         })
@@ -237,6 +238,7 @@ impl EventRecord {
             content_hash: hash,
             attempt: 1,
             vouched: false,
+            key_epoch: None,
             body: entry.body.clone(),
             replicated: Some(Arc::new(Replicated::Event(header))),
         }

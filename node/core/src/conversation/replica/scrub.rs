@@ -5,7 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{EventHeader, EventRecord, Leaders, Replica, Replicated, Write};
-use crate::conversation::{Entry, EntryKind, Operation, Room, SentMessages, Submission};
+use crate::conversation::{
+    Entry, EntryKind, Grants, KeyOperation, Operation, Room, RoomBody, SentMessages, Submission,
+};
 use crate::id::{AccountId, Seq};
 
 impl Replica {
@@ -49,7 +51,8 @@ impl Submission {
     pub fn without_account(&self, account: &AccountId, sent: SentMessages) -> Self {
         let mut left = self.clone();
         let is_room = matches!(self.operation, Operation::Room(_));
-        let is_concerned = is_room || self.sender == *account || self.peer == *account;
+        let has_grants = self.operation.on_keys() == Some(KeyOperation::Grants);
+        let is_concerned = is_room || has_grants || self.sender == *account || self.peer == *account;
         match left
             .replicated
             .as_mut()
@@ -80,7 +83,17 @@ impl Submission {
         if left.peer == *account {
             left.peer = AccountId::system();
         }
+        if has_grants {
+            left.body = self.grants_without(account, sent).unwrap_or_default();
+        }
         left
+    }
+
+    /// The recipients of messages that are kept still need their keys.
+    fn grants_without(&self, account: &AccountId, sent: SentMessages) -> Option<Bytes> {
+        let mut grants = Grants::from_body(&self.body)?;
+        grants.boxes.retain(|(recipient, _)| recipient != account);
+        (grants.sender != *account || sent == SentMessages::Kept).then(|| grants.to_body())
     }
 
     fn as_entry(&self, header: &EventHeader) -> Entry {

@@ -96,6 +96,7 @@ impl Site {
             expected_version: self.state.version,
             epoch: Epoch(1),
             room_members_max: 10,
+            encrypted_members_max: 10,
             submissions: submissions.into_iter().map(Arc::new).collect(),
         };
         let Decision::Apply {
@@ -176,6 +177,7 @@ fn submission(number: u8, sender: &str, peer: &str, operation: Operation) -> Sub
         content_hash: ContentHash([number; 16]),
         attempt: 1,
         vouched: false,
+        key_epoch: None,
         body: Bytes::from_static(b"hi"),
         replicated: None,
     }
@@ -469,4 +471,29 @@ fn encodings_are_pinned() {
         &postcard::to_stdvec(&site.members.last().unwrap().registers).unwrap()
     ));
     assert_eq!(lines, include_str!("encodings.hex").lines().collect::<Vec<_>>());
+}
+
+#[test]
+fn late_grants_lose_what_belongs_to_a_deleted_account() {
+    use crate::conversation::Grants;
+    let grants = |recipients: &[&str]| Grants {
+        sender: account("a"),
+        session: "session".to_owned(),
+        header: "header".into(),
+        boxes: recipients
+            .iter()
+            .map(|name| (account(name), "box".into()))
+            .collect(),
+    };
+    let body = grants(&["a", "b"]).to_body();
+    let part = Submission::key_baseline(
+        ConversationId([7; 16]),
+        Operation::Grants,
+        body,
+        MessageKey([1; 16]),
+    );
+    let left = |name, sent| Grants::from_body(&part.without_account(&account(name), sent).body);
+    assert_eq!(left("b", SentMessages::Erased), Some(grants(&["a"])));
+    assert_eq!(left("a", SentMessages::Kept), Some(grants(&["b"])));
+    assert_eq!(left("a", SentMessages::Erased), None);
 }

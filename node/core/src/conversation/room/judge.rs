@@ -25,6 +25,8 @@ pub(crate) struct Found<'a> {
     pub(crate) now_ns: i64,
     /// Most members a room may have.
     pub(crate) members_max: u32,
+    /// Whether the room is end-to-end encrypted.
+    pub(crate) is_encrypted: bool,
 }
 
 /// What an allowed operation does.
@@ -77,6 +79,10 @@ pub(crate) fn judge(
         RoomOperation::Revoke(_) | RoomOperation::Delete(_) => Ok(Step::of(EntryKind::RoomRevoke)),
         RoomOperation::Mute => of.mute(submission),
         RoomOperation::Configure => of.configure(submission),
+        RoomOperation::Encrypt => of.encrypt(),
+        RoomOperation::Rekey => Ok(Step::of(EntryKind::Unannounced)),
+        RoomOperation::Grants => of.speak(EntryKind::Unannounced),
+        RoomOperation::MemberList => of.by_founder().map(|()| Step::of(EntryKind::Unannounced)),
         RoomOperation::Admit => of.admit_as_said(),
         RoomOperation::Dismiss => of.dismiss(),
         RoomOperation::Restate if *of.sender == AccountId::system() => Ok(Step::of(EntryKind::Unannounced)),
@@ -140,6 +146,7 @@ fn mirror(found: &Found<'_>, made: RoomCreation) -> Result<Step, Refusal> {
     let system = AccountId::system();
     let room = match found.room {
         Some(room) if room.is_mirror() => return Err(Refusal::AlreadyMember),
+        Some(_) if found.is_encrypted => return Err(Refusal::FounderOnly),
         Some(room) => Room {
             founder: system,
             managers: Vec::new(),
@@ -205,6 +212,25 @@ impl Operation<'_> {
             Ok(rank)
         } else {
             Err(Refusal::NotAllowed)
+        }
+    }
+
+    fn by_founder(&self) -> Result<(), Refusal> {
+        match self.by_manager() {
+            Ok(Rank::Founder) => Ok(()),
+            _ if self.is_member(self.sender) => Err(Refusal::FounderOnly),
+            _ => Err(Refusal::NotAMember),
+        }
+    }
+
+    fn encrypt(&self) -> Result<Step, Refusal> {
+        self.by_founder()?;
+        let has_messages = self.room.quiet.before(before(self.found.seq)) > Seq(0);
+        let is_new = self.room.private && self.room.members == 1 && !has_messages;
+        if is_new || self.found.is_encrypted {
+            Ok(Step::of(EntryKind::Unannounced))
+        } else {
+            Err(Refusal::NotEncryptable)
         }
     }
 
@@ -354,6 +380,9 @@ impl Operation<'_> {
         if self.room.private && !is_manager {
             return Err(Refusal::NotAllowed);
         }
+        if self.found.is_encrypted {
+            self.by_founder()?;
+        }
         // Any account may add others to an open room, except one that the room has banned.
         if self.row(self.sender).standing.is_banned() {
             return Err(Refusal::Blocked);
@@ -456,6 +485,9 @@ impl Operation<'_> {
             .founder
             .filter(|founder| is_founder && *founder != room.founder)
         {
+            if self.found.is_encrypted {
+                return Err(Refusal::FounderOnly);
+            }
             room.managers.retain(|manager| *manager != founder);
             room.managers.push(std::mem::replace(&mut room.founder, founder));
             room.managers.sort();

@@ -1,3 +1,4 @@
+mod encryption;
 mod mirror;
 mod moderation;
 
@@ -25,6 +26,8 @@ struct World {
     entries: Vec<(Entry, ContentHash)>,
     number: u32,
     now_ns: i64,
+    /// The key epoch that submissions name.
+    key_epoch: Option<u64>,
 }
 
 fn room_id() -> RoomId {
@@ -88,6 +91,7 @@ impl World {
             })),
             attempt: 1,
             vouched: false,
+            key_epoch: self.key_epoch,
             body,
             replicated: None,
         };
@@ -111,6 +115,7 @@ impl World {
             expected_version: self.state.version,
             epoch: Epoch(1),
             room_members_max: MEMBERS_MAX,
+            encrypted_members_max: MEMBERS_MAX - 1,
             submissions: vec![Arc::new(submission)],
         };
         let Decision::Apply {

@@ -191,6 +191,7 @@ impl Home {
             expected_version: version,
             epoch,
             room_members_max: self.config.room_members_max,
+            encrypted_members_max: self.config.encrypted_members_max,
             submissions: hosted
                 .in_flight
                 .iter()

@@ -78,6 +78,9 @@ fn succeeded(connection: &mut Connection, pending: &Pending) {
         | Operation::Edit(_)
         | Operation::React(_)
         | Operation::Delete(_)
+        | Operation::Encrypt
+        | Operation::Rekey
+        | Operation::Grants
         | Operation::AddFriend
         | Operation::System => return,
         Operation::RemoveFriend => (Command::Business, business::REMOVE_ROSTER, None),
@@ -108,6 +111,9 @@ fn answer(connection: &mut Connection, mut pending: Pending, error: Error) {
         | Operation::Edit(_)
         | Operation::React(_)
         | Operation::Delete(_)
+        | Operation::Encrypt
+        | Operation::Rekey
+        | Operation::Grants
         | Operation::System => refusal,
         Operation::AddFriend => refusal.within(business::ADD_ROSTER),
         Operation::RemoveFriend => refusal.within(business::REMOVE_ROSTER),

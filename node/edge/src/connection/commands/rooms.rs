@@ -91,6 +91,10 @@ pub(super) fn succeeded(connection: &mut Connection, pending: &Pending, operatio
         | RoomOperation::Delete(_)
         | RoomOperation::Mute
         | RoomOperation::Configure
+        | RoomOperation::Encrypt
+        | RoomOperation::Rekey
+        | RoomOperation::Grants
+        | RoomOperation::MemberList
         | RoomOperation::Join
         | RoomOperation::Admit
         | RoomOperation::Dismiss

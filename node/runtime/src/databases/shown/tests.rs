@@ -80,6 +80,7 @@ impl Room {
                 content_hash: ContentHash([7; 16]),
                 attempt: 1,
                 vouched: false,
+                key_epoch: None,
                 body: body.clone(),
                 replicated: None,
             }));
@@ -89,6 +90,7 @@ impl Room {
             expected_version: self.version,
             epoch: EPOCH,
             room_members_max: 100_000,
+            encrypted_members_max: 100,
             submissions,
         };
         let outcome = self.database.append(&[batch], NOW_NS).await.unwrap().remove(0);

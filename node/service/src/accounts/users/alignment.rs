@@ -177,6 +177,7 @@ fn of_system(
         content_hash,
         attempt: 1,
         vouched: false,
+        key_epoch: None,
         body,
         replicated: None,
     }

@@ -1,0 +1,78 @@
+//! The rules of encrypted conversations: which operations need the key epoch, and which change it.
+
+use super::{Allowed, Judge};
+use crate::conversation::{
+    Grants, KeyOperation, MemberList, Refusal, RoomBody, Submission, Write, next_key_epoch,
+};
+use crate::id::AccountId;
+
+impl Judge<'_> {
+    /// Checks a local operation that is otherwise allowed.
+    pub(super) fn check_keys(&self, submission: &Submission) -> Result<(), Refusal> {
+        let (operation, epoch) = (submission.operation, self.state.key_epoch);
+        match (operation.on_keys(), epoch) {
+            (None | Some(KeyOperation::Encrypt), 0) => return Ok(()),
+            (Some(KeyOperation::Encrypt), _) => return Err(Refusal::AlreadyEncrypted),
+            (Some(_), 0) => return Err(Refusal::NotEncrypted),
+            _ => {}
+        }
+        if operation.needs_key_epoch() && submission.key_epoch.ok_or(Refusal::EncryptionRequired)? != epoch {
+            return Err(Refusal::StaleKeyEpoch);
+        }
+        let is_valid = match operation.on_keys() {
+            Some(KeyOperation::Grants) => {
+                Grants::from_body(&submission.body).is_some_and(|grants| self.may_grant(submission, &grants))
+            }
+            Some(KeyOperation::MemberList) => {
+                MemberList::from_body(&submission.body).is_some_and(|list| list.is_valid())
+            }
+            _ => true,
+        };
+        is_valid.then_some(()).ok_or(Refusal::InvalidKeys)
+    }
+
+    /// Only members get boxes, so that deleting an account finds all of its rows.
+    fn may_grant(&self, submission: &Submission, grants: &Grants) -> bool {
+        let is_member = |account: &AccountId| match self.state.room {
+            Some(_) => self
+                .members
+                .get(account)
+                .is_some_and(|row| row.standing.is_member()),
+            None => *account == submission.sender || *account == submission.peer,
+        };
+        grants.is_valid()
+            && grants.sender == submission.sender
+            && grants.boxes.iter().all(|(account, _)| is_member(account))
+    }
+
+    /// Changes the key epoch if the entry that is about to be stored may change who can read.
+    pub(super) fn update_key_epoch(&mut self, submission: &Submission, allowed: &Allowed) {
+        let changes = match submission.operation.on_keys() {
+            Some(KeyOperation::Encrypt | KeyOperation::Rekey | KeyOperation::MemberList) => true,
+            Some(KeyOperation::Grants) => false,
+            None => self.state.key_epoch != 0 && self.changes_membership(submission, allowed),
+        };
+        if changes {
+            self.state.key_epoch = next_key_epoch(self.state.key_epoch, &submission.key.0);
+        }
+    }
+
+    /// An event counts even if its write loses, so that the epoch does not depend on the order of arrival.
+    fn changes_membership(&self, submission: &Submission, allowed: &Allowed) -> bool {
+        let is_membership =
+            |write: &Write| matches!(write, Write::Part(..) | Write::Banned(..) | Write::BlocksRoom(..));
+        let event = self.events.last().filter(|record| record.seq > self.state.head);
+        match (event, &submission.replicated) {
+            (Some(record), _) => record.header.writes.iter().any(is_membership),
+            // It stands in for expired events, any of which may have changed the epoch.
+            (None, Some(_)) => true,
+            (None, None) => {
+                let row = allowed.step.as_ref().and_then(|step| step.member.as_ref());
+                row.is_some_and(|row| {
+                    let before = self.members.get(&row.account).map(|before| before.standing);
+                    before.unwrap_or_default() != row.standing
+                })
+            }
+        }
+    }
+}
