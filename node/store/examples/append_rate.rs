@@ -162,6 +162,7 @@ fn batch(pair: &Pair, each: usize, operation: Operation) -> ConversationBatch {
             content_hash: ContentHash([0; 16]),
             attempt: 1,
             vouched: false,
+            key_epoch: None,
             body: Bytes::from_static(&[b'x'; PAYLOAD_BYTES]),
             replicated: None,
         })
@@ -171,6 +172,7 @@ fn batch(pair: &Pair, each: usize, operation: Operation) -> ConversationBatch {
         expected_version: Version(pair.version),
         epoch: Epoch(1),
         room_members_max: 100,
+        encrypted_members_max: 100,
         submissions: (0..each).map(|_| submission()).collect(),
     }
 }

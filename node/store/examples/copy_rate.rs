@@ -150,6 +150,7 @@ fn batch(number: usize, round: u64, each: usize) -> Result<ConversationBatch> {
             content_hash: ContentHash([0; 16]),
             attempt: 1,
             vouched: false,
+            key_epoch: None,
             body: Bytes::from_static(&[b'x'; 64]),
             replicated: None,
         })
@@ -160,6 +161,7 @@ fn batch(number: usize, round: u64, each: usize) -> Result<ConversationBatch> {
         expected_version: Version(round),
         epoch: Epoch(1),
         room_members_max: 100,
+        encrypted_members_max: 100,
         submissions,
     })
 }

@@ -2,7 +2,8 @@
 //!
 //! The order inside is that of [`tim_core::conversation`]: fences, conversation rows locked in key order, entries that
 //! are there already, the decision, the writes, the members' cursors. The number of statements depends on neither the
-//! number of conversations nor, but for the size of an INSERT, on the number of messages.
+//! number of conversations nor, but for the size of an INSERT, on the number of messages. Only grants and member lists
+//! take statements of their own.
 
 mod annotations;
 mod events;
@@ -198,7 +199,7 @@ impl Database {
                 let sealed = match submission.operation {
                     // Who is told is known only when it is decided.
                     Operation::Room(_) => None,
-                    _ if replicates => None,
+                    operation if replicates || operation.on_keys().is_some() => None,
                     _ => Some(self.seal_entry(&conversation, submission)?),
                 };
                 Ok(PreparedMessage { client_key, sealed })
@@ -241,6 +242,12 @@ impl Transaction {
         let changed = !writes.is_empty();
         let annotations = std::mem::take(&mut writes.annotations);
         Box::pin(self.write_annotated(prepared, annotations)).await?;
+        for (one, outcome) in prepared.iter().zip(&outcomes) {
+            let mut submissions = one.batch.submissions.iter();
+            if submissions.any(|submission| submission.operation.on_keys().is_some()) {
+                Box::pin(self.write_key_material(one.batch, outcome, now_ns)).await?;
+            }
+        }
         self.write_appended(writes).await?;
         Ok(Outcomes { outcomes, changed })
     }
@@ -294,6 +301,11 @@ impl Locked<'_> {
             }),
         };
         let decision = decide(&locked.cloned().unwrap_or_default(), found, one.batch, now_ns);
+        if let Decision::Apply { verdicts, state, .. } = &decision {
+            writes
+                .notices
+                .add(database, one.batch, (verdicts, state), now_ns)?;
+        }
         self.record(database, one, decision, topology, writes)
     }
 

@@ -5,10 +5,11 @@
 //! detach_from_chat,       each conversation of its list: no relation, no membership, no rank
 //!   detach_from_room
 //! erase_entries           what it has sent, with its edits and reactions, page by page
+//! remove_grants           its key material
 //! remove_traces           its cursors, its member state and its row in the room
 //! remove_listing          the entry in its own list; that of the other account leads to what that one has said
 //! remove_conversation     its conversations with the system and with itself
-//! finish_deletion         its block, and the task itself
+//! finish_deletion         its block, its keys, and the task itself
 //! ```
 //!
 //! What remains of the account is one row: its keyed id with an empty credential, so that nobody else gets the id. Of
@@ -23,7 +24,7 @@ mod room;
 
 use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
-use tim_core::conversation::{ConversationState, Relations, Room, SentMessages};
+use tim_core::conversation::{ConversationState, Relations, Room, SentMessages, next_key_epoch};
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, Epoch};
 use tim_core::placement;
 
@@ -31,9 +32,10 @@ use crate::contents::Fields;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::grant::key_epoch_row;
 use crate::keys::RowKey;
 use crate::read;
-use crate::schema::{ACCOUNT, ACCOUNT_DELETION, CONVERSATION, REPLICA, REPLICATED};
+use crate::schema::{ACCOUNT, ACCOUNT_DELETION, CONVERSATION, KEY_EPOCH, REPLICA};
 use crate::seal::Place;
 use crate::statement::Cell;
 use crate::store::Database;
@@ -222,11 +224,34 @@ impl Transaction {
         if state.relations != Relations::default() {
             let row = self.conversation_row(conversation, &state, 0);
             self.upsert(&CONVERSATION, vec![row]).await?;
+            // An external user database may give the ID to a new account.
+            self.change_key_epoch(conversation, &state, &conversation.0)
+                .await?;
         }
         // The registers of a direct conversation are reset whichever account is deleted.
         self.scrub_replica(conversation, &state, &AccountId::system(), None)
             .await?;
         Ok(())
+    }
+
+    /// Changes the key epoch of a locked conversation, if it is encrypted. It accompanies a [`Self::conversation_row`].
+    async fn change_key_epoch(
+        &mut self,
+        conversation: &ConversationId,
+        state: &ConversationState,
+        cause: &[u8],
+    ) -> Result<(), StoreError> {
+        if state.key_epoch == 0 {
+            return Ok(());
+        }
+        let next = ConversationState {
+            version: state.version.next(),
+            key_epoch: next_key_epoch(state.key_epoch, cause),
+            ..ConversationState::default()
+        };
+        let key = self.database.keys().conversation(conversation);
+        let row = key_epoch_row((placement::slot(&conversation.0), key), &next);
+        self.upsert(&KEY_EPOCH, vec![row]).await
     }
 
     /// Removes an account from the replica of a locked conversation. Returns whether the room's leaders must be restated.
@@ -330,6 +355,13 @@ impl Transaction {
                     .into(),
             );
         }
+        if read::is_encrypted(row, 3).map_err(error)? {
+            let key = self.database.keys().conversation(conversation);
+            let epochs = self
+                .key_epochs(&[(placement::slot(&conversation.0), key)])
+                .await?;
+            state.key_epoch = epochs[0];
+        }
         Ok(Some((state, is_room)))
     }
 
@@ -354,9 +386,7 @@ impl Transaction {
             Cell::bytes(&self.database.keys().conversation(conversation)),
             Cell::Number(state.head.0 as i64),
             Cell::Number(state.last_timestamp_ns),
-            Cell::Number(i64::from(
-                relations | state.replica.as_ref().map_or(0, |_| REPLICATED),
-            )),
+            Cell::Number(i64::from(relations | read::flags(state))),
             Cell::Number(state.version.next().0 as i64),
         ]
     }

@@ -17,12 +17,12 @@ use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::projection::{Field, Projection, Selected};
 use crate::read;
-use crate::schema::{CONVERSATION, REPLICATED, ROOM_RELATIONS};
+use crate::schema::{CONVERSATION, ENCRYPTED, REPLICATED, ROOM_RELATIONS};
 use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-const _: () = assert!(ROOM_RELATIONS == 256 && ROOM_RELATIONS | REPLICATED == 768);
+const _: () = assert!(ROOM_RELATIONS == 256);
 
 const COLUMNS: Projection<8> = Projection([
     Selected::Big("k.place"),
@@ -35,7 +35,7 @@ const COLUMNS: Projection<8> = Projection([
     Selected::Big("COALESCE(2 * s.version + s.pinned, 0)"),
     // The account's standing in a room, or else the version of the peer's member state. `CASE` runs only one lookup.
     Selected::Big(
-        "COALESCE(CASE WHEN c.relations IN (256, 768) \
+        "COALESCE(CASE WHEN (c.relations & 256) <> 0 \
          THEN (SELECT r.standing FROM tim_room_member r \
          WHERE r.slot = c.slot AND r.conversation = c.conversation AND r.account = ?) \
          ELSE (SELECT MAX(p.version) FROM tim_member_state p \
@@ -136,6 +136,7 @@ fn decode(key: &RowKey, fields: [Field; 7]) -> Result<Summary, DbErr> {
         version: Version(version.number()?),
         timestamp_ns: timestamp_ns.number()?,
         is_replicated: relations & REPLICATED != 0,
+        is_encrypted: relations & ENCRYPTED != 0,
         relationship,
         pinned: own % 2 == 1,
         member_versions: [own / 2, peer_version],

@@ -170,12 +170,15 @@ impl Transaction {
             })
         };
         let (rows, mut states) = self.admit_each::<ConversationState, 1>(&wanted, query).await?;
-        let mut rooms = KeyRows::new();
+        let (mut rooms, mut encrypted) = (KeyRows::new(), Vec::new());
         for row in rows {
             let error = |error| self.database.error(error);
             let place = read::place(&row, 0).map_err(error)?;
             let (state, is_room) = read::conversation_state(&row, 1).map_err(error)?;
             states[place] = Ok(state);
+            if read::is_encrypted(&row, 4).map_err(error)? {
+                encrypted.push(place);
+            }
             if is_room {
                 let slot = i64::from(wanted[place].slot.0);
                 rooms
@@ -183,6 +186,14 @@ impl Transaction {
                     .number(place as i64)
                     .number(slot)
                     .bytes(&wanted[place].keys[0]);
+            }
+        }
+        // Read before the room, so that the epoch is never newer than the founder.
+        let key_of = |place: &usize| (wanted[*place].slot, wanted[*place].keys[0]);
+        let keys: Vec<_> = encrypted.iter().map(key_of).collect();
+        for (place, epoch) in encrypted.into_iter().zip(self.key_epochs(&keys).await?) {
+            if let Ok(state) = &mut states[place] {
+                state.key_epoch = epoch;
             }
         }
         let found = self.rooms_by(rooms, |place| wanted[place].keys[0]).await?;

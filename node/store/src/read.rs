@@ -5,7 +5,7 @@ use tim_core::conversation::{ConversationState, Relations};
 use tim_core::id::{Seq, Version};
 
 use crate::keys::RowKey;
-use crate::schema::{REPLICATED, ROOM_RELATIONS};
+use crate::schema::{ENCRYPTED, REPLICATED, ROOM_RELATIONS};
 
 /// The columns of an entry, in the order that [`crate::entry`] reads.
 pub(crate) const ENTRY_COLUMNS: &str = "m.seq, m.message, m.kind, m.timestamp_ns, m.sealed";
@@ -52,6 +52,7 @@ pub(crate) fn conversation_state(
         relations: relations.unwrap_or_default(),
         room: None,
         replica: None,
+        key_epoch: 0,
     };
     Ok((state, relations.is_none()))
 }
@@ -66,9 +67,20 @@ pub(crate) fn is_replicated(row: &QueryResult, column: usize) -> Result<bool, Db
     Ok(row.try_get_by_index::<i16>(column)? & REPLICATED != 0)
 }
 
+/// Returns whether the `relations` column marks the conversation as end-to-end encrypted.
+pub(crate) fn is_encrypted(row: &QueryResult, column: usize) -> Result<bool, DbErr> {
+    Ok(row.try_get_by_index::<i16>(column)? & ENCRYPTED != 0)
+}
+
+/// Returns the flags that the `relations` column has for a state.
+pub(crate) fn flags(state: &ConversationState) -> i16 {
+    let replicated = if state.replica.is_some() { REPLICATED } else { 0 };
+    replicated | if state.key_epoch == 0 { 0 } else { ENCRYPTED }
+}
+
 /// [`relations`] of a stored value.
 pub(crate) fn decode_relations(stored: i16) -> Result<Option<Relations>, DbErr> {
-    let stored = stored & !REPLICATED;
+    let stored = stored & !(REPLICATED | ENCRYPTED);
     if stored == ROOM_RELATIONS {
         return Ok(None);
     }

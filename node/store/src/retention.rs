@@ -6,6 +6,8 @@
 //!
 //! An entry stays while it is owed to another data centre. Its event is deleted with it and raises the replica's floor.
 //!
+//! A grant stays until the oldest retained entry is 8 days younger, because its session may still have messages.
+//!
 //! Rows stay where a repartition copies their range, as its other side would keep them: the next walk takes them.
 
 use sea_orm::QueryResult;
@@ -15,10 +17,11 @@ use tim_core::placement::SLOT_COUNT;
 
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::grant::Retained;
 use crate::keys::RowKey;
 use crate::read;
 use crate::repartition::rows::{Behind, SlotRange, condition};
-use crate::schema::{CONVERSATION, EVENT, LANE, MEMBER, MESSAGE, REPLICATED, ROOM_RELATIONS, TRIMMED};
+use crate::schema::{CONVERSATION, EVENT, LANE, MEMBER, MESSAGE, ROOM_RELATIONS, TRIMMED};
 use crate::statement::Cell;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -100,7 +103,7 @@ impl Database {
         behind: Option<WalkCursor>,
         now_ns: i64,
     ) -> Result<Walked, StoreError> {
-        let (candidates, next) = self
+        let (candidates, expired, next) = self
             .transact(Access::Read, &move |transaction| {
                 Box::pin(async move {
                     let found = transaction.candidates(retention, behind, now_ns).await?;
@@ -117,6 +120,9 @@ impl Database {
                     break;
                 }
             }
+        }
+        for retained in &expired {
+            self.trim_grants(retained).await?;
         }
         Ok(walked)
     }
@@ -180,13 +186,14 @@ impl Transaction {
             .unwrap_or(0)))
     }
 
-    /// The conversations of the next page whose oldest entry is to go, and where the page after it begins.
+    /// The conversations of the next page whose oldest entry is to go, those with expired grants, and where the page after
+    /// it begins.
     async fn candidates(
         &self,
         retention: &Retention,
         behind: Option<WalkCursor>,
         now_ns: i64,
-    ) -> Result<(Vec<Candidate>, Option<WalkCursor>), StoreError> {
+    ) -> Result<(Vec<Candidate>, Vec<Retained>, Option<WalkCursor>), StoreError> {
         let all = SlotRange {
             from: Slot(0),
             until: Slot(SLOT_COUNT),
@@ -211,16 +218,18 @@ impl Transaction {
         let rows = self
             .rows(summary("SELECT", CONVERSATION.name), &text, values)
             .await?;
-        let mut candidates = Vec::new();
+        let (mut candidates, mut encrypted) = (Vec::new(), Vec::new());
         let mut last = None;
         for row in &rows {
             let found = candidate(row, retention, now_ns).map_err(|error| self.database.error(error))?;
             let (cursor, candidate) = found;
             last = Some(cursor);
             candidates.extend(candidate);
+            encrypted.extend(retained(row, cursor, now_ns).map_err(|error| self.database.error(error))?);
         }
         let is_full = rows.len() == PAGE_CONVERSATIONS as usize;
-        Ok((candidates, last.filter(|_| is_full)))
+        let expired = self.with_expired_grants(&encrypted).await?;
+        Ok((candidates, expired, last.filter(|_| is_full)))
     }
 
     /// Removes the beginning of a conversation, as far as it is to go; how many entries.
@@ -326,6 +335,18 @@ impl Transaction {
     }
 }
 
+/// Returns where the log of an encrypted conversation begins, once it has lost entries.
+fn retained(row: &QueryResult, of: WalkCursor, now_ns: i64) -> Result<Option<Retained>, sea_orm::DbErr> {
+    let next = row.try_get_by_index::<i64>(2)? + 1;
+    let retained = Retained {
+        slot: Slot(of.slot.cast_unsigned()),
+        conversation: of.conversation,
+        seq: row.try_get_by_index::<Option<i64>>(4)?.unwrap_or(next),
+        timestamp_ns: row.try_get_by_index::<Option<i64>>(5)?.unwrap_or(now_ns),
+    };
+    Ok((read::is_encrypted(row, 3)? && retained.seq > 1).then_some(retained))
+}
+
 fn candidate(
     row: &QueryResult,
     retention: &Retention,
@@ -338,7 +359,7 @@ fn candidate(
     let Some(oldest) = row.try_get_by_index::<Option<i64>>(4)? else {
         return Ok((cursor, None));
     };
-    let is_room = row.try_get_by_index::<i16>(3)? & !REPLICATED == ROOM_RELATIONS;
+    let is_room = row.try_get_by_index::<i16>(3)? & ROOM_RELATIONS != 0;
     // Only the system writes to its conversations.
     let is_system = row.try_get_by_index::<i16>(6)? == EntryKind::System.to_code();
     let keep = match (is_room, is_system) {

@@ -486,6 +486,95 @@ pub(crate) static ATTACHMENT: Table = Table {
     unique: &[],
 };
 
+/// The key material of encrypted conversations: one row per session and recipient, one per session for its header, and one for
+/// a room's member list. `seq` and `timestamp_ns` are those of the entry that brought the row.
+pub(crate) static GRANT: Table = Table {
+    name: "tim_grant",
+    code: 70,
+    columns: &[
+        column("slot", Kind::Int),
+        column("conversation", Kind::Key),
+        column("session", Kind::Key),
+        column("account", Kind::Key),
+        column("seq", Kind::Big),
+        column("timestamp_ns", Kind::Big),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 4,
+    layout: Layout::ByKey,
+    // Without the slot, like the indexes of `MESSAGE`.
+    unique: &[UniqueIndex {
+        name: "tim_grant_entry",
+        columns: &["conversation", "seq", "session", "account"],
+        over: Over::All,
+    }],
+};
+
+/// Set in `relations` once a conversation has a row in [`KEY_EPOCH`].
+pub(crate) const ENCRYPTED: i16 = 0x400;
+
+/// The key epoch of each end-to-end encrypted conversation. It changes under the conversation's lock, and takes its version.
+pub(crate) static KEY_EPOCH: Table = Table {
+    name: "tim_key_epoch",
+    code: 69,
+    columns: &[
+        column("slot", Kind::Int),
+        column("conversation", Kind::Key),
+        column("key_epoch", Kind::Big),
+        column("version", Kind::Big),
+    ],
+    key_columns: 2,
+    layout: Layout::ByKey,
+    unique: &[],
+};
+
+/// Accounts' end-to-end encryption keys. `sealed` holds the account's ID and the keys' version. `pending` is 1 until the account's
+/// encrypted conversations have a new key epoch.
+pub(crate) static ACCOUNT_KEYS: Table = Table {
+    name: "tim_account_keys",
+    code: 71,
+    columns: &[
+        column("slot", Kind::Int),
+        column("account", Kind::Key),
+        column("pending", Kind::Small),
+        column("sealed", Kind::Sealed),
+        column("record", Kind::Sealed),
+        column("vault", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 2,
+    layout: Layout::AsWritten,
+    unique: &[UniqueIndex {
+        name: "tim_account_keys_pending",
+        columns: &["pending", "slot", "account"],
+        over: Over::Where("pending = 1"),
+    }],
+};
+
+/// Push registrations, local to their data centre. `queue` is the provider's code while a wake waits until `due_ms`. Otherwise it
+/// is 0, and `due_ms` is when the row expires.
+pub(crate) static PUSH: Table = Table {
+    name: "tim_push",
+    code: 72,
+    columns: &[
+        column("slot", Kind::Int),
+        column("account", Kind::Key),
+        column("device", Kind::Key),
+        column("queue", Kind::Small),
+        column("due_ms", Kind::Big),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 3,
+    layout: Layout::ByKey,
+    unique: &[UniqueIndex {
+        name: "tim_push_due",
+        columns: &["queue", "due_ms", "device"],
+        over: Over::All,
+    }],
+};
+
 /// The change table: what was written in a part of a range that is being copied. A set of keys, not a log.
 pub(crate) static CHANGE: Table = Table {
     name: "tim_change",
@@ -502,7 +591,7 @@ pub(crate) static CHANGE: Table = Table {
 };
 
 /// Every table that moves with its slots, in the order in which a repartition copies them.
-pub(crate) static MOVING: [&Table; 18] = [
+pub(crate) static MOVING: [&Table; 22] = [
     &ACCOUNT,
     &TOKEN,
     &ACCOUNT_CONVERSATION,
@@ -521,6 +610,10 @@ pub(crate) static MOVING: [&Table; 18] = [
     &ANNOTATION,
     &MEMBER_STATE,
     &ATTACHMENT,
+    &GRANT,
+    &KEY_EPOCH,
+    &ACCOUNT_KEYS,
+    &PUSH,
 ];
 
 /// The only lane: entries from other data centres are appended to the same log.

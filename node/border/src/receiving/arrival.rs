@@ -68,16 +68,16 @@ impl Arrival {
             .events
             .iter()
             .flat_map(|(submission, _)| accounts_of(submission));
-        let mut accounts: Vec<&AccountId> = named.filter(|account| !account.is_reserved()).collect();
+        let mut accounts: Vec<AccountId> = named.filter(|account| !account.is_reserved()).collect();
         accounts.sort_unstable();
         accounts.dedup();
-        accounts.into_iter().cloned().collect()
+        accounts
     }
 
     pub(super) fn remove_accounts(&mut self, deleted: &[(AccountId, SentMessages)]) {
         for (account, sent) in deleted {
             for (submission, _) in &mut self.events {
-                if accounts_of(submission).any(|named| named == account) {
+                if accounts_of(submission).any(|named| named == *account) {
                     *submission = submission.without_account(account, *sent);
                 }
             }
@@ -85,7 +85,7 @@ impl Arrival {
     }
 }
 
-fn accounts_of(submission: &Submission) -> impl Iterator<Item = &AccountId> {
+fn accounts_of(submission: &Submission) -> impl Iterator<Item = AccountId> {
     let audience = submission
         .event()
         .into_iter()
@@ -105,6 +105,8 @@ fn accounts_of(submission: &Submission) -> impl Iterator<Item = &AccountId> {
         .into_iter()
         .chain(audience)
         .chain(written)
+        .cloned()
+        .chain(submission.grant_accounts())
 }
 
 /// Returns whether the conversation's ID follows from the event's accounts or room, as far as it still names them.
@@ -156,6 +158,7 @@ mod tests {
             content_hash: ContentHash::default(),
             attempt: 1,
             vouched: false,
+            key_epoch: None,
             body: Bytes::from_static(b"text"),
             replicated: Some(Arc::new(Replicated::Event(header))),
         }

@@ -66,6 +66,18 @@ impl Databases {
         .await
     }
 
+    /// Removes one piece of a deleted account's key material in a conversation.
+    pub async fn remove_grants(
+        &self,
+        conversation: &ConversationId,
+        deletion: &Deletion,
+    ) -> Result<Removal, Report> {
+        self.at(&conversation.0, true, |database, epoch| async move {
+            database.remove_grants(epoch, conversation, deletion).await
+        })
+        .await
+    }
+
     /// Removes an account's rows beside a conversation.
     pub async fn remove_traces(
         &self,

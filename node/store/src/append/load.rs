@@ -18,7 +18,7 @@ use crate::projection::{Projection, Selected};
 use crate::queries::Query;
 use crate::read;
 use crate::replication::rows::{BY_SEQ, signed};
-use crate::schema::{LANE, REPLICA, REPLICATED};
+use crate::schema::{ENCRYPTED, LANE, REPLICA, REPLICATED};
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::transaction::{Transaction, summary};
 
@@ -77,6 +77,8 @@ pub(super) struct Loaded {
     pub(super) replicated: HashSet<usize>,
     /// The versions of their replicas.
     pub(super) replica_versions: ByPlace<i64>,
+    /// The conversations whose row says that they are encrypted.
+    encrypted: Vec<usize>,
     /// The stored events that submissions look up.
     pub(super) events: ByPlace<Vec<KnownEvent>>,
 }
@@ -196,6 +198,14 @@ impl Transaction {
                 state.room = Some(room.into());
             }
         }
+        let key_of = |place: &usize| (prepared[*place].slot, prepared[*place].conversation);
+        let encrypted: Vec<_> = loaded.encrypted.iter().map(key_of).collect();
+        let epochs = self.key_epochs(&encrypted).await?;
+        for (place, epoch) in loaded.encrypted.iter().zip(epochs) {
+            if let Some(state) = loaded.states.get_mut(place) {
+                state.key_epoch = epoch;
+            }
+        }
         Ok(())
     }
 
@@ -210,6 +220,9 @@ impl Transaction {
             if relations & REPLICATED != 0 {
                 loaded.replicated.insert(place);
             }
+            if relations & ENCRYPTED != 0 {
+                loaded.encrypted.push(place);
+            }
             let relations = read::decode_relations(relations)?;
             if relations.is_none() {
                 rooms.push(place);
@@ -221,6 +234,7 @@ impl Transaction {
                 relations: relations.unwrap_or_default(),
                 room: None,
                 replica: None,
+                key_epoch: 0,
             };
             loaded.states.insert(place, state);
         }

@@ -8,9 +8,12 @@ use super::annotations::AnnotationWrites;
 use super::events::EventWrites;
 use super::load::Target;
 use crate::error::StoreError;
+use crate::grant::key_epoch_row;
 use crate::keys::RowKey;
 use crate::outbox::Stored;
-use crate::schema::{CONVERSATION, LANE, MESSAGE, OUTBOX, REPLICATED, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
+use crate::push::NoticeWrites;
+use crate::read;
+use crate::schema::{CONVERSATION, KEY_EPOCH, LANE, MESSAGE, OUTBOX, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
 use crate::statement::{Cell, Row};
 use crate::store::Database;
 use crate::transaction::Transaction;
@@ -24,9 +27,11 @@ pub(super) struct Writes {
     tombstones: Vec<Row>,
     rooms: Vec<Row>,
     members: Vec<Row>,
+    key_epochs: Vec<Row>,
     events: Vec<Row>,
     pub(super) annotations: AnnotationWrites,
     pub(super) replication: EventWrites,
+    pub(super) notices: NoticeWrites,
 }
 
 impl Writes {
@@ -49,7 +54,7 @@ impl Writes {
             Some(_) => ROOM_RELATIONS,
             None => i16::from(state.relations.to_byte()),
         };
-        let relations = relations | state.replica.as_ref().map_or(0, |_| REPLICATED);
+        let relations = relations | read::flags(state);
         let rows = match before {
             None => &mut self.first,
             Some(_) => &mut self.again,
@@ -62,6 +67,10 @@ impl Writes {
             Cell::Number(i64::from(relations)),
             version.clone(),
         ]);
+        if state.key_epoch != before.map_or(0, |before| before.key_epoch) {
+            self.key_epochs
+                .push(key_epoch_row((one.slot, one.conversation), state));
+        }
         let room_before = before.and_then(|before| before.room.as_ref());
         if let Some(room) = state.room.as_ref().filter(|room| room_before != Some(*room)) {
             let version = state.version.0 as i64;
@@ -222,9 +231,13 @@ impl Transaction {
         if !writes.members.is_empty() {
             self.upsert(&ROOM_MEMBER, writes.members).await?;
         }
+        if !writes.key_epochs.is_empty() {
+            self.upsert(&KEY_EPOCH, writes.key_epochs).await?;
+        }
         if !writes.events.is_empty() {
             self.insert_new(&OUTBOX, writes.events).await?;
         }
+        self.write_notices(writes.notices).await?;
         if !writes.tombstones.is_empty() {
             self.upsert(&MESSAGE, writes.tombstones).await?;
         }

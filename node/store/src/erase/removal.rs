@@ -7,8 +7,8 @@ use crate::erase::DeletedId;
 use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
 use crate::schema::{
-    ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, CONVERSATION, LANE, MEMBER, MEMBER_STATE,
-    MESSAGE, OWED, REPLICA, ROOM_MEMBER, TRIMMED,
+    ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, CONVERSATION, KEY_EPOCH,
+    LANE, MEMBER, MEMBER_STATE, MESSAGE, OWED, PUSH, REPLICA, ROOM_MEMBER, TRIMMED,
 };
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -131,7 +131,13 @@ impl Database {
                 if !transaction.may_remove(account.as_bytes(), epoch).await? {
                     return Ok((transaction, Removal::Copying));
                 }
-                for table in [&ACCOUNT_CONVERSATION, &ACCOUNT_BLOCK, &ACCOUNT_DELETION] {
+                for table in [
+                    &ACCOUNT_CONVERSATION,
+                    &ACCOUNT_BLOCK,
+                    &ACCOUNT_KEYS,
+                    &PUSH,
+                    &ACCOUNT_DELETION,
+                ] {
                     let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?", table.name);
                     let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
                     transaction
@@ -193,13 +199,22 @@ impl Transaction {
             }
             return Ok(Removal::Some);
         }
+        if state.key_epoch != 0 {
+            let of = (
+                placement::slot(&conversation.0),
+                self.database.keys().conversation(conversation),
+            );
+            if self.delete_grants(of, "1 = 1", Vec::new()).await? == Removal::Some {
+                return Ok(Removal::Some);
+            }
+        }
         if state.replica.is_some() {
             for (table, column) in [(&REPLICA, "conversation"), (&OWED, "subject")] {
                 let text = format!("DELETE FROM {} WHERE slot = ? AND {column} = ?", table.name);
                 self.run(summary("DELETE", table.name), &text, key()).await?;
             }
         }
-        for table in [&MEMBER, &MEMBER_STATE, &TRIMMED, &CONVERSATION] {
+        for table in [&MEMBER, &MEMBER_STATE, &TRIMMED, &KEY_EPOCH, &CONVERSATION] {
             let text = format!("DELETE FROM {} WHERE slot = ? AND conversation = ?", table.name);
             self.run(summary("DELETE", table.name), &text, key()).await?;
         }

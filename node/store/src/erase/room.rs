@@ -179,6 +179,7 @@ impl Transaction {
         }
         let changed = self.conversation_row(id, &state, ROOM_RELATIONS);
         self.upsert(&CONVERSATION, vec![changed]).await?;
+        self.change_key_epoch(id, &state, account.as_bytes()).await?;
         let changed = self.database.room_row(slot, &conversation, &left, version)?;
         self.upsert(&ROOM, vec![changed]).await?;
         if row.is_some() {

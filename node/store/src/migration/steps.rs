@@ -31,6 +31,7 @@ pub(super) const STEPS: &[Step] = &[
     step!("m0004_account_rule"),
     step!("m0005_replication"),
     step!("m0006_messenger"),
+    step!("m0007_privacy"),
 ];
 
 impl Step {

@@ -14,7 +14,7 @@ const SHOWN_BYTES_MAX: usize = 32;
 
 impl Database {
     /// Decodes whole rows of `table`. SQLite and PostgreSQL do not enforce the length of a key, nor SQLite a column's type.
-    pub(super) fn decode_rows(
+    pub(crate) fn decode_rows(
         &self,
         table: &'static Table,
         results: &[QueryResult],

@@ -1,14 +1,16 @@
-//! Reads the baseline of a conversation, a page of room members at a time.
+//! Reads the baseline of a conversation, a page of room members or key material at a time.
 
-use tim_core::conversation::{Baseline, Replica, Submission};
-use tim_core::id::{ConversationId, Epoch, MessageKey};
+use bytes::Bytes;
+use tim_core::conversation::{Baseline, Operation, Replica, RoomOperation, Submission};
+use tim_core::id::{ConversationId, Epoch, MessageKey, Seq};
 use tim_core::placement;
 
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::grant::KeyMaterial;
 use crate::keys::RowKey;
 use crate::read;
-use crate::schema::ROOM_MEMBER;
+use crate::schema::{KEY_EPOCH, ROOM_MEMBER};
 use crate::statement::KeyRows;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -16,12 +18,24 @@ use crate::transaction::{Transaction, summary};
 /// Member rows per page.
 const PAGE_MEMBERS: usize = 256;
 
-/// Where the next page of a room's baseline starts.
+/// Entries with key material per page. Each has up to about 300 KiB.
+const PAGE_KEY_ENTRIES: usize = 4;
+
+/// Where the next page of a baseline starts.
 #[derive(Debug, Clone)]
 pub struct BaselineCursor {
     /// The replica as of the first page. A floor that rose later would cover writes that earlier pages left out.
     replica: Box<Replica>,
-    member: RowKey,
+    is_room: bool,
+    is_encrypted: bool,
+    next: Next,
+}
+
+/// The rows after which a page continues.
+#[derive(Debug, Clone, Copy)]
+enum Next {
+    Members(Option<RowKey>),
+    Keys(Seq),
 }
 
 /// Parts of a baseline, to be submitted in order.
@@ -63,38 +77,112 @@ impl Transaction {
         id: &ConversationId,
         after: Option<&BaselineCursor>,
     ) -> Result<BaselinePage, StoreError> {
-        let (slot, key) = (placement::slot(&id.0), self.database.keys().conversation(id));
-        let mut parts = Vec::new();
-        let (replica, is_room) = if let Some(after) = after {
-            (Replica::clone(&after.replica), true)
-        } else {
-            let stored = self.replica_of(slot, &key).await?;
-            let Some(stored) = stored.filter(|stored| !stored.replica.floor.is_empty()) else {
-                return Ok(BaselinePage::default());
-            };
-            // Read after the replica: a value that is newer than its stamp is overwritten by its own event.
-            let mut keys = KeyRows::new();
-            keys.row().number(0).number(i64::from(slot.0)).bytes(&key);
-            let room = self.rooms_by(keys, |_| key).await?.pop().map(|(_, room)| room);
-            parts.push(stored.replica.baseline(room.as_ref()));
-            (stored.replica, room.is_some())
+        let (mut parts, mut cursor) = match after {
+            Some(after) => (Vec::new(), after.clone()),
+            None => match self.first_parts(id).await? {
+                Some(first) => first,
+                None => return Ok(BaselinePage::default()),
+            },
         };
-        let member = match is_room {
-            true => {
-                self.member_baselines(id, &replica, after.map(|after| after.member), &mut parts)
-                    .await?
-            }
-            false => None,
-        };
-        if member.is_none() {
-            parts.push(replica.floor_baseline());
-        }
+        let is_room = cursor.is_room;
         let submit = |part: Baseline| part.into_submission(*id, is_room, MessageKey(rand::random()));
-        let replica = Box::new(replica);
+        let mut next = Some(cursor.next);
+        if let Next::Members(after) = cursor.next {
+            let mut members = Vec::new();
+            let last = self
+                .member_baselines(id, &cursor.replica, after, &mut members)
+                .await?;
+            parts.extend(members.into_iter().map(submit));
+            next = Some(last.map_or(Next::Keys(Seq(0)), |last| Next::Members(Some(last))));
+        }
+        if let Some(Next::Keys(after)) = next {
+            next = match cursor.is_encrypted {
+                true => self
+                    .key_baselines(id, is_room, after, &mut parts)
+                    .await?
+                    .map(Next::Keys),
+                false => None,
+            };
+        }
+        let Some(next) = next else {
+            parts.push(submit(cursor.replica.floor_baseline()));
+            return Ok(BaselinePage { parts, next: None });
+        };
+        cursor.next = next;
         Ok(BaselinePage {
-            parts: parts.into_iter().map(submit).collect(),
-            next: member.map(|member| BaselineCursor { replica, member }),
+            parts,
+            next: Some(cursor),
         })
+    }
+
+    /// Returns the conversation's own state, or `None` if no event has expired.
+    async fn first_parts(
+        &self,
+        id: &ConversationId,
+    ) -> Result<Option<(Vec<Submission>, BaselineCursor)>, StoreError> {
+        let (slot, key) = (placement::slot(&id.0), self.database.keys().conversation(id));
+        let stored = self.replica_of(slot, &key).await?;
+        let Some(stored) = stored.filter(|stored| !stored.replica.floor.is_empty()) else {
+            return Ok(None);
+        };
+        // Read after the replica: a value that is newer than its stamp is overwritten by its own event.
+        let mut keys = KeyRows::new();
+        keys.row().number(0).number(i64::from(slot.0)).bytes(&key);
+        let room = self.rooms_by(keys, |_| key).await?.pop().map(|(_, room)| room);
+        let is_room = room.is_some();
+        let first = stored.replica.baseline(room.as_ref());
+        let mut parts = vec![first.into_submission(*id, is_room, MessageKey(rand::random()))];
+        let is_encrypted = self.only_row(&KEY_EPOCH, (slot, key)).await?.is_some();
+        if is_encrypted {
+            let operation = match is_room {
+                true => Operation::Room(RoomOperation::Encrypt),
+                false => Operation::Encrypt,
+            };
+            parts.push(Submission::key_baseline(
+                *id,
+                operation,
+                Bytes::new(),
+                MessageKey(rand::random()),
+            ));
+        }
+        let cursor = BaselineCursor {
+            replica: Box::new(stored.replica),
+            is_room,
+            is_encrypted,
+            next: if is_room {
+                Next::Members(None)
+            } else {
+                Next::Keys(Seq(0))
+            },
+        };
+        Ok(Some((parts, cursor)))
+    }
+
+    /// Adds the key material of the next expired entries. Returns the last one's `seq` if more may follow.
+    async fn key_baselines(
+        &self,
+        id: &ConversationId,
+        is_room: bool,
+        mut after: Seq,
+        parts: &mut Vec<Submission>,
+    ) -> Result<Option<Seq>, StoreError> {
+        let conversation = self.database.keys().conversation(id);
+        for _ in 0..PAGE_KEY_ENTRIES {
+            let Some(seq) = self.key_material_without_event(&conversation, after).await? else {
+                return Ok(None);
+            };
+            after = seq;
+            if let Some(material) = self.key_material(&conversation, seq).await? {
+                let operation = match material {
+                    KeyMaterial::MemberList(_) => Operation::Room(RoomOperation::MemberList),
+                    KeyMaterial::Grants(_) if is_room => Operation::Room(RoomOperation::Grants),
+                    KeyMaterial::Grants(_) => Operation::Grants,
+                };
+                let key = MessageKey(rand::random());
+                parts.push(Submission::key_baseline(*id, operation, material.to_body(), key));
+            }
+        }
+        Ok(Some(after))
     }
 
     /// Adds the parts for the next page of members. Returns the last member's key if more may follow.

@@ -6,14 +6,14 @@ use std::collections::{BTreeSet, HashMap};
 
 use sea_orm::QueryResult;
 use tim_core::border::shipping::{LogEvent, LogRange, Page};
-use tim_core::conversation::{EventRef, Replica};
+use tim_core::conversation::{EventRef, KeyOperation, Replica};
 use tim_core::id::{ConversationId, Epoch, Seq, Slot};
 use tim_core::placement;
 
 use super::rows::{BY_SEQ, KNOWN_COLUMNS, RECORD_COLUMNS, signed};
 use crate::admit::{Admitted, BY_CONVERSATION, Wanted};
 use crate::dsn::Engine;
-use crate::error::StoreError;
+use crate::error::{Retry, StoreError};
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::page::SMALL_BYTES;
@@ -108,19 +108,31 @@ impl Database {
         })
         .await
     }
+}
 
-    fn log_event(&self, id: ConversationId, log: &Log, row: &QueryResult) -> Result<LogEvent, StoreError> {
-        let record = self.event_record(&log.key, row, RECORD)?;
-        let (entry, hash) = self.hashed_entry(&log.key, row, ENTRY)?;
+impl Transaction {
+    /// Decodes an event, and puts its grants or member list back into its body.
+    async fn log_event(
+        &self,
+        id: ConversationId,
+        log: &Log,
+        row: &QueryResult,
+    ) -> Result<LogEvent, StoreError> {
+        let record = self.database.event_record(&log.key, row, RECORD)?;
+        let (entry, hash) = self.database.hashed_entry(&log.key, row, ENTRY)?;
+        let mut submission = record.to_submission(id, &entry, hash);
+        if let Some(KeyOperation::Grants | KeyOperation::MemberList) = record.operation.on_keys()
+            && let Some(material) = Box::pin(self.key_material(&log.key, record.content)).await?
+        {
+            submission.body = material.to_body();
+        }
         Ok(LogEvent {
-            submission: record.to_submission(id, &entry, hash),
+            submission,
             seq: record.seq,
             heads: record.heads,
         })
     }
-}
 
-impl Transaction {
     /// Takes the fences of conversations for reading, and reads the extent of their logs.
     pub(super) async fn logs(
         &mut self,
@@ -214,13 +226,20 @@ impl Transaction {
             }
         }
         rows.extend(self.events_at(&next, SMALL_BYTES).await?);
+        // Key material is not part of an entry's length, so it is counted here.
+        let mut bytes = 0;
         for ((index, log, _), row) in self.within_bytes(rows, max_bytes).await? {
-            let event = self.database.log_event(ranges[index].0.conversation, log, &row);
+            let event = self.log_event(ranges[index].0.conversation, log, &row).await;
+            bytes += event.as_ref().map_or(0, |event| event.submission.body.len());
             match (&mut pages[index], event) {
+                (_, Err(error)) if error.retry() == Retry::Soon => return Err(error),
                 (Page::Unreadable, _) => {}
                 (page, Err(error)) => *page = unreadable(&error),
                 (Page::Events(events), Ok(event)) => events.push(event),
                 (page, Ok(event)) => *page = Page::Events(vec![event]),
+            }
+            if bytes > max_bytes {
+                break;
             }
         }
         Ok(pages)

@@ -47,6 +47,7 @@ impl Room {
             content_hash: ContentHash([7; 16]),
             attempt: 1,
             vouched: false,
+            key_epoch: None,
             body,
             replicated: None,
         }
@@ -59,6 +60,7 @@ impl Room {
             expected_version: Version(self.version),
             epoch: EPOCH,
             room_members_max: 100_000,
+            encrypted_members_max: 100,
             submissions: submissions.into_iter().map(Arc::new).collect(),
         };
         let outcome = append_one(database, batch).await;

@@ -69,6 +69,7 @@ impl Room {
             content_hash: ContentHash([7; 16]),
             attempt: 1,
             vouched: false,
+            key_epoch: None,
             body,
             replicated: None,
         }
@@ -80,6 +81,7 @@ impl Room {
             expected_version: Version(self.version),
             epoch: self.epoch,
             room_members_max: 100_000,
+            encrypted_members_max: 100,
             submissions: submissions.into_iter().map(Arc::new).collect(),
         }
     }

@@ -239,6 +239,7 @@ impl Pair {
             expected_version: Version(version),
             epoch: EPOCH,
             room_members_max: 100,
+            encrypted_members_max: 100,
             submissions: submissions.into_iter().map(Arc::new).collect(),
         }
     }
@@ -262,6 +263,7 @@ pub(crate) fn submission(
         content_hash: ContentHash([7; 16]),
         attempt: 1,
         vouched: false,
+        key_epoch: None,
         body: Bytes::copy_from_slice(text),
         replicated: None,
     }

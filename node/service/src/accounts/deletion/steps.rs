@@ -121,12 +121,26 @@ async fn restate(runtime: &Runtime, room: &RoomId) -> Result<(), Stopped> {
         content_hash: ContentHash::default(),
         attempt: 1,
         vouched: false,
+        key_epoch: None,
         body: Bytes::new(),
         replicated: None,
     };
     match runtime.engine.tell(submission).await {
         Some(Outcome::Stored { .. } | Outcome::Refused(Refusal::NoSuchRoom)) => Ok(()),
         Some(Outcome::Refused(_) | Outcome::Busy) | None => Err(Stopped::NotRestated),
+    }
+}
+
+async fn remove_grants(
+    runtime: &Runtime,
+    deletion: &Deletion,
+    conversation: &ConversationId,
+) -> Result<(), Stopped> {
+    loop {
+        match runtime.databases.remove_grants(conversation, deletion).await? {
+            Removal::Some => tokio::time::sleep(PAUSE).await,
+            removal => return done(removal),
+        }
     }
 }
 
@@ -139,6 +153,7 @@ pub(super) async fn erase(accounts: &Accounts, deletion: &Deletion) -> Result<()
         // Once more: something may have been under way when it was done first.
         detach_one(&accounts.runtime, deletion, &listed).await?;
         erase_entries(&accounts.runtime, deletion, &listed.conversation).await?;
+        remove_grants(&accounts.runtime, deletion, &listed.conversation).await?;
         notify_others(&accounts.runtime, deletion, &listed);
         done(
             accounts

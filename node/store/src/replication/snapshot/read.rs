@@ -12,8 +12,8 @@ use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::repartition::rows::{Behind, Piece, SlotRange};
 use crate::schema::{
-    ANNOTATION, CONVERSATION, EVENT, LANE, MEMBER, MEMBER_STATE, MESSAGE, REPLICA, ROOM, ROOM_MEMBER,
-    TRIMMED, Table,
+    ANNOTATION, CONVERSATION, EVENT, GRANT, KEY_EPOCH, LANE, MEMBER, MEMBER_STATE, MESSAGE, REPLICA, ROOM,
+    ROOM_MEMBER, TRIMMED, Table,
 };
 use crate::statement::{Cell, Row};
 use crate::store::Database;
@@ -190,7 +190,7 @@ impl Transaction {
             return Ok((vec![(&ROOM_MEMBER, members.rows)], Then::Part(next)));
         }
         let mut tables: Tables = vec![(&ROOM_MEMBER, members.rows)];
-        for table in [&REPLICA, &ROOM, &TRIMMED] {
+        for table in [&REPLICA, &ROOM, &KEY_EPOCH, &TRIMMED] {
             tables.push((table, Vec::from_iter(self.only_row(table, key).await?)));
         }
         let trimmed = self.trimmed(key).await?;
@@ -227,6 +227,11 @@ impl Transaction {
             end = cut(&piece).map_or(end, |last| number(table, last, "seq"));
             tables.push((table, piece.rows));
         }
+        let filter = ("AND seq > ? AND seq <= ?", vec![after.into(), end.into()]);
+        let piece = self.read_of(&GRANT, key, filter, "seq").await?;
+        // The last entry may have more rows. One entry's rows never fill a piece.
+        end = cut(&piece).map_or(end, |last| number(&GRANT, last, "seq") - 1);
+        tables.push((&GRANT, piece.rows));
         // Annotations come last, so that none is copied ahead of a message that may still be erased.
         let filter = ("AND seq > ? AND seq <= ?", vec![after.into(), end.into()]);
         let piece = self.read_of(&ANNOTATION, key, filter, "seq").await?;
@@ -263,7 +268,11 @@ impl Transaction {
     }
 
     /// Reads a conversation's row from a table that has at most one.
-    pub(super) async fn only_row(&self, table: &'static Table, key: Key) -> Result<Option<Row>, StoreError> {
+    pub(in crate::replication) async fn only_row(
+        &self,
+        table: &'static Table,
+        key: Key,
+    ) -> Result<Option<Row>, StoreError> {
         let key = vec![slot_cell(key.0), Cell::bytes(&key.1)];
         Ok(self.rows_by_key(table, &[key]).await?.pop())
     }

@@ -79,6 +79,7 @@ impl Site {
             expected_version: states.unwrap().remove(0).unwrap().version,
             epoch: self.epoch,
             room_members_max: 1_000,
+            encrypted_members_max: 1_000,
             submissions: submissions.into_iter().map(Arc::new).collect(),
         }
     }
