@@ -64,6 +64,8 @@ pub enum Mutation {
     CursorsAsNumbers,
     /// The latest friendship operation replaces both sides' state.
     FriendshipAsOneRegister,
+    /// An encrypted conversation accepts any key epoch.
+    SkipEpochCheck,
 }
 
 /// What a run can be about.
@@ -81,7 +83,7 @@ pub enum Part {
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::AcknowledgeBeforeCommit,
         Self::RetryInHome,
         Self::RefuseWithoutVersion,
@@ -108,6 +110,7 @@ impl Mutation {
         Self::CountersAsIds,
         Self::CursorsAsNumbers,
         Self::FriendshipAsOneRegister,
+        Self::SkipEpochCheck,
     ];
 
     /// Its name on the command line.
@@ -140,6 +143,7 @@ impl Mutation {
             Self::CountersAsIds => "counters-as-ids",
             Self::CursorsAsNumbers => "cursors-as-numbers",
             Self::FriendshipAsOneRegister => "friendship-as-one-register",
+            Self::SkipEpochCheck => "skip-epoch-check",
         }
     }
 
@@ -154,6 +158,7 @@ impl Mutation {
             | Self::NoRelaying
             | Self::CountersAsIds
             | Self::CursorsAsNumbers
+            | Self::SkipEpochCheck
             | Self::FriendshipAsOneRegister => Part::DataCenters,
             _ => Part::Chat,
         }

@@ -71,7 +71,12 @@ impl Conversation {
                     .is_some_and(|members| members.contains(&sender));
                 return (!is_member).then_some("its sender is not in the room");
             }
-            Operation::Room(_) | Operation::System | Operation::Delete(_) => {}
+            Operation::Room(_)
+            | Operation::System
+            | Operation::Delete(_)
+            | Operation::Encrypt
+            | Operation::Rekey
+            | Operation::Grants => {}
         }
         None
     }

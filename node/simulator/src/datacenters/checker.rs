@@ -1,4 +1,4 @@
-//! Checks D1 to D5. It derives causality from the order in which it sees commits, and never reads dependencies, registers or floors.
+//! Checks D1 to D6. It derives causality from the order in which it sees commits, and never reads dependencies, registers or floors.
 //!
 //! | invariant | check | exception |
 //! |---|---|---|
@@ -7,6 +7,7 @@
 //! | D3 | An event is stored once, stays owed until the peer has it, and reaches all survivors | expired events |
 //! | D4 | Histories, edits, reactions, friendships and rooms agree, and follow from the events | see [`end`] |
 //! | D5 | A foreign cursor passes only confirmed messages | messages that some data centre did not show to the account |
+//! | D6 | Encrypted content is accepted only for the readers that its origin knows | members, after lost commits or a change that is concurrent with enabling |
 //!
 //! An event has *expired* once retention has deleted it in any data centre. A data centre that loses commits *forks*: its
 //! next event does not descend from its lost ones. If an event on one branch expires, the events with lower `mid`s on the other
@@ -17,6 +18,7 @@
 //! not a member. Data centres differ in the last only if the message is concurrent with a change of that membership.
 
 mod end;
+mod keys;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +30,7 @@ use tim_core::id::{AccountId, ConversationId, Seq};
 use super::database::{CursorId, Database, SiteIndex};
 use super::log::{Log, identity};
 use crate::checker::Violation;
+pub(super) use keys::Readers;
 
 /// Identifies what a client sent, however often: its client ID.
 type Tag = i64;
@@ -71,13 +74,13 @@ impl Fact {
     }
 
     fn changes_membership_of(&self, account: &AccountId) -> bool {
-        use RoomOperation::{Configure, Delete, Edit, Message, Mute, React};
+        use RoomOperation::{Configure, Delete, Edit, Encrypt, Message, Mute, React, Rekey};
         let Operation::Room(operation) = self.operation else {
             return false;
         };
         !matches!(
             operation,
-            Message | Edit(_) | React(_) | Delete(_) | Mute | Configure
+            Message | Edit(_) | React(_) | Delete(_) | Mute | Configure | Encrypt | Rekey
         ) && self.peer == *account
     }
 }
@@ -132,6 +135,7 @@ pub(super) struct Checker {
     rolled_back: BTreeSet<SiteIndex>,
     joiners: BTreeSet<SiteIndex>,
     deleted: BTreeMap<AccountId, SentMessages>,
+    encrypted_for: BTreeMap<Tag, Readers>,
 }
 
 impl Checker {
@@ -173,7 +177,10 @@ impl Checker {
         verdict: &Verdict,
     ) {
         match (verdict, &submission.replicated, submission.event()) {
-            (Verdict::Store { entry, .. }, None, _) => self.created(site, log, submission, entry),
+            (Verdict::Store { entry, .. }, None, _) => {
+                self.check_readers(site, log, submission);
+                self.created(site, log, submission, entry);
+            }
             (Verdict::Store { entry, .. }, _, Some((event, _))) if entry.mid.is_some() => {
                 self.merged(site, log, submission.conversation, event, entry);
             }

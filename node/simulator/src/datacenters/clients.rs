@@ -1,5 +1,6 @@
 //! A few accounts in a few conversations, so that concurrent operations often conflict.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use tim_core::conversation::{
 use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass, MessageKey, Mid, RoomId, Seq};
 use tim_core::placement::{direct_conversation, room_conversation};
 
+use super::checker::Readers;
 use super::database::{CursorId, SiteIndex};
 use super::world::{Step, World};
 use crate::options::{MILLISECOND, Mutation, SECOND};
@@ -43,6 +45,8 @@ pub(super) struct Clients {
     /// Room IDs are random, so only one data centre ever creates a room.
     has_private_room: bool,
     last_id: i64,
+    /// The key epoch and the readers of each encrypted conversation's session.
+    pub(super) sessions: BTreeMap<ConversationId, (u64, Readers)>,
 }
 
 impl Clients {
@@ -65,7 +69,12 @@ impl Clients {
             accounts,
             has_private_room: false,
             last_id: 0,
+            sessions: BTreeMap::new(),
         }
+    }
+
+    pub(super) fn n_chats(&self) -> u64 {
+        self.chats.len() as u64
     }
 
     pub(super) fn conversations_of(&self, account: &AccountId) -> impl Iterator<Item = ConversationId> {
@@ -113,6 +122,7 @@ impl World {
             content_hash: ContentHash(i128::from(id).to_be_bytes()),
             attempt: 1,
             vouched: false,
+            key_epoch: None,
             body: Bytes::copy_from_slice(&id.to_be_bytes()),
             replicated: None,
         }
@@ -151,11 +161,11 @@ impl World {
         let chat = match self.setup.messages_only {
             true => 0,
             // Each seed has one busy conversation.
-            false if self.random.random() => (self.options.seed % self.clients.chats.len() as u64) as usize,
+            false if self.random.random() => (self.options.seed % self.clients.n_chats()) as usize,
             false => self.random.random_range(0..self.clients.chats.len()),
         };
         let (conversation, chat) = self.clients.chats[chat].clone();
-        let submission = match chat {
+        let mut submission = match chat {
             Chat::Direct(one, other) if self.setup.messages_only => {
                 let submission = self.submission(conversation, (&one, &other), Operation::Message);
                 return self.submit(site, submission);
@@ -166,6 +176,8 @@ impl World {
             Chat::Direct(one, other) => self.direct_operation(site, conversation, one, other),
             Chat::Room(room) => self.room_operation(site, room),
         };
+        self.maybe_change_keys(site, &mut submission);
+        self.encrypt(&mut submission);
         // A client that misses the acknowledgement sends again, perhaps elsewhere. A node retries with the same key.
         if self.random.random_bool(0.15) && submission.operation != Operation::Room(RoomOperation::Create) {
             let mut again = submission.clone();
@@ -190,7 +202,16 @@ impl World {
             database.counter += 1;
             submission.key = MessageKey((u128::from(database.counter) << 8 | site as u128).to_be_bytes());
         }
-        if let [Verdict::Store { .. }] = self.commit(site, &[Arc::new(submission)])[..] {
+        if self.options.mutation == Some(Mutation::SkipEpochCheck) {
+            let log = database.logs.get(&submission.conversation);
+            submission.key_epoch = submission.key_epoch.and(log.map(|log| log.state.key_epoch));
+        }
+        let submission = Arc::new(submission);
+        let Some(verdict) = self.commit(site, std::slice::from_ref(&submission)).pop() else {
+            return;
+        };
+        self.follow_key_epoch(site, &submission, &verdict);
+        if let Verdict::Store { .. } = verdict {
             self.coverage.created += 1;
             self.coverage.created_while_cut += u64::from(self.cuts.iter().any(|(from, _)| *from == site));
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tim_core::conversation::{
     Annotations, Baseline, ConversationBatch, ConversationState, CursorPosition, CursorWalk, Decision, Entry,
     EventRecord, EventRef, Found, KnownEntry, KnownEvent, Rank, Relation, Relations, Replica, Replication,
-    RoomMember, SentMessages, Side, Submission, Verdict, Write, concerned, decide,
+    RoomMember, SentMessages, Side, Standing, Submission, Verdict, Write, concerned, decide, next_key_epoch,
 };
 use tim_core::id::{AccountId, ContentHash, ConversationId, DataCenterNumber, Epoch, Mid, Seq};
 
@@ -50,6 +50,7 @@ impl Log {
             expected_version: self.state.version,
             epoch: Epoch(1),
             room_members_max: ROOM_MEMBERS_MAX,
+            encrypted_members_max: ROOM_MEMBERS_MAX,
             submissions: submissions.to_vec(),
         };
         let events = self.known_events(submissions, context.mutation);
@@ -315,10 +316,11 @@ impl Log {
 
     /// Runs the deletion task for this conversation. Returns whether the room's leaders must be restated.
     pub(super) fn remove_account(&mut self, account: &AccountId, sent: SentMessages) -> bool {
-        let was_member = self
-            .members
-            .remove(account)
-            .is_some_and(|row| row.standing.is_member());
+        let standing = self.members.remove(account).map(|row| row.standing);
+        let was_member = standing.is_some_and(Standing::is_member);
+        if self.state.key_epoch != 0 && (standing.is_some() || self.state.relations != Relations::default()) {
+            self.state.key_epoch = next_key_epoch(self.state.key_epoch, account.as_bytes());
+        }
         self.cursors.remove(account);
         self.state.relations = Relations::default();
         self.state.room = self.state.room.take().map(|room| {

@@ -4,11 +4,12 @@
 //! links and clients are models. Clients move and resend while links lose messages or are cut, gateways crash, clocks jump,
 //! databases are restored or lost, a data centre joins, retention runs and an account is deleted.
 //!
-//! The checker holds invariants D1 to D5 against each run; its module lists their exceptions. [`targets`] measures latencies.
+//! The checker holds invariants D1 to D6 against each run; its module lists their exceptions. [`targets`] measures latencies.
 
 mod checker;
 mod clients;
 mod database;
+mod encryption;
 mod faults;
 mod gateway;
 mod log;
@@ -46,6 +47,10 @@ pub struct Coverage {
     pub twins: u64,
     /// Foreign edits and reactions stored with their content.
     pub annotations: u64,
+    /// Messages stored at their origin in an encrypted conversation.
+    pub encrypted: u64,
+    /// Submissions refused for their key epoch.
+    pub stale_epochs: u64,
     /// Shipments answered with `Missing`.
     pub missing: u64,
     /// Baseline parts that changed the receiver.
@@ -67,13 +72,15 @@ pub struct Coverage {
 impl Coverage {
     /// Returns the counts with their names.
     #[must_use]
-    pub fn counts(self) -> [(&'static str, u64); 13] {
+    pub fn counts(self) -> [(&'static str, u64); 15] {
         [
             ("events created", self.created),
             ("created during a cut", self.created_while_cut),
             ("merged", self.merged),
             ("twins", self.twins),
             ("edits and reactions merged", self.annotations),
+            ("encrypted messages", self.encrypted),
+            ("stale key epochs", self.stale_epochs),
             ("missing dependencies", self.missing),
             ("baseline parts", self.baselines),
             ("cursors moved", self.cursors),

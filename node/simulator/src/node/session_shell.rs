@@ -172,6 +172,7 @@ impl World {
                 Some(Mutation::AlwaysVouch) => true,
                 _ => said.vouched,
             },
+            key_epoch: None,
             body: Bytes::copy_from_slice(&said.tag.to_be_bytes()),
             replicated: None,
         };

@@ -117,3 +117,8 @@ fn a_cursor_copied_as_a_number_is_found() {
 fn friendship_as_one_register_is_found() {
     is_found(Mutation::FriendshipAsOneRegister, &["D4"]);
 }
+
+#[test]
+fn a_skipped_epoch_check_is_found() {
+    is_found(Mutation::SkipEpochCheck, &["D6"]);
+}

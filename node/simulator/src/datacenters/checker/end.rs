@@ -7,6 +7,7 @@
 //! * Friendships and rooms may differ if a data centre lacks an overtaken event, or if it got a baseline and an event was
 //!   lost in all data centres. A baseline omits or anticipates the writes of the events that follow it.
 //! * A conversation may differ if the deletion of one of its accounts was lost with a database.
+//! * Key epochs may differ after a baseline, a deletion or lost commits, or if a membership changed concurrently with enabling.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,6 +32,7 @@ struct Shared {
     standings: Vec<(AccountId, Standing)>,
     settings: Option<RoomSettings>,
     mutes: Vec<(AccountId, i64)>,
+    is_encrypted: bool,
 }
 
 impl Shared {
@@ -47,6 +49,7 @@ impl Shared {
                 .map(|row| (row.account.clone(), row.muted_until_ms))
                 .collect(),
             relations: log.state.relations,
+            is_encrypted: log.state.key_epoch != 0,
             room: room.map(|room| {
                 let leaders = std::iter::once(&room.founder)
                     .chain(&room.managers)
@@ -190,7 +193,19 @@ impl Ending<'_> {
             self.check_blocks(log)
                 .map_err(|what| ("D4", format!("{site}: {what}")))?;
         }
-        Ok(())
+        self.check_key_epochs()
+    }
+
+    fn check_key_epochs(&self) -> Result<(), Finding> {
+        let epochs: BTreeSet<u64> = self.logs.iter().map(|(_, log)| log.state.key_epoch).collect();
+        let agree = epochs.len() <= 1
+            || self.story.has_baseline
+            || !self.checker.deleted.is_empty()
+            || !self.checker.rolled_back.is_empty()
+            || self.story.has_plain_membership_change();
+        agree
+            .then_some(())
+            .ok_or_else(|| ("D4", format!("the key epochs are {epochs:?}")))
     }
 
     /// Returns the history that follows from the events, without the messages that are exempt, and those.
