@@ -13,7 +13,7 @@
 //! about a failure.
 //!
 //! [`messenger`] adds TimCluster's extensions: the conversation list, read positions, edits, reactions, attachments and
-//! moderation.
+//! moderation, push registration and account deletion. [`encryption`] adds end-to-end encryption.
 
 mod account;
 mod address;
@@ -21,6 +21,7 @@ mod backoff;
 mod client;
 mod connection;
 mod driver;
+pub mod encryption;
 mod error;
 mod event;
 mod http;

@@ -46,6 +46,8 @@ pub(crate) enum Order {
     },
     /// Confirm a delivery.
     Confirm(Confirmation),
+    /// See [`Session::report_duplicates`].
+    ReportDuplicates,
     /// End.
     Close(oneshot::Sender<()>),
 }
@@ -218,6 +220,7 @@ impl Driver {
             Order::History { waiting, .. } => drop(waiting.send(Err(RequestError::Disconnected))),
             Order::VirtualRoom { waiting, .. } => drop(waiting.send(Err(RequestError::Disconnected))),
             Order::Call { waiting, .. } => drop(waiting.send(Err(RequestError::Disconnected))),
+            Order::ReportDuplicates => self.session.report_duplicates(),
             Order::Frame(_) | Order::Confirm(_) | Order::Close(_) => {}
         }
     }

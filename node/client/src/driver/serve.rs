@@ -176,6 +176,7 @@ impl Driver {
                 }
                 Order::Call { id, frame, waiting } => self.session.call(id, frame, waiting, now),
                 Order::Confirm(confirmation) => self.session.confirm(confirmation),
+                Order::ReportDuplicates => self.session.report_duplicates(),
                 Order::Close(done) => {
                     self.closing = Some(done);
                     return true;

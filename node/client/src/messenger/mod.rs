@@ -32,6 +32,7 @@
 //! # }
 //! ```
 
+mod account;
 mod attachments;
 mod list;
 mod messages;
@@ -96,7 +97,7 @@ impl Chat {
         room.map(Self::Room).or(peer.map(Self::Peer))
     }
 
-    fn request(&self, op: &str) -> TimRequest {
+    pub(crate) fn request(&self, op: &str) -> TimRequest {
         let (peer, room) = match self.clone() {
             Self::Peer(peer) => (Some(peer), None),
             Self::Room(room) => (None, Some(room)),

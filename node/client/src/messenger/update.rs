@@ -4,6 +4,7 @@ use tim_wire::extension::{self, TimEvent, TimResponse, event, message};
 use tim_wire::{TimMessage, WireStruct as _};
 
 use super::Chat;
+use crate::encryption::Protection;
 use crate::{Client, Event};
 
 /// A change to a conversation other than a new or erased message.
@@ -57,10 +58,13 @@ pub enum Update {
 }
 
 impl Update {
-    /// Returns the edit or reaction that a delivery to the account `me` is, or `None` for any other message.
+    /// Returns the edit or reaction that a delivery to the account `me` is, or `None` for any other message and
+    /// for one that is [unreadable](Protection::Unreadable).
     #[must_use]
     pub fn of_message(delivery: &TimMessage, me: &str) -> Option<Self> {
-        if ![message::EDIT, message::REACTION].contains(&delivery.od_type) {
+        if ![message::EDIT, message::REACTION].contains(&delivery.od_type)
+            || matches!(Protection::of(delivery), Protection::Unreadable { .. })
+        {
             return None;
         }
         let (chat, mid) = (Chat::of_message(delivery, me)?, delivery.mid?);

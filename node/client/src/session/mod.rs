@@ -58,6 +58,7 @@ pub(crate) struct Session {
     room_operations: Questions<TimAck>,
     calls: Calls,
     duplicates: Duplicates,
+    reports_duplicates: bool,
     /// Length of the largest frame that went out on this connection and is not kept for the next one.
     largest_sent_once: usize,
     /// Why the server could not read on, if it has said so.
@@ -78,6 +79,7 @@ impl Session {
             room_operations: Questions::new(options.limits.request_timeout),
             calls: Calls::new(options.limits.request_timeout),
             duplicates: Duplicates::new(options.limits.remembered_max),
+            reports_duplicates: false,
             largest_sent_once: 0,
             unreadable: None,
             output: Output::default(),
@@ -165,6 +167,12 @@ impl Session {
                 .frames
                 .push_back(confirmation_frame(confirmation.sync_id, self.encoding));
         }
+    }
+
+    /// From now on a redelivery is not confirmed but reported as an empty batch, because the first copy may still await
+    /// its key.
+    pub(crate) const fn report_duplicates(&mut self) {
+        self.reports_duplicates = true;
     }
 
     /// When [`Self::tick`] has something to do at the earliest.
@@ -290,7 +298,7 @@ impl Session {
             self.settle_automatically(confirmation, now);
         } else {
             // Shown before: only the confirmation was lost.
-            self.settle(confirmation, now);
+            self.settle_duplicate(confirmation, now);
         }
         Ok(())
     }
@@ -307,7 +315,7 @@ impl Session {
             !(own && self.outbox.echoed(message)) && is_news
         });
         if messages.is_empty() && !was_empty {
-            self.settle(confirmation, now);
+            self.settle_duplicate(confirmation, now);
             return Ok(());
         }
         self.output.events.push_back(Event::OfflineBatch {
@@ -328,6 +336,17 @@ impl Session {
     /// Confirms what the application gets to see, unless it wants to do so itself.
     fn settle_automatically(&mut self, confirmation: Option<Confirmation>, now: Instant) {
         if self.confirm != Confirm::ByApplication {
+            self.settle(confirmation, now);
+        }
+    }
+
+    fn settle_duplicate(&mut self, confirmation: Option<Confirmation>, now: Instant) {
+        if self.reports_duplicates && confirmation.is_some() {
+            self.output.events.push_back(Event::OfflineBatch {
+                messages: Vec::new(),
+                confirmation,
+            });
+        } else {
             self.settle(confirmation, now);
         }
     }

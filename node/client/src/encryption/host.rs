@@ -1,0 +1,111 @@
+//! The network, disk and clock of a [`tim_e2ee::Device`].
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use tim_e2ee::{Host, HostError};
+use tim_wire::extension::{TimRequest, TimResponse};
+use tim_wire::{Encoding, WireStruct as _};
+
+use super::store::StateFile;
+use crate::{Advice, Client, RequestError};
+
+/// How long an operation is retried after transient failures.
+const RETRY_MAX: Duration = Duration::from_secs(60);
+const BACKOFF_MIN: Duration = Duration::from_millis(50);
+pub(super) const BACKOFF_MAX: Duration = Duration::from_secs(2);
+
+/// Paces the retries of one operation.
+pub(super) struct Retries {
+    deadline: Instant,
+    backoff: Duration,
+}
+
+impl Retries {
+    pub(super) fn new() -> Self {
+        Self {
+            deadline: Instant::now() + RETRY_MAX,
+            backoff: BACKOFF_MIN,
+        }
+    }
+
+    /// Waits for the next attempt. Returns false if there is none.
+    pub(super) async fn wait(&mut self) -> bool {
+        if Instant::now() >= self.deadline {
+            return false;
+        }
+        let jitter = rand::random_range(0.5..=1.0);
+        tokio::time::sleep(self.backoff.mul_f64(jitter)).await;
+        self.backoff = BACKOFF_MAX.min(self.backoff * 2);
+        true
+    }
+}
+
+/// Sends a request, and repeats it after a disconnect, a timeout or a transient rejection.
+pub(super) async fn call(
+    client: &Client,
+    requests: &AtomicU64,
+    request: &TimRequest,
+) -> Result<TimResponse, RequestError> {
+    requests.fetch_add(1, Ordering::Relaxed);
+    let mut retries = Retries::new();
+    loop {
+        let error = match client.call(request.clone()).await {
+            Ok(response) => return Ok(response),
+            Err(error) => error,
+        };
+        let is_transient = match &error {
+            RequestError::Rejected(rejection) => rejection.advice() == Advice::RetryLater,
+            RequestError::Disconnected | RequestError::Timeout => true,
+            RequestError::Closed => false,
+        };
+        if !is_transient || !retries.wait().await {
+            return Err(error);
+        }
+    }
+}
+
+/// The [`Host`] of an [`Encryption`](super::Encryption).
+#[derive(Debug)]
+pub struct ClientHost {
+    client: Client,
+    file: Option<Arc<StateFile>>,
+    requests: Arc<AtomicU64>,
+}
+
+impl ClientHost {
+    pub(super) const fn new(client: Client, file: Option<Arc<StateFile>>, requests: Arc<AtomicU64>) -> Self {
+        Self {
+            client,
+            file,
+            requests,
+        }
+    }
+}
+
+impl Host for ClientHost {
+    async fn call(&self, request: String) -> Result<String, HostError> {
+        let request = TimRequest::decode_payload(&request.into(), Encoding::Json)?;
+        match Box::pin(call(&self.client, &self.requests, &request)).await {
+            Ok(response) => Ok(String::from_utf8(response.encode_payload(Encoding::Json).into())?),
+            Err(RequestError::Rejected(rejection)) => {
+                let error = serde_json::json!({"error": {"code": rejection.number, "info": rejection.info}});
+                Ok(error.to_string())
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn save(&self, state: Vec<u8>) -> Result<(), HostError> {
+        if let Some(file) = &self.file {
+            file.save(state).await?;
+        }
+        Ok(())
+    }
+
+    fn now_ms(&self) -> u64 {
+        let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        elapsed.as_millis().try_into().unwrap_or(u64::MAX)
+    }
+}

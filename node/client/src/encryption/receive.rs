@@ -1,0 +1,137 @@
+//! Decrypts deliveries and history.
+
+use std::collections::HashMap;
+
+use tim_e2ee::{Decrypted, Incoming, Kind};
+use tim_wire::TimMessage;
+use tim_wire::extension::{TimHistoryItem, TimReaction, TimRequest, op};
+
+use super::{Encryption, Error, host, message};
+use crate::messenger::{Chat, HistoryPage};
+
+/// A decrypted message, or why this device cannot decrypt it.
+type Outcome = Result<Decrypted, String>;
+
+impl Encryption {
+    /// Like [`Client::history_page`](crate::Client::history_page), but decrypts, and retries after transient failures.
+    /// It works in plain conversations too. Unreadable reactions are left out.
+    ///
+    /// # Errors
+    /// A request fails. An unreadable message is not an error.
+    pub async fn history_page(
+        &self,
+        chat: &Chat,
+        before: Option<i64>,
+        limit: u32,
+    ) -> Result<HistoryPage, Error> {
+        let request = TimRequest {
+            mid: before,
+            limit: Some(limit.try_into().unwrap_or(i32::MAX)),
+            ..chat.request(op::HISTORY)
+        };
+        let page = Box::pin(host::call(self.client(), &self.0.requests, &request)).await?;
+        let mut messages = page.messages.unwrap_or_default();
+        let mut batch = Vec::new();
+        messages.retain_mut(|item| {
+            // History holds only ordinary messages. Anything else would bypass the checks.
+            let incoming = message::incoming(&mut item.message, self.client().node());
+            let Some(incoming) = incoming.filter(|incoming| matches!(incoming.kind, Kind::Message)) else {
+                return false;
+            };
+            let mid = incoming.mid;
+            batch.push(incoming);
+            let reactions = item.reactions.iter().flatten();
+            batch.extend(reactions.map(|reaction| incoming_reaction(reaction, mid)));
+            true
+        });
+        let mut outcomes = self.decrypt(chat, &batch, false).await?.into_iter();
+        for item in &mut messages {
+            if let Some(outcome) = outcomes.next() {
+                message::apply(&mut item.message, outcome);
+            }
+            if let Some(reactions) = &mut item.reactions {
+                reactions.retain_mut(|reaction| apply_reaction(reaction, outcomes.next()));
+            }
+        }
+        Ok(HistoryPage {
+            messages,
+            more: page.more == Some(true),
+        })
+    }
+
+    /// Returns the decrypted message `mid`, unless it is erased or hidden from this account.
+    ///
+    /// # Errors
+    /// As [`Self::history_page`].
+    pub async fn fetch_message(&self, chat: &Chat, mid: i64) -> Result<Option<TimHistoryItem>, Error> {
+        let page = self.history_page(chat, Some(mid.saturating_add(1)), 1).await?;
+        let mut items = page.messages.into_iter();
+        Ok(items.find(|item| item.message.mid == Some(mid)))
+    }
+
+    /// Decrypts the messages of a delivery, or none of them if it fails.
+    pub(super) async fn decrypt_delivery(
+        &self,
+        messages: &mut [TimMessage],
+        live: bool,
+    ) -> Result<(), Error> {
+        let me = self.client().node();
+        let mut batches = HashMap::<Chat, (Vec<usize>, Vec<Incoming>)>::new();
+        for (index, message) in messages.iter_mut().enumerate() {
+            if let (Some(incoming), Some(chat)) =
+                (message::incoming(message, me), Chat::of_message(message, me))
+            {
+                let (indexes, batch) = batches.entry(chat).or_default();
+                indexes.push(index);
+                batch.push(incoming);
+            }
+        }
+        let mut outcomes = Vec::new();
+        for (chat, (indexes, batch)) in batches {
+            outcomes.extend(indexes.into_iter().zip(self.decrypt(&chat, &batch, live).await?));
+        }
+        for (index, outcome) in outcomes {
+            message::apply(&mut messages[index], outcome);
+        }
+        Ok(())
+    }
+
+    /// Returns one outcome per input, and fails only if a retry may succeed.
+    async fn decrypt(&self, chat: &Chat, batch: &[Incoming], live: bool) -> Result<Vec<Outcome>, Error> {
+        let (mut device, chat) = (self.device().await, chat.into());
+        match Box::pin(device.decrypt(&chat, batch, live)).await {
+            Ok(results) => Ok(results.into_iter().map(Ok).collect()),
+            Err(error) if error.is_transient() => Err(error.into()),
+            Err(error) => {
+                let is_plain = !device.known_encrypted(&chat);
+                let outcome = |incoming: &Incoming| match incoming.data {
+                    None if is_plain => Ok(Decrypted::Plain),
+                    _ => Err(error.to_string()),
+                };
+                Ok(batch.iter().map(outcome).collect())
+            }
+        }
+    }
+}
+
+fn incoming_reaction(reaction: &TimReaction, mid: i64) -> Incoming {
+    Incoming {
+        sender: reaction.account.clone(),
+        mid,
+        kind: Kind::Reaction,
+        epoch: None,
+        data: reaction.data.as_ref().map(|data| data.to_vec()),
+    }
+}
+
+/// Returns whether the reaction is readable.
+fn apply_reaction(reaction: &mut TimReaction, outcome: Option<Outcome>) -> bool {
+    match outcome {
+        Some(Ok(Decrypted::Plain)) => true,
+        Some(Ok(Decrypted::Content { content, .. })) => {
+            (reaction.text, reaction.data) = (content.text, None);
+            true
+        }
+        _ => false,
+    }
+}

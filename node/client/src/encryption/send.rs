@@ -1,0 +1,146 @@
+//! Sends encrypted messages, edits and reactions.
+
+use std::sync::{Arc, Weak};
+
+use tim_e2ee::{Content, Kind, Member};
+use tim_wire::TimMessage;
+use tim_wire::extension::message as keys;
+use tim_wire::structs::operation;
+use tokio::sync::{Mutex, OwnedMutexGuard};
+
+use super::host::Retries;
+use super::{Encryption, Error, Protection, UploadedFile, message};
+use crate::client::new_message_id;
+use crate::messenger::Chat;
+use crate::{Advice, SendError, Sent};
+
+/// The code in the rejection of a message whose key epoch is outdated.
+const STALE_KEY_EPOCH: &str = "TIM-P118";
+
+/// The outcome of an encrypted message that the server has stored.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct EncryptedSent {
+    /// The echo.
+    pub sent: Sent,
+    /// The members of a room that cannot decrypt the message.
+    pub excluded: Vec<Member>,
+    /// The size of the message's frame in bytes.
+    pub frame_bytes: usize,
+}
+
+/// These methods wait for the echo, across reconnects and key changes. A conversation has one message in flight, and further
+/// ones wait in the order of the calls.
+impl Encryption {
+    /// Encrypts and sends content of any kind. [`Kind::Application`] is sent with odType 31.
+    ///
+    /// # Errors
+    /// [`Error::Keys`] if the conversation is not encrypted, or the peer's identity has changed.
+    pub async fn send(&self, chat: &Chat, content: Content) -> Result<EncryptedSent, Error> {
+        Box::pin(self.send_with_upload(chat, content, None)).await
+    }
+
+    /// Sends the result of [`Self::upload`] with a text, which may be empty.
+    ///
+    /// # Errors
+    /// As [`Self::send`].
+    pub async fn send_attachment(
+        &self,
+        chat: &Chat,
+        file: &UploadedFile,
+        text: &str,
+    ) -> Result<EncryptedSent, Error> {
+        let content = Content {
+            attachment: Some(file.attachment.clone()),
+            ..Content::text(text)
+        };
+        Box::pin(self.send_with_upload(chat, content, Some(&file.id))).await
+    }
+
+    /// Replaces the text of this account's message, as returned by [`Self::fetch_message`].
+    ///
+    /// # Errors
+    /// As [`Self::send`].
+    pub async fn edit(&self, chat: &Chat, original: &TimMessage, text: &str) -> Result<EncryptedSent, Error> {
+        if !Protection::of(original).is_decrypted() {
+            return Err(Error::NotDecrypted("content"));
+        }
+        self.send(chat, message::edit(original, text)).await
+    }
+
+    /// Sets this account's reaction to the message `mid`. An empty text removes it.
+    ///
+    /// # Errors
+    /// As [`Self::send`].
+    pub async fn react(&self, chat: &Chat, mid: i64, text: &str) -> Result<EncryptedSent, Error> {
+        let content = Content {
+            kind: Kind::Reaction,
+            target: Some(mid),
+            ..Content::text(text)
+        };
+        self.send(chat, content).await
+    }
+
+    async fn send_with_upload(
+        &self,
+        chat: &Chat,
+        content: Content,
+        upload: Option<&str>,
+    ) -> Result<EncryptedSent, Error> {
+        let _sending = self.lock_sender(chat).await;
+        let od_type = match content.kind {
+            Kind::Message => operation::NORMAL,
+            Kind::Edit => keys::EDIT,
+            Kind::Reaction => keys::REACTION,
+            Kind::Application => operation::APPLICATION_FIRST,
+        };
+        let (name, mut retries) = (chat.into(), Retries::new());
+        loop {
+            let encrypted = self.device().await.encrypt(&name, &content).await?;
+            let mut message = message::outgoing(chat, od_type, content.target, &encrypted);
+            message.id = Some(new_message_id());
+            let upload = upload.map(|id| (keys::ATTACHMENT.to_owned(), id.to_owned()));
+            message.extend.get_or_insert_default().extend(upload);
+            let frame_bytes = self.client().frame(tim_wire::Command::Message, &message)?.len();
+            let error = match self.submit(&message, &mut retries).await {
+                Ok(sent) => {
+                    if let (operation::NORMAL, Some(mid)) = (od_type, sent.mid) {
+                        self.device().await.sent(&name, mid);
+                    }
+                    return Ok(EncryptedSent {
+                        sent,
+                        excluded: encrypted.excluded,
+                        frame_bytes,
+                    });
+                }
+                Err(error) => error,
+            };
+            if !matches!(&error, SendError::Rejected(why) if why.info.starts_with(STALE_KEY_EPOCH)) {
+                return Err(error.into());
+            }
+            self.device().await.invalidate(&name);
+            if !retries.wait().await {
+                return Err(error.into());
+            }
+        }
+    }
+
+    /// Retries with the same bytes, so that the server recognises a duplicate.
+    async fn submit(&self, message: &TimMessage, retries: &mut Retries) -> Result<Sent, SendError> {
+        loop {
+            match self.client().send_message(message.clone()).await {
+                Err(error) if error.advice() == Advice::RetryLater && retries.wait().await => {}
+                outcome => return outcome,
+            }
+        }
+    }
+
+    async fn lock_sender(&self, chat: &Chat) -> OwnedMutexGuard<()> {
+        let mut senders = self.0.senders.lock().await;
+        senders.retain(|_, lock| lock.strong_count() > 0);
+        let lock: Arc<Mutex<()>> = senders.get(chat).and_then(Weak::upgrade).unwrap_or_default();
+        senders.insert(chat.clone(), Arc::downgrade(&lock));
+        drop(senders);
+        lock.lock_owned().await
+    }
+}

@@ -1,0 +1,151 @@
+//! Keeps a device's private keys in a file.
+
+use std::fmt;
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use tim_e2ee::State;
+
+/// A key file that cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("key file {}: {source}", path.display())]
+pub struct StoreError {
+    path: PathBuf,
+    source: io::Error,
+}
+
+/// The state of one device: its ID and private keys.
+pub struct DeviceStore {
+    state: State,
+    file: Option<Arc<StateFile>>,
+    is_shared: bool,
+}
+
+impl fmt::Debug for DeviceStore {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = formatter.debug_struct("DeviceStore");
+        fields.field("file", &self.file).finish_non_exhaustive()
+    }
+}
+
+impl DeviceStore {
+    /// Opens the file of a device, or prepares a new device if there is none. On Unix only its owner can read the file.
+    ///
+    /// # Errors
+    /// The file is unreadable or damaged. It is left as it is.
+    pub fn open(path: &Path) -> Result<Self, StoreError> {
+        Self::load(path).map_err(|source| StoreError {
+            path: path.to_owned(),
+            source,
+        })
+    }
+
+    fn load(path: &Path) -> io::Result<Self> {
+        fs::create_dir_all(directory(path))?;
+        let lock = private_file(&path.with_added_extension("lock"))?;
+        let is_shared = match lock.try_lock() {
+            Ok(()) => false,
+            Err(TryLockError::WouldBlock) => true,
+            Err(TryLockError::Error(error)) => return Err(error),
+        };
+        let state = match fs::read(path) {
+            Ok(bytes) => State::parse(&bytes).map_err(io::Error::other)?,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => new_state(),
+            Err(error) => return Err(error),
+        };
+        let file = StateFile {
+            path: path.to_owned(),
+            lock: lock.into(),
+        };
+        Ok(Self {
+            state,
+            file: (!is_shared).then(|| Arc::new(file)),
+            is_shared,
+        })
+    }
+
+    /// A new device whose keys end with the process.
+    #[must_use]
+    pub fn in_memory() -> Self {
+        Self {
+            state: new_state(),
+            file: None,
+            is_shared: false,
+        }
+    }
+
+    /// The ID that the device logs in with.
+    #[must_use]
+    pub fn device_id(&self) -> &str {
+        self.state.device_id()
+    }
+
+    /// Whether another process has the file open. This one can then send and read, but it saves nothing and logs in without
+    /// the device ID, so it must not create an identity or add the device.
+    #[must_use]
+    pub const fn is_shared(&self) -> bool {
+        self.is_shared
+    }
+
+    /// Saves a new device, so that a failed setup does not register another ID with each attempt.
+    pub(super) async fn keep_device_id(&self) -> Result<(), StoreError> {
+        match &self.file {
+            Some(file) if !file.path.exists() => file.save(self.state.to_bytes()).await,
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn into_parts(self) -> (State, Option<Arc<StateFile>>) {
+        (self.state, self.file)
+    }
+}
+
+fn new_state() -> State {
+    State::new(&format!("{:032x}", rand::random::<u128>()))
+}
+
+#[derive(Debug)]
+pub(super) struct StateFile {
+    path: PathBuf,
+    /// The file lock excludes other processes, and the mutex excludes a write whose caller was cancelled.
+    lock: std::sync::Mutex<File>,
+}
+
+impl StateFile {
+    pub(super) async fn save(self: &Arc<Self>, state: Vec<u8>) -> Result<(), StoreError> {
+        let file = Arc::clone(self);
+        let written = tokio::task::spawn_blocking(move || file.replace(&state)).await;
+        let written = written.unwrap_or_else(|error| Err(error.into()));
+        written.map_err(|source| StoreError {
+            path: self.path.clone(),
+            source,
+        })
+    }
+
+    fn replace(&self, state: &[u8]) -> io::Result<()> {
+        let _writing = self.lock.lock();
+        let temporary = self.path.with_added_extension("new");
+        let mut file = private_file(&temporary)?;
+        file.write_all(state)?;
+        file.sync_all()?;
+        fs::rename(&temporary, &self.path)?;
+        if cfg!(unix) {
+            File::open(directory(&self.path))?.sync_all()?;
+        }
+        Ok(())
+    }
+}
+
+fn directory(path: &Path) -> &Path {
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    parent.unwrap_or(Path::new("."))
+}
+
+fn private_file(path: &Path) -> io::Result<File> {
+    let mut options = OpenOptions::new();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options.write(true).create(true).truncate(true).open(path)
+}

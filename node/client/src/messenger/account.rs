@@ -1,0 +1,51 @@
+//! Push registration and account deletion.
+
+use tim_wire::extension::{TimPush, TimRequest, op};
+
+use super::request;
+use crate::{Client, RequestError};
+
+impl Client {
+    /// Returns the push providers that the server is configured for.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn push_providers(&self) -> Result<TimPush, RequestError> {
+        Ok(self.call(request(op::INFO)).await?.push.unwrap_or_default())
+    }
+
+    /// Registers this device for push notifications, or renews its registration. Call it after each login. `provider` is
+    /// `web`, `apns` or `fcm`, and `address` is the endpoint or token that the provider has issued.
+    ///
+    /// # Errors
+    /// As [`Self::call`]: `TIM-P121` if the provider is not configured, and `TIM-P122` if the address is refused.
+    pub async fn register_push(&self, provider: &str, address: &str) -> Result<(), RequestError> {
+        let request = TimRequest {
+            provider: Some(provider.to_owned()),
+            address: Some(address.to_owned()),
+            ..request(op::REGISTER_PUSH)
+        };
+        self.call(request).await.map(drop)
+    }
+
+    /// Deletes this device's push registration.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn unregister_push(&self) -> Result<(), RequestError> {
+        self.call(request(op::UNREGISTER_PUSH)).await.map(drop)
+    }
+
+    /// Deletes this account and the messages that it has sent, and ends its sessions. It takes the login's name and password.
+    ///
+    /// # Errors
+    /// As [`Self::call`]: 4105 if the password is wrong.
+    pub async fn delete_account(&self, name: &str, password: &str) -> Result<(), RequestError> {
+        let request = TimRequest {
+            name: Some(name.to_owned()),
+            password: Some(password.to_owned()),
+            ..request(op::DELETE_ACCOUNT)
+        };
+        self.call(request).await.map(drop)
+    }
+}
