@@ -1,0 +1,254 @@
+//! One device of one account: its state, and the requests that keep it in step with the server.
+
+mod contacts;
+mod identity;
+mod receive;
+mod rooms;
+mod send;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::crypto::{self, Olm, Secret, Signer};
+use crate::encoding::{Bytes, Key};
+use crate::host::{self, Request, Response};
+use crate::member_list::MemberList;
+use crate::record::Record;
+use crate::session::{Inbound, InboundId, Outbound};
+use crate::vault::Vault;
+use crate::{Chat, Error, Host, State};
+
+pub use contacts::{Contact, Trust};
+pub use identity::DeviceInfo;
+pub use rooms::{Access, Member};
+
+/// How often an operation starts again because the keys or the key epoch changed meanwhile.
+const ATTEMPTS_MAX: usize = 5;
+/// The shortest interval between saves that only record which messages were seen.
+const SAVE_INTERVAL_MS: u64 = 1_000;
+
+/// Whether a device can use its account's keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Status {
+    /// The account has no identity. Call [`Device::create`].
+    NotSetUp,
+    /// The account's identity does not include this device. Call [`Device::add_device`].
+    NeedsRecoveryKey,
+    /// The device can send and receive.
+    Ready,
+    /// Another device has removed this one. [`Device::add_device`] adds it again, with new keys.
+    Removed,
+}
+
+impl Status {
+    pub(crate) const fn remedy(self) -> &'static str {
+        match self {
+            Self::NotSetUp => "this account has not set up encryption; set it up first",
+            Self::NeedsRecoveryKey => "this device has no encryption keys; enter the recovery key",
+            Self::Ready => "this device is ready; retry",
+            Self::Removed => {
+                "this device was removed from the account; enter the recovery key to add it again"
+            }
+        }
+    }
+}
+
+/// Encrypts and decrypts for one device. Dropping one of its futures is safe, as is repeating any operation.
+pub struct Device<H> {
+    host: H,
+    account: String,
+    state: State,
+    olm: Olm,
+    /// The hash of the saved state.
+    saved: Key,
+    saved_ms: u64,
+    outbound: BTreeMap<Chat, Outbound>,
+    inbound: BTreeMap<InboundId, Inbound>,
+    /// Verified member lists, by room.
+    lists: BTreeMap<String, MemberList>,
+}
+
+/// The account's keys as the server stores them.
+struct Stored {
+    record: Vec<u8>,
+    vault: Vec<u8>,
+    token: String,
+}
+
+/// The account's keys, verified and decrypted by a current device.
+struct Own {
+    stored: Stored,
+    record: Record,
+    signer: Signer,
+    vault_key: Secret,
+    vault: Vault,
+}
+
+impl<H: Host> Device<H> {
+    /// Returns the device of `account`, which is an account ID. Makes no request.
+    pub fn new(host: H, account: &str, mut state: State) -> Result<Self, Error> {
+        if state.account.get_or_insert_with(|| account.to_owned()).as_str() != account {
+            return Err(Error::ForeignState);
+        }
+        Ok(Self {
+            host,
+            account: account.to_owned(),
+            olm: Olm::from_pickle(&state.olm).ok_or(Error::DamagedState)?,
+            state,
+            saved: Key::default(),
+            saved_ms: 0,
+            outbound: BTreeMap::new(),
+            inbound: BTreeMap::new(),
+            lists: BTreeMap::new(),
+        })
+    }
+
+    /// Returns the host.
+    pub const fn host(&self) -> &H {
+        &self.host
+    }
+
+    /// Exchanges pins with the account's other devices, finishes an interrupted removal, and saves the state.
+    ///
+    /// Call it after logging in, and before exiting.
+    pub async fn sync(&mut self) -> Result<Status, Error> {
+        let status = match self.upload_pins().await {
+            Ok(()) => Ok(Status::Ready),
+            Err(Error::NotReady(status)) => Ok(status),
+            Err(error) => Err(error),
+        };
+        self.save().await?;
+        status
+    }
+
+    async fn upload_pins(&mut self) -> Result<(), Error> {
+        for _ in 0..ATTEMPTS_MAX {
+            let own = self.refresh().await?;
+            if self.state.must_sign_lists {
+                self.sign_lists_again(own.signer).await?;
+            }
+            match self.upload_vault(&own).await {
+                Err(error) if error.is_conflict() => {}
+                result => return result,
+            }
+        }
+        Err(Error::Contended)
+    }
+
+    /// Uploads the vault if this device knows something that the server's copy lacks.
+    async fn upload_vault(&self, own: &Own) -> Result<(), Error> {
+        let mut vault = own.vault.clone();
+        vault.merge(&self.state.vault);
+        vault.shrink(&self.account);
+        if vault != own.vault {
+            let request = Request::PutKeys {
+                record: Bytes(own.stored.record.clone()),
+                vault: Bytes(vault.encrypt(&own.vault_key, &own.record, &self.olm)?),
+                token: Some(&own.stored.token),
+                rekey: false,
+            };
+            self.call(&request).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads the account's keys, and merges the vault into this device's copy.
+    async fn refresh(&mut self) -> Result<Own, Error> {
+        let stored = self
+            .fetch_keys()
+            .await?
+            .ok_or(Error::NotReady(Status::NotSetUp))?;
+        let record = Record::parse(&self.account, &stored.record)?;
+        if self
+            .state
+            .pending_master
+            .take_if(|master| *master == record.master)
+            .is_some()
+        {
+            self.trust_own(record.master);
+        }
+        if self.own_master() != Some(record.master) {
+            return Err(Error::NotReady(Status::NeedsRecoveryKey));
+        }
+        self.state.vault.observe(&record)?;
+        if self.is_removed() {
+            return Err(Error::NotReady(Status::Removed));
+        }
+        let signer = record
+            .signer(self.olm.signing_key())
+            .ok_or(Error::NotReady(Status::NeedsRecoveryKey))?;
+        let vault_key = Vault::unbox_key(&mut self.olm, &record, &stored.vault).ok_or(Error::DamagedVault)?;
+        let vault = Vault::decrypt(&vault_key, &stored.vault).ok_or(Error::DamagedVault)?;
+        self.state.vault.merge(&vault);
+        Ok(Own {
+            stored,
+            record,
+            signer,
+            vault_key,
+            vault,
+        })
+    }
+
+    async fn fetch_keys(&self) -> Result<Option<Stored>, Error> {
+        let response = self.call(&Request::Keys).await?;
+        let Some(signed) = response.records.unwrap_or_default().pop() else {
+            return Ok(None);
+        };
+        let token = response.token.ok_or(Error::InvalidResponse)?;
+        Ok(Some(Stored {
+            record: signed.record.0,
+            vault: response.vault.unwrap_or_default().0,
+            token,
+        }))
+    }
+
+    /// Only the recovery key sets the own pin. The server's word never does.
+    fn trust_own(&mut self, master: Key) {
+        self.state.vault.pin(&self.account, master).accept(master);
+    }
+
+    fn own_master(&self) -> Option<Key> {
+        self.state.vault.contacts.get(&self.account).map(|pin| pin.master)
+    }
+
+    fn is_removed(&self) -> bool {
+        let pin = self.state.vault.contacts.get(&self.account);
+        pin.is_some_and(|pin| pin.removed.contains(&self.olm.signing_key()))
+    }
+
+    async fn call(&self, request: &Request<'_>) -> Result<Response, Error> {
+        host::call(&self.host, request).await
+    }
+
+    /// Saves the state if it has changed.
+    async fn save(&mut self) -> Result<(), Error> {
+        let bytes = self.state.to_bytes();
+        let hash = crypto::sha256(&bytes);
+        if hash != self.saved {
+            // A save that fails or is cancelled may still have replaced the stored state.
+            self.saved = Key::default();
+            self.host.save(bytes).await.map_err(Error::Host)?;
+            self.saved = hash;
+        }
+        self.saved_ms = self.host.now_ms();
+        Ok(())
+    }
+
+    async fn save_if_due(&mut self) -> Result<(), Error> {
+        if self.host.now_ms().abs_diff(self.saved_ms) >= SAVE_INTERVAL_MS {
+            self.save().await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns `None` for an error that a retry would only repeat.
+fn unless_permanent<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(error) if error.is_transient() => Err(error),
+        Err(_) => Ok(None),
+    }
+}

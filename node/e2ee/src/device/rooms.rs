@@ -1,0 +1,293 @@
+//! Member lists: checking them as a member, and signing them as the founder.
+
+use serde::Serialize;
+
+use super::contacts::find_record;
+use super::send::Audience;
+use super::{ATTEMPTS_MAX, Device, Own, unless_permanent};
+use crate::crypto::{self, Document as _, Signer};
+use crate::encoding::{Bytes, Key};
+use crate::host::{Request, Response};
+use crate::member_list::{Entry, MemberList};
+use crate::vault::{RoomPin, Standing};
+use crate::{Chat, Error, Host};
+
+/// An account that the server lists as a member of an encrypted room.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Member {
+    /// Its ID.
+    pub account: String,
+    /// Whether it receives keys.
+    pub access: Access,
+    /// Whether it is the pinned founder, who decides who can read the room.
+    pub founder: bool,
+}
+
+/// Whether a member receives the keys of new messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Access {
+    /// It does.
+    Granted,
+    /// It is not on the founder's signed list.
+    NotAdmitted,
+    /// Its identity is not the listed one, until the founder admits it again, or not the pinned one, until the user accepts it.
+    IdentityChanged,
+    /// It has no valid record.
+    NoKeys,
+}
+
+/// A room as `conversationKeys` describes it.
+pub(super) struct RoomKeys {
+    epoch: String,
+    members: Vec<String>,
+    founder: String,
+    /// The member list and its digest, if its signatures are valid.
+    list: Option<(MemberList, Key)>,
+}
+
+impl<H: Host> Device<H> {
+    /// Signs `accounts` into the member list of a room that this account has founded. Add them to the room next.
+    ///
+    /// Other accounts that are not in the room leave the list, so also call this after removing a member.
+    pub async fn admit(&mut self, room: &str, accounts: &[String]) -> Result<(), Error> {
+        let signer = self.refresh().await?.signer;
+        let records = self.fetch_records(accounts).await?;
+        let mut admitted = Vec::new();
+        for account in accounts {
+            let record = find_record(&records, account)?;
+            self.state.vault.observe(&record)?;
+            admitted.push(Entry {
+                account: record.account,
+                master: record.master,
+            });
+        }
+        self.sign_list(signer, room, Some(admitted.as_slice())).await?;
+        self.save().await
+    }
+
+    /// Returns the members of an encrypted room, and whether each can read new messages.
+    pub async fn members(&mut self, room: &str) -> Result<Vec<Member>, Error> {
+        let keys = self.room_keys(room).await?;
+        let own = self.refresh().await?;
+        let audience = self.room_audience(room, keys, &own).await?;
+        self.save().await?;
+        Ok(audience.members)
+    }
+
+    /// Requests a room's keys, and pins its founder on first use.
+    pub(super) async fn room_keys(&mut self, room: &str) -> Result<RoomKeys, Error> {
+        let chat = Chat::Room(room.to_owned());
+        let (
+            epoch,
+            Response {
+                members,
+                founder,
+                member_list,
+                ..
+            },
+        ) = self.conversation_keys(&chat).await?;
+        let list =
+            member_list.and_then(|signed| Some((MemberList::open(&signed.0)?, crypto::sha256(&signed.0))));
+        let list = list.filter(|(list, _)| list.room == room);
+        // The server names a successor when the founder's account is deleted, but only the list's signer counts.
+        let signer = list.as_ref().and_then(|(list, _)| list.signer_account());
+        let founder = signer.or(founder.as_deref()).ok_or(Error::InvalidResponse)?;
+        let founder = self.pin_room(room, founder).founder.clone();
+        Ok(RoomKeys {
+            epoch,
+            members: members.unwrap_or_default(),
+            founder,
+            list,
+        })
+    }
+
+    pub(super) fn pin_room(&mut self, room: &str, founder: &str) -> &mut RoomPin {
+        let first = || RoomPin {
+            founder: founder.to_owned(),
+            ..RoomPin::default()
+        };
+        self.state
+            .vault
+            .rooms
+            .entry(room.to_owned())
+            .or_insert_with(first)
+    }
+
+    /// Checks a room's list against the pins. Pins it if its signer is current, and caches it unless that is unknown.
+    pub(super) fn check_list(&mut self, room: &str, keys: &RoomKeys) -> Result<Standing, Error> {
+        let pinned = self.pin_room(room, &keys.founder).version;
+        let Some((list, digest)) = &keys.list else {
+            return if pinned == 0 {
+                Ok(Standing::Unknown)
+            } else {
+                Err(Error::InvalidMemberList)
+            };
+        };
+        if list.version < pinned {
+            return Err(Error::OutdatedMemberList(keys.founder.clone()));
+        }
+        if keys.founder == self.account && self.own_master().is_none() {
+            return Ok(Standing::Unknown);
+        }
+        let standing = self
+            .state
+            .vault
+            .pin(&keys.founder, list.signer.master)
+            .standing(&list.signer);
+        if standing == Standing::Current {
+            let pin = self.pin_room(room, &keys.founder);
+            (pin.version, pin.digest) = (list.version, Some(*digest));
+        }
+        if standing != Standing::Unknown {
+            self.lists.insert(room.to_owned(), list.clone());
+        }
+        Ok(standing)
+    }
+
+    /// Decides which members receive keys.
+    pub(super) async fn room_audience(
+        &mut self,
+        room: &str,
+        keys: RoomKeys,
+        own: &Own,
+    ) -> Result<Audience, Error> {
+        let listed = |account: &str| keys.list.as_ref().and_then(|(list, _)| list.master_of(account));
+        let mut wanted = vec![keys.founder.clone()];
+        for account in &keys.members {
+            if listed(account).is_some() && !wanted.contains(account) {
+                wanted.push(account.clone());
+            }
+        }
+        let records = self.fetch_records(&wanted).await?;
+
+        let mut audience = Audience::new(keys.epoch.clone());
+        // The founder's record tells whether the list's signer was removed. A deleted founder has none.
+        if let Ok(founder) = find_record(&records, &keys.founder) {
+            audience.obstacle = self.state.vault.observe(&founder).err();
+        }
+        let standing = self.check_list(room, &keys)?;
+        if standing != Standing::Current {
+            audience.obstacle.get_or_insert(Error::InvalidMemberList);
+        }
+        audience.list = keys.list.as_ref().map_or(0, |(list, _)| list.version);
+        for account in &keys.members {
+            let access = match listed(account).filter(|_| standing == Standing::Current) {
+                None => Access::NotAdmitted,
+                Some(master) => match find_record(&records, account) {
+                    Err(_) => Access::NoKeys,
+                    Ok(record) if record.master != master => Access::IdentityChanged,
+                    Ok(record) => audience.add(&mut self.state.vault, record),
+                },
+            };
+            audience.members.push(Member {
+                account: account.clone(),
+                access,
+                founder: *account == keys.founder,
+            });
+        }
+        let is_own = |account: &str, master: Key| account == self.account && master == own.signer.master;
+        if !audience
+            .records
+            .iter()
+            .any(|record| is_own(&record.account, record.master))
+        {
+            audience.obstacle.get_or_insert(Error::NotAdmitted);
+        }
+        Ok(audience)
+    }
+
+    /// Uploads the next version of a room's list, if anything changes.
+    ///
+    /// A list that cannot be trusted is replaced only on the user's request, which `admitted` stands for.
+    pub(super) async fn sign_list(
+        &mut self,
+        signer: Signer,
+        room: &str,
+        admitted: Option<&[Entry]>,
+    ) -> Result<(), Error> {
+        let mut entries = vec![Entry {
+            account: self.account.clone(),
+            master: signer.master,
+        }];
+        entries.extend_from_slice(admitted.unwrap_or_default());
+        for _ in 0..ATTEMPTS_MAX {
+            let keys = self.room_keys(room).await?;
+            if keys.founder != self.account {
+                return Err(Error::NotFounder);
+            }
+            let standing = self.check_list(room, &keys)?;
+            let pinned = self.pin_room(room, &keys.founder).digest;
+            let mut list = MemberList {
+                signer,
+                room: room.to_owned(),
+                version: 1,
+                members: Vec::new(),
+                former: Vec::new(),
+            };
+            if let Some((old, digest)) = keys.list {
+                list.version = old.version.saturating_add(1);
+                if pinned == Some(digest) {
+                    (list.members, list.former) = (old.members, old.former);
+                } else if admitted.is_none() {
+                    return Err(Error::InvalidMemberList);
+                }
+            }
+            if !list.update(&keys.members, &entries) && standing == Standing::Current {
+                return Ok(());
+            }
+            let signed = self.olm.sign(&list);
+            let (version, digest) = (list.version, Some(crypto::sha256(&signed)));
+            let request = Request::PutMemberList {
+                room,
+                epoch: &keys.epoch,
+                version,
+                member_list: Bytes(signed),
+            };
+            match self.call(&request).await {
+                Err(error) if error.is_conflict() => continue,
+                result => result?,
+            };
+            *self.pin_room(room, &keys.founder) = RoomPin {
+                founder: keys.founder.clone(),
+                version,
+                digest,
+            };
+            self.lists.insert(room.to_owned(), list);
+            return Ok(());
+        }
+        Err(Error::Contended)
+    }
+
+    /// Pins the lists of the own rooms while their signers are still current, so that they can be signed again.
+    pub(super) async fn pin_lists(&mut self) -> Result<(), Error> {
+        for room in self.founded_rooms() {
+            if let Some(keys) = unless_permanent(self.room_keys(&room).await)? {
+                // An outdated list must not delay the removal of a stolen device.
+                self.check_list(&room, &keys).ok();
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the signatures of removed devices. Skips rooms that are gone, or whose list cannot be trusted.
+    pub(super) async fn sign_lists_again(&mut self, signer: Signer) -> Result<(), Error> {
+        let mut is_unfinished = false;
+        for room in self.founded_rooms() {
+            match self.sign_list(signer, &room, None).await {
+                Err(Error::OutdatedMemberList(_)) => is_unfinished = true,
+                result => drop(unless_permanent(result)?),
+            }
+        }
+        self.state.must_sign_lists = is_unfinished;
+        Ok(())
+    }
+
+    fn founded_rooms(&self) -> Vec<String> {
+        let rooms = self.state.vault.rooms.iter();
+        rooms
+            .filter(|(_, pin)| pin.founder == self.account)
+            .map(|(room, _)| room.clone())
+            .collect()
+    }
+}

@@ -1,0 +1,279 @@
+//! Enabling encryption, starting sessions and encrypting.
+
+use super::{ATTEMPTS_MAX, Access, Device, Member, Own};
+use crate::encoding::Bytes;
+use crate::host::{KeyBox, Request, Response};
+use crate::record::Record;
+use crate::session::{Outbound, Recipient, Versions};
+use crate::vault::{Standing, Vault};
+use crate::{Chat, Content, Encrypted, Error, Host};
+
+/// The server's limit per request.
+const BOXES_MAX: usize = 256;
+/// Beyond this, all outbound sessions end. Each conversation then needs a new one.
+const OUTBOUND_MAX: usize = 1_024;
+
+/// The accounts that a new session would be granted to.
+pub(super) struct Audience {
+    epoch: String,
+    /// The version of the member list.
+    pub list: u64,
+    pub records: Vec<Record>,
+    pub members: Vec<Member>,
+    /// The first reason not to send at all.
+    pub obstacle: Option<Error>,
+}
+
+impl Audience {
+    pub(super) const fn new(epoch: String) -> Self {
+        Self {
+            epoch,
+            list: 0,
+            records: Vec::new(),
+            members: Vec::new(),
+            obstacle: None,
+        }
+    }
+
+    /// Adds a recipient if its record agrees with its pin.
+    pub(super) fn add(&mut self, vault: &mut Vault, record: Record) -> Access {
+        let Err(error) = vault.observe(&record) else {
+            self.records.push(record);
+            return Access::Granted;
+        };
+        let access = if matches!(error, Error::IdentityChanged(_)) {
+            Access::IdentityChanged
+        } else {
+            Access::NoKeys
+        };
+        self.obstacle.get_or_insert(error);
+        access
+    }
+}
+
+impl<H: Host> Device<H> {
+    /// Makes a conversation encrypted, which is final. A room must be new, private and founded by this account.
+    pub async fn enable(&mut self, chat: &Chat) -> Result<(), Error> {
+        let signer = self.refresh().await?.signer;
+        match chat {
+            Chat::Peer(peer) => {
+                let record = self.fetch_record(peer).await?;
+                self.state.vault.observe(&record)?;
+                self.call(&Request::Encrypt { chat }).await?;
+                self.state.vault.mark_encrypted(peer, None);
+            }
+            Chat::Room(room) => {
+                self.call(&Request::Encrypt { chat }).await?;
+                let founder = self.account.clone();
+                self.pin_room(room, &founder);
+                self.sign_list(signer, room, None).await?;
+            }
+        }
+        self.save().await
+    }
+
+    /// Whether a conversation is encrypted. Asks the server unless it is known to be.
+    pub async fn is_encrypted(&mut self, chat: &Chat) -> Result<bool, Error> {
+        if !self.known_encrypted(chat) {
+            let result = match chat {
+                Chat::Peer(_) => self.conversation_keys(chat).await.map(drop),
+                Chat::Room(room) => self.room_keys(room).await.map(drop),
+            };
+            match result {
+                Err(Error::NotEncrypted) => return Ok(false),
+                result => result?,
+            }
+            self.save().await?;
+        }
+        Ok(true)
+    }
+
+    /// Whether this device knows a conversation to be encrypted. If so, never send plain text to it.
+    pub fn known_encrypted(&self, chat: &Chat) -> bool {
+        self.state.vault.is_encrypted(chat)
+    }
+
+    /// Encrypts a message. The first one of a session also stores its grants.
+    ///
+    /// Keep one message in flight per conversation, and resend the same bytes after a timeout.
+    pub async fn encrypt(&mut self, chat: &Chat, content: &Content) -> Result<Encrypted, Error> {
+        if content.kind.has_target() != content.target.is_some() {
+            return Err(Error::InvalidContent);
+        }
+        self.save_if_due().await?;
+        let now_ms = self.host.now_ms();
+        let usable = self
+            .outbound
+            .remove(chat)
+            .filter(|session| session.is_usable(&self.state.vault, now_ms));
+        let mut session = match usable {
+            Some(session) => session,
+            None => self.start_session(chat).await?,
+        };
+        let encrypted = session.encrypt(content);
+        if self.outbound.len() >= OUTBOUND_MAX {
+            self.outbound.clear();
+        }
+        self.outbound.insert(chat.clone(), session);
+        Ok(encrypted)
+    }
+
+    /// Ends the conversation's session. Call it when the server refuses a message with `TIM-P118`, and encrypt again.
+    pub fn invalidate(&mut self, chat: &Chat) {
+        self.outbound.remove(chat);
+    }
+
+    /// Records the `mid` of an encrypted message that this device has sent, so that later plain ones are refused.
+    pub fn sent(&mut self, chat: &Chat, mid: i64) {
+        if let Chat::Peer(peer) = chat {
+            self.state.vault.mark_encrypted(peer, Some(mid));
+        }
+    }
+
+    /// Returns the key epoch and the rest of the response.
+    pub(super) async fn conversation_keys(&mut self, chat: &Chat) -> Result<(String, Response), Error> {
+        let mut response = self.call(&Request::ConversationKeys { chat }).await?;
+        let Some(epoch) = response.epoch.take() else {
+            return Err(if self.known_encrypted(chat) {
+                Error::Downgrade
+            } else {
+                Error::NotEncrypted
+            });
+        };
+        if let Chat::Peer(peer) = chat {
+            self.state.vault.mark_encrypted(peer, None);
+        }
+        Ok((epoch, response))
+    }
+
+    async fn start_session(&mut self, chat: &Chat) -> Result<Outbound, Error> {
+        for _ in 0..ATTEMPTS_MAX {
+            let (own, mut audience) = self.audience(chat).await?;
+            self.save().await?;
+            match (audience.obstacle.take(), chat) {
+                (None, _) => {}
+                (Some(Error::InvalidMemberList), Chat::Room(room)) => {
+                    match self.sign_list(own.signer, room, None).await {
+                        Err(Error::NotFounder) => return Err(Error::InvalidMemberList),
+                        result => result?,
+                    }
+                    continue;
+                }
+                (Some(error), _) => return Err(error),
+            }
+            self.check_named_versions(chat, &audience)?;
+            let session = match self.grant(chat, &own, audience).await {
+                Err(error) if error.is_conflict() => continue,
+                result => result?,
+            };
+            // The pins are saved on this device, and the next session or `sync` uploads them if this fails.
+            self.upload_vault(&own).await.ok();
+            return Ok(session);
+        }
+        Err(Error::Contended)
+    }
+
+    /// Reads the epoch before any record, so that a record that changes afterwards also makes the epoch stale.
+    async fn audience(&mut self, chat: &Chat) -> Result<(Own, Audience), Error> {
+        match chat {
+            Chat::Peer(peer) => {
+                let mut audience = Audience::new(self.conversation_keys(chat).await?.0);
+                let own = self.refresh().await?;
+                audience.add(&mut self.state.vault, own.record.clone());
+                if *peer != self.account {
+                    let record = self.fetch_record(peer).await?;
+                    audience.add(&mut self.state.vault, record);
+                }
+                Ok((own, audience))
+            }
+            Chat::Room(room) => {
+                let keys = self.room_keys(room).await?;
+                let own = self.refresh().await?;
+                let audience = self.room_audience(room, keys, &own).await?;
+                Ok((own, audience))
+            }
+        }
+    }
+
+    /// Refuses keys that are older than those that a recipient's current device has named in a message.
+    fn check_named_versions(&self, chat: &Chat, audience: &Audience) -> Result<(), Error> {
+        for (id, session) in &self.inbound {
+            let Some(record) = audience.records.iter().find(|record| record.account == id.sender) else {
+                continue;
+            };
+            let pin = self.state.vault.contacts.get(&id.sender);
+            if pin.map(|pin| pin.standing(&session.header.signer)) != Some(Standing::Current) {
+                continue;
+            }
+            if session.versions.generation > record.generation {
+                return Err(Error::OutdatedRecord(id.sender.clone()));
+            }
+            if id.chat == *chat && matches!(chat, Chat::Room(_)) && session.versions.list > audience.list {
+                return Err(Error::OutdatedMemberList(id.sender.clone()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Creates a session, and stores its header and a box for each recipient.
+    async fn grant(&self, chat: &Chat, own: &Own, audience: Audience) -> Result<Outbound, Error> {
+        let mut session = Outbound::new(
+            own.signer,
+            &self.account,
+            chat,
+            audience.epoch,
+            self.host.now_ms(),
+        );
+        session.versions = Versions {
+            generation: own.record.generation,
+            list: audience.list,
+        };
+        session.excluded.clone_from(&audience.members);
+        session.excluded.retain(|member| member.access != Access::Granted);
+        let key = session.key();
+        let mut boxes = Vec::new();
+        for Record {
+            account,
+            master,
+            generation,
+            reader,
+            ..
+        } in audience.records
+        {
+            match (self.olm.make_box(reader, &key), chat) {
+                (Some(data), _) => {
+                    boxes.push(KeyBox {
+                        account: account.clone(),
+                        data: Bytes(data),
+                    });
+                    session.recipients.push(Recipient {
+                        account,
+                        master,
+                        generation,
+                    });
+                }
+                (None, Chat::Room(_)) => {
+                    let member = audience.members.iter().find(|member| member.account == account);
+                    session.excluded.extend(member.map(|member| Member {
+                        access: Access::NoKeys,
+                        ..member.clone()
+                    }));
+                }
+                (None, Chat::Peer(_)) => return Err(Error::InvalidRecord(account)),
+            }
+        }
+        let header = Bytes(self.olm.sign(&session.header));
+        let (epoch, id) = (session.header.epoch.as_str(), session.header.session.to_base64());
+        for boxes in boxes.chunks(BOXES_MAX) {
+            self.call(&Request::PutGrants {
+                chat,
+                epoch,
+                session: &id,
+                header: &header,
+                boxes,
+            })
+            .await?;
+        }
+        Ok(session)
+    }
+}

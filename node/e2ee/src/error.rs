@@ -1,0 +1,222 @@
+//! Why an operation failed, and why a message cannot be read.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{HostError, Status};
+
+/// A failed operation. Repeating any operation is safe; [`Error::is_transient`] tells whether it can help.
+///
+/// A `String` in a variant is the ID of the account concerned.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The host could not send a request or save the state.
+    #[error("{0}")]
+    Host(HostError),
+    /// The server refused a request.
+    #[error("{info} ({code})")]
+    Server {
+        /// The four-digit wire code.
+        code: i32,
+        /// The TimCluster code, cause and remedy.
+        info: String,
+    },
+    /// A response is not valid JSON, or lacks a required field.
+    #[error("the server sent an invalid response; check that it supports end-to-end encryption")]
+    InvalidResponse,
+    /// The keys or the key epoch changed during every attempt.
+    #[error("the encryption keys are changing too often; retry later")]
+    Contended,
+    /// This device cannot use the account's keys.
+    #[error("{}", .0.remedy())]
+    NotReady(Status),
+    /// The account has an identity with another recovery key.
+    #[error("this account already has an encryption identity; enter its recovery key, or reset it")]
+    AlreadySetUp,
+    /// The text is not a recovery key.
+    #[error("the recovery key is incomplete or mistyped; it has 9 groups of 8 hexadecimal digits")]
+    MalformedRecoveryKey,
+    /// The recovery key is valid, but belongs to another identity.
+    #[error("the recovery key belongs to another account or an earlier identity; enter the current one")]
+    WrongRecoveryKey,
+    /// The saved state cannot be parsed.
+    #[error("the device's encryption state is damaged; delete it and enter the recovery key")]
+    DamagedState,
+    /// The saved state belongs to another account.
+    #[error("the device's encryption state belongs to another account; use separate state for each account")]
+    ForeignState,
+    /// The vault does not decrypt.
+    #[error("the key vault on the server is damaged; reset the identity on a device that has read it before")]
+    DamagedVault,
+    /// The vault exceeds the server's limit.
+    #[error("the key vault exceeds 1 MiB; reset the identity on a new device to start an empty one")]
+    VaultFull,
+    /// The exported identity cannot be parsed or decrypted.
+    #[error("the exported identity is damaged; export it again")]
+    DamagedExport,
+    /// No device has this ID.
+    #[error("this account has no such encryption device; list the devices to see their IDs")]
+    UnknownDevice,
+    /// A device cannot remove itself.
+    #[error("a device cannot remove itself; remove it from another device")]
+    CurrentDevice,
+    /// The account has no record.
+    #[error("account {0} has not set up encryption; retry after it has")]
+    PeerNotSetUp(String),
+    /// The account's master key differs from the pinned one.
+    #[error(
+        "the identity of account {0} has changed; compare fingerprints, and accept the new one to continue"
+    )]
+    IdentityChanged(String),
+    /// The account's fingerprint differs from the given one.
+    #[error(
+        "the fingerprint does not match the keys of account {0}; compare it again before you send anything"
+    )]
+    FingerprintMismatch(String),
+    /// The account's record is malformed or wrongly signed.
+    #[error("the key record of account {0} is invalid; the server altered it, or its owner must reset it")]
+    InvalidRecord(String),
+    /// The server's record is older than one that was seen or named before.
+    #[error("the server returned an outdated key record for account {0}; retry later")]
+    OutdatedRecord(String),
+    /// The conversation is plain.
+    #[error("this conversation is not encrypted; enable encryption first")]
+    NotEncrypted,
+    /// The server reports a conversation as plain that was encrypted.
+    #[error(
+        "the server reports this encrypted conversation as plain; retry later, or enable encryption again"
+    )]
+    Downgrade,
+    /// Only the founder can do this.
+    #[error("only the founder can admit members to an encrypted room")]
+    NotFounder,
+    /// This account's identity is not on the member list.
+    #[error("your identity is not on this room's signed member list; ask the founder to admit you")]
+    NotAdmitted,
+    /// The member list is missing, or no current device of the founder has signed it.
+    #[error(
+        "no current device of the founder has signed this room's member list; ask the founder to admit the members again"
+    )]
+    InvalidMemberList,
+    /// The server's member list is older than one that the account signed or named.
+    #[error("the server's member list is older than one that account {0} has used; retry later")]
+    OutdatedMemberList(String),
+    /// The content's kind and target do not fit together.
+    #[error("an edit or reaction needs a target, and other messages must have none")]
+    InvalidContent,
+    /// A downloaded file fails its integrity check.
+    #[error("the file is incomplete or was altered; download it again")]
+    DamagedFile,
+}
+
+impl Error {
+    /// Returns the variant's name in camel case. It is stable.
+    #[must_use]
+    pub const fn code(&self) -> &'static str {
+        match self {
+            Self::Host(_) => "host",
+            Self::Server { .. } => "server",
+            Self::InvalidResponse => "invalidResponse",
+            Self::Contended => "contended",
+            Self::NotReady(_) => "notReady",
+            Self::AlreadySetUp => "alreadySetUp",
+            Self::MalformedRecoveryKey => "malformedRecoveryKey",
+            Self::WrongRecoveryKey => "wrongRecoveryKey",
+            Self::DamagedState => "damagedState",
+            Self::ForeignState => "foreignState",
+            Self::DamagedVault => "damagedVault",
+            Self::VaultFull => "vaultFull",
+            Self::DamagedExport => "damagedExport",
+            Self::UnknownDevice => "unknownDevice",
+            Self::CurrentDevice => "currentDevice",
+            Self::PeerNotSetUp(_) => "peerNotSetUp",
+            Self::IdentityChanged(_) => "identityChanged",
+            Self::FingerprintMismatch(_) => "fingerprintMismatch",
+            Self::InvalidRecord(_) => "invalidRecord",
+            Self::OutdatedRecord(_) => "outdatedRecord",
+            Self::NotEncrypted => "notEncrypted",
+            Self::Downgrade => "downgrade",
+            Self::NotFounder => "notFounder",
+            Self::NotAdmitted => "notAdmitted",
+            Self::InvalidMemberList => "invalidMemberList",
+            Self::OutdatedMemberList(_) => "outdatedMemberList",
+            Self::InvalidContent => "invalidContent",
+            Self::DamagedFile => "damagedFile",
+        }
+    }
+
+    /// Returns the ID of the account that the error concerns.
+    #[must_use]
+    pub fn account(&self) -> Option<&str> {
+        match self {
+            Self::PeerNotSetUp(account)
+            | Self::IdentityChanged(account)
+            | Self::FingerprintMismatch(account)
+            | Self::InvalidRecord(account)
+            | Self::OutdatedRecord(account)
+            | Self::OutdatedMemberList(account) => Some(account),
+            _ => None,
+        }
+    }
+
+    /// Whether a later retry can succeed without any user's action.
+    #[must_use]
+    pub const fn is_transient(&self) -> bool {
+        match self {
+            Self::Host(_) | Self::Contended | Self::OutdatedRecord(_) | Self::OutdatedMemberList(_) => true,
+            Self::Server { code, .. } => *code >= 5000,
+            _ => false,
+        }
+    }
+
+    /// Whether the key epoch or the account's keys changed after they were read.
+    pub(crate) fn is_conflict(&self) -> bool {
+        matches!(self, Self::Server { info, .. } if info.starts_with("TIM-P118") || info.starts_with("TIM-P119"))
+    }
+}
+
+/// Why a message is not shown. `Display` gives a sentence for the user.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum Unreadable {
+    /// The format is newer than this library.
+    #[error("This message needs a newer client.")]
+    UnsupportedVersion,
+    /// The message or its grant does not parse or decrypt.
+    #[error("This message or its key is damaged.")]
+    Malformed,
+    /// The account has no grant, or no longer has the reader.
+    #[error("This message was not encrypted for you. It may predate your admission or an identity reset.")]
+    NoKey,
+    /// This device lacks the reader, and cannot open the vault.
+    #[error("This device cannot read encrypted messages. Enter the recovery key.")]
+    DeviceNotReady,
+    /// The header has an invalid signature or certificate.
+    #[error("This message comes from a device that its sender has not authorised.")]
+    UnknownDevice,
+    /// A live message comes from a removed device or an earlier identity.
+    #[error("This message comes from a device that its sender has removed.")]
+    RemovedDevice,
+    /// The sender has a new identity. The message can be decrypted again after [`Device::accept`](crate::Device::accept).
+    #[error("The sender's identity has changed. Accept the new one to read this message.")]
+    IdentityChanged,
+    /// The message is from neither a pinned identity nor the sender's current one.
+    #[error("This message comes from an identity that is not known to be its sender's.")]
+    UnknownIdentity,
+    /// The room's member list cannot be verified.
+    #[error("The room's member list cannot be verified. Check whether the founder's identity has changed.")]
+    InvalidMemberList,
+    /// The sender is not on the room's member list.
+    #[error("The founder has not admitted this message's sender to the room.")]
+    NotMember,
+    /// The message was encrypted for another sender, conversation, epoch, kind or target.
+    #[error("This message was moved from another place.")]
+    Misplaced,
+    /// The same ciphertext was seen at another `mid`.
+    #[error("This message is a copy of another one.")]
+    Replayed,
+    /// The message is plain, although the conversation was encrypted by then.
+    #[error("This message is not encrypted, so the server may have forged it.")]
+    NotEncrypted,
+}

@@ -1,0 +1,129 @@
+//! The boundary to the outside: the [`Host`], and the parts of command 98 that pass through it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::encoding::{Bytes, from_json, to_json_text};
+use crate::{Chat, Error};
+
+/// A network or storage failure.
+pub type HostError = Box<dyn std::error::Error + Send + Sync>;
+
+/// The I/O of a [`Device`](crate::Device). The device's futures are `Send` if the host's are.
+pub trait Host {
+    /// Sends a command 98 request and returns its response, both in the wire's JSON encoding. The host adds the `id`.
+    ///
+    /// A refusal is a response: `{"error": {"code": …, "info": …}}`. The host must bound the wait.
+    fn call(&self, request: String) -> impl Future<Output = Result<String, HostError>>;
+
+    /// Replaces the saved [`State`](crate::State), atomically and durably. It holds secret keys.
+    fn save(&self, state: Vec<u8>) -> impl Future<Output = Result<(), HostError>>;
+
+    /// Returns the Unix time in milliseconds.
+    fn now_ms(&self) -> u64;
+}
+
+#[derive(Serialize)]
+#[serde(tag = "op", rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub(crate) enum Request<'a> {
+    Keys,
+    PutKeys {
+        record: Bytes,
+        vault: Bytes,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        token: Option<&'a str>,
+        rekey: bool,
+    },
+    Records {
+        accounts: &'a [String],
+    },
+    Encrypt {
+        #[serde(flatten)]
+        chat: &'a Chat,
+    },
+    ConversationKeys {
+        #[serde(flatten)]
+        chat: &'a Chat,
+    },
+    PutMemberList {
+        room: &'a str,
+        epoch: &'a str,
+        version: u64,
+        member_list: Bytes,
+    },
+    PutGrants {
+        #[serde(flatten)]
+        chat: &'a Chat,
+        epoch: &'a str,
+        session: &'a str,
+        header: &'a Bytes,
+        boxes: &'a [KeyBox],
+    },
+    Grants {
+        #[serde(flatten)]
+        chat: &'a Chat,
+        sessions: &'a [SessionName],
+    },
+    RemoveDevice {
+        device: &'a str,
+    },
+}
+
+#[derive(Serialize)]
+pub(crate) struct KeyBox {
+    pub account: String,
+    pub data: Bytes,
+}
+
+#[derive(Serialize, PartialEq)]
+pub(crate) struct SessionName {
+    pub sender: String,
+    pub session: String,
+}
+
+/// Hosts may write an absent field as `null`.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Response {
+    error: Option<Refusal>,
+    pub more: Option<bool>,
+    pub token: Option<String>,
+    pub records: Option<Vec<SignedRecord>>,
+    pub vault: Option<Bytes>,
+    pub epoch: Option<String>,
+    pub members: Option<Vec<String>>,
+    pub member_list: Option<Bytes>,
+    pub founder: Option<String>,
+    pub grants: Option<Vec<Grant>>,
+}
+
+#[derive(Deserialize)]
+struct Refusal {
+    code: Option<i32>,
+    info: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct SignedRecord {
+    pub account: String,
+    pub record: Bytes,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Grant {
+    pub sender: String,
+    pub session: String,
+    pub header: Bytes,
+    pub data: Bytes,
+}
+
+pub(crate) async fn call<H: Host>(host: &H, request: &Request<'_>) -> Result<Response, Error> {
+    let text = host.call(to_json_text(request)).await.map_err(Error::Host)?;
+    let mut response: Response = from_json(text.as_bytes()).ok_or(Error::InvalidResponse)?;
+    match response.error.take() {
+        Some(Refusal { code, info }) => Err(Error::Server {
+            code: code.unwrap_or_default(),
+            info: info.unwrap_or_default(),
+        }),
+        None => Ok(response),
+    }
+}

@@ -1,0 +1,99 @@
+//! What a device keeps between runs.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Error;
+use crate::crypto::Olm;
+use crate::encoding::{Key, from_json, to_json};
+use crate::vault::Vault;
+
+const FORMAT: u32 = 1;
+const POSITIONS_MAX: usize = 256;
+
+/// A device's keys and its copy of the vault. Anyone who reads the bytes can read the account's encrypted history.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct State {
+    format: u32,
+    device_id: String,
+    pub(crate) account: Option<String>,
+    /// The pickle of the device's Olm account.
+    pub(crate) olm: String,
+    pub(crate) vault: Vault,
+    /// A master whose first record was sent, but perhaps not stored.
+    pub(crate) pending_master: Option<Key>,
+    /// Whether member lists may still bear the signature of a removed device.
+    pub(crate) must_sign_lists: bool,
+    /// The newest live message of the most recently used sessions, to detect replays after a restart.
+    positions: Vec<Position>,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Position {
+    pub session: Key,
+    pub index: u32,
+    pub mid: i64,
+}
+
+impl State {
+    /// Returns the state of a new device that logs in with `device_id` as `tim.device`.
+    #[must_use]
+    pub fn new(device_id: &str) -> Self {
+        Self {
+            format: FORMAT,
+            device_id: device_id.to_owned(),
+            account: None,
+            olm: Olm::new().pickle(),
+            vault: Vault::default(),
+            pending_master: None,
+            must_sign_lists: false,
+            positions: Vec::new(),
+        }
+    }
+
+    /// Parses what [`Host::save`](crate::Host::save) has stored.
+    pub fn parse(bytes: &[u8]) -> Result<Self, Error> {
+        from_json(bytes)
+            .filter(|state: &Self| state.format == FORMAT)
+            .ok_or(Error::DamagedState)
+    }
+
+    /// Returns the bytes that [`State::parse`] reads.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        to_json(self)
+    }
+
+    /// Returns the value for `tim.device` in the login.
+    #[must_use]
+    pub fn device_id(&self) -> &str {
+        &self.device_id
+    }
+
+    pub(crate) fn position(&self, session: Key) -> Option<Position> {
+        self.positions
+            .iter()
+            .find(|position| position.session == session)
+            .copied()
+    }
+
+    pub(crate) fn advance(&mut self, position: Position) {
+        if self
+            .position(position.session)
+            .is_none_or(|known| known.index < position.index)
+        {
+            self.positions.retain(|known| known.session != position.session);
+            self.positions.push(position);
+            self.positions
+                .drain(..self.positions.len().saturating_sub(POSITIONS_MAX));
+        }
+    }
+}
+
+impl fmt::Debug for State {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("State").finish_non_exhaustive()
+    }
+}

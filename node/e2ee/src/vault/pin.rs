@@ -1,0 +1,91 @@
+//! Trust in one account's identity.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Error;
+use crate::crypto::Signer;
+use crate::encoding::Key;
+use crate::record::{REMOVED_MAX, Record, append_missing};
+
+const PREVIOUS_MAX: usize = 16;
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Pin {
+    pub master: Key,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    previous: Vec<Key>,
+    /// The number of accepted changes of master.
+    revision: u64,
+    pub verified: bool,
+    pub generation: u64,
+    pub version: u64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub removed: Vec<Key>,
+}
+
+/// How a signer relates to a pin.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Standing {
+    Current,
+    /// A removed device, or a device of an earlier master.
+    Retired,
+    Unknown,
+}
+
+impl Pin {
+    pub(super) fn new(master: Key) -> Self {
+        Self {
+            master,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn standing(&self, signer: &Signer) -> Standing {
+        if signer.master == self.master && !self.removed.contains(&signer.device) {
+            Standing::Current
+        } else if signer.master == self.master || self.previous.contains(&signer.master) {
+            Standing::Retired
+        } else {
+            Standing::Unknown
+        }
+    }
+
+    pub(super) fn observe(&mut self, record: &Record) -> Result<(), Error> {
+        if record.master != self.master {
+            return Err(Error::IdentityChanged(record.account.clone()));
+        }
+        if (record.generation, record.version) < (self.generation, self.version) {
+            return Err(Error::OutdatedRecord(record.account.clone()));
+        }
+        (self.generation, self.version) = (record.generation, record.version);
+        append_missing(&mut self.removed, &record.removed, 2 * REMOVED_MAX);
+        Ok(())
+    }
+
+    /// Makes `master` the pinned one, on the user's decision.
+    pub(crate) fn accept(&mut self, master: Key) {
+        if master != self.master {
+            let mut previous = std::mem::take(&mut self.previous);
+            append_missing(&mut previous, &[self.master], PREVIOUS_MAX);
+            *self = Self {
+                previous,
+                revision: self.revision.saturating_add(1),
+                ..Self::new(master)
+            };
+        }
+    }
+
+    pub(super) fn merge(&mut self, other: &Self) {
+        if other.master == self.master {
+            append_missing(&mut self.previous, &other.previous, PREVIOUS_MAX);
+            append_missing(&mut self.removed, &other.removed, 2 * REMOVED_MAX);
+            self.revision = self.revision.max(other.revision);
+            self.verified |= other.verified;
+            (self.generation, self.version) =
+                (self.generation, self.version).max((other.generation, other.version));
+        } else if other.revision > self.revision {
+            self.clone_from(other);
+        }
+    }
+}

@@ -1,0 +1,15 @@
+//! Devices that talk to an in-memory server, which is honest or lies.
+#![allow(
+    clippy::unwrap_used,
+    clippy::panic,
+    reason = "tests stop at the first failure"
+)]
+
+mod devices;
+mod files;
+mod lies;
+mod messages;
+mod rooms;
+mod server;
+mod user;
+mod vectors;
