@@ -158,7 +158,7 @@ impl Join<'_> {
         // Slots are filled evenly. The board logs every change, so it gets steps of ten.
         let percent = position.slot.0 * 100 / SLOT_COUNT;
         let what = match position.stage {
-            Stage::Accounts | Stage::Blocks | Stage::Deletions => "accounts",
+            Stage::Accounts | Stage::Blocks | Stage::Deletions | Stage::Keys => "accounts",
             Stage::Lists => "conversation lists",
             Stage::Conversations | Stage::Done => "conversations",
         };

@@ -2,6 +2,7 @@
 
 mod devices;
 mod digest;
+mod encryption_keys;
 mod record;
 
 use sea_orm::QueryResult;
@@ -25,6 +26,7 @@ use crate::transaction::{Transaction, summary};
 
 pub use devices::DeviceChange;
 pub use digest::AccountDigest;
+pub use encryption_keys::PutKeys;
 pub use record::Merged;
 
 /// An account as it is stored.

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::account_keys::AccountKeys;
 use crate::conversation::SentMessages;
 use crate::device::DeviceList;
 use crate::id::{AccountId, DataCenterNumber, DeviceClass};
@@ -179,6 +180,8 @@ pub struct LiveAccount {
     pub classes: BTreeSet<DeviceClass>,
     /// The named devices.
     pub devices: DeviceList,
+    /// The end-to-end encryption keys.
+    pub keys: Option<Box<AccountKeys>>,
 }
 
 impl std::fmt::Debug for LiveAccount {
@@ -239,6 +242,7 @@ impl LiveAccount {
             profile: profile.clone(),
             classes: &self.classes | &other.classes,
             devices: self.devices.merge(&other.devices),
+            keys: self.keys.as_ref().max(other.keys.as_ref()).cloned(),
         }
     }
 }
@@ -276,6 +280,7 @@ impl AccountRecord {
             profile,
             classes: BTreeSet::new(),
             devices: DeviceList::default(),
+            keys: None,
         });
         Self { id, state }
     }
@@ -287,6 +292,12 @@ impl AccountRecord {
             AccountState::Live(account) => Some(account),
             AccountState::Deleted(_) => None,
         }
+    }
+
+    /// Returns the account's end-to-end encryption keys.
+    #[must_use]
+    pub fn keys(&self) -> Option<&AccountKeys> {
+        self.live()?.keys.as_deref()
     }
 
     /// Combines two records of the same account.
@@ -333,6 +344,9 @@ impl AccountRecord {
         }
         if record.live().is_some_and(|account| !account.devices.is_valid()) {
             return Err(MalformedRecord("invalid devices"));
+        }
+        if record.keys().is_some_and(|keys| !keys.is_valid()) {
+            return Err(MalformedRecord("oversized keys"));
         }
         Ok(record)
     }

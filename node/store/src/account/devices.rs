@@ -103,6 +103,8 @@ impl Database {
                 let result = change(&mut after, &used);
                 if after != before {
                     transaction.write_devices(account, &after, version + 1).await?;
+                    let released = after.released_since(&before);
+                    transaction.remove_push(account, &released).await?;
                     transaction.owe_account(account, None).await?;
                 }
                 Ok((transaction, Some(result)))
@@ -118,7 +120,7 @@ impl Database {
 
 impl Transaction {
     /// Returns the list and the version of its row, which is 0 if there is none.
-    pub(super) async fn device_list(&self, account: &AccountId) -> Result<(DeviceList, i64), StoreError> {
+    pub(crate) async fn device_list(&self, account: &AccountId) -> Result<(DeviceList, i64), StoreError> {
         let [owner, key] = self.database.device_keys(account);
         let text = "SELECT sealed, version FROM tim_account_conversation \
                     WHERE slot = ? AND account = ? AND conversation = ?";

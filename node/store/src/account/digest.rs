@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use sea_orm::{QueryResult, Value};
+use tim_core::account_keys::KeysVersion;
 use tim_core::border::account::Stamps;
 use tim_core::id::{AccountId, Slot};
 use tim_core::placement;
@@ -13,7 +14,7 @@ use crate::error::StoreError;
 use crate::keys::RowKey;
 use crate::read;
 use crate::roster::{DEVICE_CLASS, DEVICES};
-use crate::schema::{ACCOUNT, ACCOUNT_CONVERSATION};
+use crate::schema::{ACCOUNT, ACCOUNT_CONVERSATION, ACCOUNT_KEYS};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
@@ -28,8 +29,8 @@ pub struct AccountDigest {
     pub id: Option<AccountId>,
     /// Equal in data centres that have the same record.
     pub hash: u64,
-    /// See [`Stamps::progress`]. All are `u64::MAX` for a deleted account.
-    pub stamps: [u64; 3],
+    /// See [`Stamps::progress`] and [`KeysVersion::progress`]. All are `u64::MAX` for a deleted account.
+    pub stamps: [u64; 4],
 }
 
 impl Transaction {
@@ -57,12 +58,21 @@ impl Transaction {
                 summary.extend_from_slice(&self.database.open_sealed(place(&[&owner, &key]), sealed)?);
             }
         }
+        let text = "SELECT account, sealed FROM tim_account_keys WHERE slot >= ? AND slot < ?";
+        let mut versions: HashMap<RowKey, KeysVersion> = HashMap::new();
+        for row in self
+            .rows(summary("SELECT", ACCOUNT_KEYS.name), text, range())
+            .await?
+        {
+            let owner = read::key(&row, 0).map_err(error)?;
+            versions.insert(owner, self.database.keys_version(&owner, &row, 1)?.1);
+        }
         let text = "SELECT slot, account, credential, \
                     CASE WHEN LENGTH(credential) = 0 THEN profile ELSE NULL END FROM tim_account \
                     WHERE slot >= ? AND slot < ? ORDER BY slot, account";
         let rows = self.rows(summary("SELECT", ACCOUNT.name), text, range()).await?;
         rows.iter()
-            .map(|row| self.database.account_digest(row, &classes))
+            .map(|row| self.database.account_digest(row, &classes, &versions))
             .collect()
     }
 }
@@ -72,6 +82,7 @@ impl Database {
         &self,
         row: &QueryResult,
         classes: &HashMap<RowKey, Vec<u8>>,
+        versions: &HashMap<RowKey, KeysVersion>,
     ) -> Result<AccountDigest, StoreError> {
         let slot = row
             .try_get_by_index::<i32>(0)
@@ -83,11 +94,18 @@ impl Database {
                 let mut summary = stamps.fingerprint();
                 summary.extend(credential.password_hash.bytes());
                 summary.extend(classes.get(&key).into_iter().flatten());
-                (Some(credential.id), summary, stamps.progress())
+                let keys = versions.get(&key);
+                summary.extend(
+                    keys.and_then(|keys| postcard::to_stdvec(keys).ok())
+                        .unwrap_or_default(),
+                );
+                let [password, profile, block] = stamps.progress();
+                let progress = [password, profile, block, keys.map_or(0, KeysVersion::progress)];
+                (Some(credential.id), summary, progress)
             } else {
                 let tombstone = self.tombstone(&key, row, 3)?;
                 let summary = vec![sent_of(tombstone.as_ref()) as u8];
-                (tombstone.map(|(id, _)| id), summary, [u64::MAX; 3])
+                (tombstone.map(|(id, _)| id), summary, [u64::MAX; 4])
             };
         Ok(AccountDigest {
             slot: Slot(slot.cast_unsigned()),

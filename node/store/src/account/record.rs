@@ -1,6 +1,6 @@
 //! Accounts in a cluster that replicates: stamping local changes, and reading and merging [`AccountRecord`]s.
 //!
-//! A record is spread over the account's row, its block row and the devices in its list. Writers lock the account's
+//! A record is spread over the account's row, its block row, its keys and the devices in its list. Writers lock the account's
 //! row first. The row of a deleted account holds an encrypted tombstone in place of the profile.
 
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -26,6 +26,9 @@ use crate::seal::Place;
 use crate::statement::{Cell, Row, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
+
+/// [`Database::account_records`] ends with the record whose vault exceeds this total.
+const VAULT_BYTES_PER_READ: usize = 16 << 20;
 
 /// An account before and after a record was merged into it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,7 +79,7 @@ impl Database {
     }
 
     /// Returns the record in each row, or `None` if there is nothing to replicate. A row that is damaged, or that its fence
-    /// refuses, fails by itself.
+    /// refuses, fails by itself. If the vaults are large, the result covers only the first rows.
     ///
     /// # Errors
     /// Any of the database.
@@ -91,7 +94,7 @@ impl Database {
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
                 let admitted = transaction.admit(uses, Access::Read).await?;
-                let mut records = Vec::with_capacity(rows.len());
+                let (mut records, mut vault_bytes) = (Vec::with_capacity(rows.len()), 0);
                 for (&(slot, key, _), admitted) in rows.iter().zip(admitted) {
                     if let Err(refused) = admitted {
                         let database = self.name().clone();
@@ -108,6 +111,12 @@ impl Database {
                         }
                         found => Ok(found?.map(|(record, _)| record)),
                     });
+                    if let Some(Ok(Some(record))) = records.last() {
+                        vault_bytes += record.keys().map_or(0, |keys| keys.vault.len());
+                    }
+                    if vault_bytes > VAULT_BYTES_PER_READ {
+                        break;
+                    }
                 }
                 Ok((transaction, records))
             })
@@ -348,6 +357,7 @@ impl Transaction {
             profile: stored.account.profile.clone(),
             classes: self.classes_of(&id).await?,
             devices: self.device_list(&id).await?.0,
+            keys: self.account_keys(&id).await?.map(Box::new),
         });
         Ok(Some((AccountRecord { id, state }, Some(stored))))
     }
@@ -425,8 +435,14 @@ impl Transaction {
         }
         self.insert_absent(&ACCOUNT_CONVERSATION, rows).await?;
         if after.devices != before.map(|before| before.devices.clone()).unwrap_or_default() {
-            let (_, version) = self.device_list(id).await?;
+            let (list, version) = self.device_list(id).await?;
+            self.remove_push(id, &after.devices.released_since(&list)).await?;
             self.write_devices(id, &after.devices, version + 1).await?;
+        }
+        if let Some(keys) = &after.keys
+            && before.is_none_or(|before| before.keys != after.keys)
+        {
+            self.write_merged_keys(id, keys).await?;
         }
         Ok(())
     }

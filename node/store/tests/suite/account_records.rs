@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use tim_core::account_keys::KeysUpdate;
 use tim_core::border::account::{AccountRecord, AccountState, CredentialChange, DUPLICATE_BLOCKED_UNTIL_MS};
 use tim_core::border::sweep::Kind;
 use tim_core::conversation::SentMessages;
@@ -9,7 +10,7 @@ use tim_core::device::{Constraints, DeviceList, Identity};
 use tim_core::id::{AccountId, DataCenterNumber, DeviceClass, Slot};
 use tim_core::placement;
 use tim_store::replication::{OwedKind, OwedOrder, OwedQuery, Subject, Topology};
-use tim_store::{Account, Block, ClassEntry, Created, Database, DeletedId, Deletion, Store};
+use tim_store::{Account, Block, ClassEntry, Created, Database, DeletedId, Deletion, PutKeys, Store};
 
 use crate::support::{EPOCH, Engine, Fresh, account, on_every_engine, whole};
 
@@ -18,6 +19,7 @@ on_every_engine!(
     name_created_twice_is_blocked_until_a_new_password,
     deletion_is_final_and_starts_a_foreign_task,
     devices_are_registered_atomically_merged_and_deleted,
+    keys_are_swapped_atomically_merged_and_deleted,
 );
 
 const NOW_MS: i64 = 1_800_000_000_000;
@@ -362,4 +364,82 @@ async fn devices_are_registered_atomically_merged_and_deleted(engine: Engine) {
         .await
         .unwrap();
     assert_eq!((east.register("late").await, east.n_devices().await), (None, 0));
+}
+
+impl Site {
+    async fn put_keys(&self, token: Option<String>, record: &'static str, rekey: bool) -> PutKeys {
+        let update = KeysUpdate {
+            token,
+            record: record.into(),
+            vault: vec![7; 1 << 20].into(),
+            rekey,
+        };
+        self.database
+            .put_account_keys(EPOCH, &alice(), &update)
+            .await
+            .unwrap()
+    }
+
+    /// Completes the pending passes, and returns how many there were.
+    async fn finish_rekeys(&self) -> usize {
+        let pending = self.database.pending_rekeys().await.unwrap();
+        for (id, generation) in &pending {
+            self.database.finish_rekey(EPOCH, id, *generation).await.unwrap();
+        }
+        pending.len()
+    }
+}
+
+async fn keys_are_swapped_atomically_merged_and_deleted(engine: Engine) {
+    let (east, west) = Site::pair(engine).await;
+    assert_eq!(east.put_keys(None, "early", false).await, PutKeys::NoAccount);
+    east.create(42, "hash").await;
+    let first = match tokio::join!(east.put_keys(None, "a", false), east.put_keys(None, "b", false)) {
+        (PutKeys::Stored { version, .. }, PutKeys::StaleToken)
+        | (PutKeys::StaleToken, PutKeys::Stored { version, .. }) => version,
+        other => panic!("{other:?}"),
+    };
+    east.send_to(&west).await;
+    assert_eq!((east.finish_rekeys().await, west.finish_rekeys().await), (0, 1));
+
+    for (site, record) in [(&east, "east"), (&west, "west")] {
+        site.put_keys(Some(first.token()), record, true).await;
+        // A pass for an earlier generation does not count.
+        site.database
+            .finish_rekey(EPOCH, &alice(), first.generation())
+            .await
+            .unwrap();
+        assert_eq!((site.finish_rekeys().await, site.finish_rekeys().await), (1, 0));
+    }
+    assert_ne!(east.digest().await, west.digest().await);
+    east.send_to(&west).await;
+    west.send_to(&east).await;
+    assert_eq!(east.record().await, west.record().await);
+    assert_eq!(east.digest().await, west.digest().await);
+    assert_eq!(
+        east.finish_rekeys().await + west.finish_rekeys().await,
+        1,
+        "only the loser rekeys"
+    );
+    let accounts = [(account("bob"), EPOCH), (alice(), EPOCH)];
+    let record = east.record().await.keys().map(|keys| keys.record.clone());
+    assert_eq!(
+        west.database.key_records(&accounts).await.unwrap(),
+        [Ok(None), Ok(record)]
+    );
+
+    let deletion = Deletion {
+        account: alice(),
+        begun_ms: 7,
+        sent: SentMessages::Erased,
+        foreign: false,
+    };
+    let database = &east.database;
+    database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
+    database
+        .finish_deletion(EPOCH, &alice(), DeletedId::Taken)
+        .await
+        .unwrap();
+    assert_eq!(east.put_keys(None, "late", false).await, PutKeys::NoAccount);
+    assert_eq!(east.fresh.sql("SELECT COUNT(*) FROM tim_account_keys").await, "0");
 }

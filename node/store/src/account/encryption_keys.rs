@@ -1,0 +1,302 @@
+//! An account's end-to-end encryption keys: one row in its partition. Writers lock the account's row first.
+
+use bytes::Bytes;
+use sea_orm::{QueryResult, Value};
+use tim_core::account_keys::{AccountKeys, KeyGeneration, KeysUpdate, KeysVersion};
+use tim_core::id::{AccountId, Epoch};
+use tim_core::placement;
+
+use crate::admit::{Admitted, BY_ACCOUNT};
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::queries::Query;
+use crate::read;
+use crate::schema::ACCOUNT_KEYS;
+use crate::seal::Place;
+use crate::statement::{Cell, join, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// The most accounts that [`Database::pending_rekeys`] returns.
+const PENDING_MAX: u32 = 1_000;
+
+/// The result of [`Database::put_account_keys`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PutKeys {
+    /// The requested keys are durable.
+    Stored {
+        /// Their version.
+        version: KeysVersion,
+        /// Whether the account's encrypted conversations still need new key epochs.
+        rekey_pending: bool,
+    },
+    /// The keys have changed since the token was issued. Nothing was written.
+    StaleToken,
+    /// The account does not exist. Nothing was written.
+    NoAccount,
+}
+
+struct KeysRow {
+    keys: AccountKeys,
+    rekey_pending: bool,
+    version: i64,
+}
+
+fn place<'a>(column: &'static str, keys: &'a [&'a RowKey]) -> Place<'a> {
+    Place {
+        table: &ACCOUNT_KEYS,
+        column,
+        keys,
+    }
+}
+
+impl Database {
+    /// Returns an account's keys.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn account_keys(
+        &self,
+        epoch: Epoch,
+        id: &AccountId,
+    ) -> Result<Option<AccountKeys>, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction.admit_one(id.as_bytes(), epoch, Access::Read).await?;
+                let keys = transaction.account_keys(id).await?;
+                Ok((transaction, keys))
+            })
+        })
+        .await
+    }
+
+    /// Returns the key record of each account in one query, without reading the vaults.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn key_records(
+        &self,
+        accounts: &[(AccountId, Epoch)],
+    ) -> Result<Vec<Admitted<Option<Bytes>>>, StoreError> {
+        let wanted = &self.wanted_accounts(accounts);
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let query = |transaction: &Transaction, keys| {
+                    let engine = transaction.engine();
+                    Query::over(keys, summary("SELECT", ACCOUNT_KEYS.name), || {
+                        format!(
+                            "SELECT k.place, a.record FROM {keys} {join} tim_account_keys a \
+                             ON a.slot = k.slot AND a.account = k.account",
+                            keys = key_rows(engine, &BY_ACCOUNT),
+                            join = join(engine),
+                        )
+                    })
+                };
+                let (rows, mut found) = transaction.admit_each::<Option<Bytes>, 1>(wanted, query).await?;
+                for row in rows {
+                    let index = read::place(&row, 0).map_err(|error| self.error(error))?;
+                    found[index] = Ok(Some(self.key_bytes("record", &wanted[index].keys[0], &row, 1)?));
+                }
+                Ok((transaction, found))
+            })
+        })
+        .await
+    }
+
+    /// Replaces an account's keys if they still match the update's token.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    pub async fn put_account_keys(
+        &self,
+        epoch: Epoch,
+        id: &AccountId,
+        update: &KeysUpdate,
+    ) -> Result<PutKeys, StoreError> {
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
+                let outcome = transaction.put_keys(id, update).await?;
+                Ok((transaction, outcome))
+            })
+        })
+        .await
+    }
+
+    /// Returns up to 1,000 accounts whose encrypted conversations still need new key epochs.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn pending_rekeys(&self) -> Result<Vec<(AccountId, KeyGeneration)>, StoreError> {
+        self.transact(Access::Read, &|transaction| {
+            Box::pin(async move {
+                let mut values = Vec::new();
+                let served = transaction.and_served(&mut values).await?;
+                let text = format!(
+                    "SELECT account, sealed FROM tim_account_keys WHERE pending = 1{served} \
+                     ORDER BY pending, slot, account LIMIT {PENDING_MAX}"
+                );
+                let rows = transaction
+                    .rows(summary("SELECT", ACCOUNT_KEYS.name), &text, values)
+                    .await?;
+                let mut pending = Vec::with_capacity(rows.len());
+                for row in &rows {
+                    let key = read::key(row, 0).map_err(|error| self.error(error))?;
+                    let (id, version) = self.keys_version(&key, row, 1)?;
+                    pending.push((id, version.generation()));
+                }
+                Ok((transaction, pending))
+            })
+        })
+        .await
+    }
+
+    /// Records that an account's conversations have new key epochs, unless its keys have another generation by now.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    pub async fn finish_rekey(
+        &self,
+        epoch: Epoch,
+        id: &AccountId,
+        generation: KeyGeneration,
+    ) -> Result<(), StoreError> {
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
+                // A single lock cannot deadlock, so the account's row is not needed.
+                if let Some(row) = transaction.keys_row(id, transaction.row_lock()).await?
+                    && row.rekey_pending
+                    && row.keys.version.generation() == generation
+                {
+                    transaction
+                        .write_keys(id, &row.keys, false, row.version + 1)
+                        .await?;
+                }
+                Ok((transaction, ()))
+            })
+        })
+        .await
+    }
+
+    /// Decodes the `sealed` column at `index`.
+    pub(super) fn keys_version(
+        &self,
+        key: &RowKey,
+        row: &QueryResult,
+        index: usize,
+    ) -> Result<(AccountId, KeysVersion), StoreError> {
+        let sealed = row.try_get_by_index(index).map_err(|error| self.error(error))?;
+        self.decrypt(place("sealed", &[key]), sealed)
+    }
+
+    fn key_bytes(
+        &self,
+        column: &'static str,
+        key: &RowKey,
+        row: &QueryResult,
+        index: usize,
+    ) -> Result<Bytes, StoreError> {
+        let sealed = row.try_get_by_index(index).map_err(|error| self.error(error))?;
+        self.open_sealed(place(column, &[key]), sealed).map(Bytes::from)
+    }
+}
+
+impl Transaction {
+    pub(super) async fn account_keys(&self, id: &AccountId) -> Result<Option<AccountKeys>, StoreError> {
+        Ok(self.keys_row(id, "").await?.map(|row| row.keys))
+    }
+
+    /// Stores keys from another data centre. A new generation needs new key epochs here too, because local senders may have started
+    /// sessions with the old record after the other data centre's epochs arrived.
+    pub(super) async fn write_merged_keys(
+        &mut self,
+        id: &AccountId,
+        keys: &AccountKeys,
+    ) -> Result<(), StoreError> {
+        let before = self.keys_row(id, self.row_lock()).await?;
+        let rekey_pending = before.as_ref().is_none_or(|row| {
+            row.rekey_pending || row.keys.version.generation() != keys.version.generation()
+        });
+        let version = before.map_or(1, |row| row.version + 1);
+        self.write_keys(id, keys, rekey_pending, version).await
+    }
+
+    async fn put_keys(&mut self, id: &AccountId, update: &KeysUpdate) -> Result<PutKeys, StoreError> {
+        let lock = self.row_lock();
+        if self.account(id, lock).await?.is_none() {
+            return Ok(PutKeys::NoAccount);
+        }
+        let before = self.keys_row(id, lock).await?;
+        let current = before.as_ref().map(|row| row.keys.version);
+        let Ok(version) = update.apply(current) else {
+            return Ok(PutKeys::StaleToken);
+        };
+        let mut rekey_pending = before.as_ref().is_some_and(|row| row.rekey_pending);
+        if current != Some(version) {
+            rekey_pending |= update.rekey;
+            let keys = AccountKeys {
+                version,
+                record: update.record.clone(),
+                vault: update.vault.clone(),
+            };
+            let row_version = before.map_or(1, |row| row.version + 1);
+            self.write_keys(id, &keys, rekey_pending, row_version).await?;
+            self.owe_account(id, None).await?;
+        }
+        Ok(PutKeys::Stored {
+            version,
+            rekey_pending,
+        })
+    }
+
+    async fn keys_row(&self, id: &AccountId, lock: &str) -> Result<Option<KeysRow>, StoreError> {
+        let key = self.database.keys().account(id);
+        let text = format!(
+            "SELECT sealed, record, vault, pending, version FROM tim_account_keys \
+             WHERE slot = ? AND account = ?{lock}"
+        );
+        let slot = placement::slot(id.as_bytes()).0 as i32;
+        let values: Vec<Value> = vec![slot.into(), key.to_vec().into()];
+        let rows = self
+            .rows(summary("SELECT", ACCOUNT_KEYS.name), &text, values)
+            .await?;
+        let Some(row) = rows.first() else {
+            return Ok(None);
+        };
+        let error = |error| self.database.error(error);
+        Ok(Some(KeysRow {
+            keys: AccountKeys {
+                version: self.database.keys_version(&key, row, 0)?.1,
+                record: self.database.key_bytes("record", &key, row, 1)?,
+                vault: self.database.key_bytes("vault", &key, row, 2)?,
+            },
+            rekey_pending: row.try_get_by_index::<i16>(3).map_err(error)? != 0,
+            version: row.try_get_by_index(4).map_err(error)?,
+        }))
+    }
+
+    async fn write_keys(
+        &mut self,
+        id: &AccountId,
+        keys: &AccountKeys,
+        rekey_pending: bool,
+        version: i64,
+    ) -> Result<(), StoreError> {
+        let key = self.database.keys().account(id);
+        let row = vec![
+            Cell::Number(i64::from(placement::slot(id.as_bytes()).0)),
+            Cell::bytes(&key),
+            Cell::Number(i64::from(rekey_pending)),
+            Cell::Bytes(
+                self.database
+                    .encrypt(place("sealed", &[&key]), &(id, keys.version))?,
+            ),
+            Cell::Bytes(self.database.seal(place("record", &[&key]), &keys.record)?),
+            Cell::Bytes(self.database.seal(place("vault", &[&key]), &keys.vault)?),
+            Cell::Number(version),
+        ];
+        self.upsert(&ACCOUNT_KEYS, vec![row]).await
+    }
+}

@@ -1,0 +1,36 @@
+//! Accounts' encryption keys.
+
+use crate::support::{EPOCH, Pair};
+use tim_core::account_keys::KeysUpdate;
+use tim_store::Database;
+
+fn update(token: Option<String>) -> KeysUpdate {
+    KeysUpdate {
+        rekey: token.is_some(),
+        token,
+        record: vec![1; 1_000].into(),
+        vault: vec![2; 2_000].into(),
+    }
+}
+
+pub(crate) async fn fill(database: &Database, pairs: &[Pair]) {
+    for account in pairs.iter().flat_map(|pair| [&pair.one, &pair.other]) {
+        database
+            .put_account_keys(EPOCH, account, &update(None))
+            .await
+            .unwrap();
+    }
+}
+
+pub(crate) async fn remove_device(database: &Database, pair: &Pair) {
+    let keys = database.account_keys(EPOCH, &pair.one).await.unwrap().unwrap();
+    let update = update(Some(keys.version.token()));
+    database
+        .put_account_keys(EPOCH, &pair.one, &update)
+        .await
+        .unwrap();
+    let (account, generation) = database.pending_rekeys().await.unwrap().remove(0);
+    database.finish_rekey(EPOCH, &account, generation).await.unwrap();
+    let both = [(pair.one.clone(), EPOCH), (pair.other.clone(), EPOCH)];
+    database.key_records(&both).await.unwrap();
+}

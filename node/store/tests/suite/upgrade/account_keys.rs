@@ -1,0 +1,42 @@
+//! Pins the stored form of an account's encryption keys.
+
+use tim_core::account_keys::KeysUpdate;
+
+use super::*;
+use crate::replication::site::Site;
+
+fn update() -> KeysUpdate {
+    KeysUpdate {
+        token: None,
+        record: "record".into(),
+        vault: "vault".into(),
+        rekey: true,
+    }
+}
+
+pub(super) async fn fill(fresh: &Fresh) {
+    let database = Site::open(fresh, 1).await.database;
+    let owner = Account {
+        id: account("key owner"),
+        password_hash: "hash".to_owned(),
+        created_ns: 1,
+        profile: Vec::new(),
+        revoked_ms: 0,
+    };
+    database.create_account(EPOCH, &owner).await.unwrap();
+    database
+        .put_account_keys(EPOCH, &owner.id, &update())
+        .await
+        .unwrap();
+}
+
+pub(super) async fn is_as_filled(fresh: &Fresh) {
+    let (database, owner) = (Site::open(fresh, 1).await.database, account("key owner"));
+    let keys = database.account_keys(EPOCH, &owner).await.unwrap().unwrap();
+    assert_eq!(Ok(keys.version), update().apply(None));
+    assert_eq!((keys.record, keys.vault), (update().record, update().vault));
+    assert_eq!(
+        database.pending_rekeys().await.unwrap(),
+        [(owner, keys.version.generation())]
+    );
+}
