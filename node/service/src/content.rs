@@ -9,13 +9,15 @@ use std::collections::BTreeMap;
 use tim_core::id::MessageKey;
 use tim_wire::TimMessage;
 use tim_wire::extension::message::{
-    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, CONTENT_WITHHELD, EDIT, REACTION,
-    REACTION_BYTES_MAX, REPLY_TO,
+    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, CONTENT_WITHHELD, EDIT, KEY_EPOCH,
+    REACTION, REACTION_BYTES_MAX, REPLY_TO,
 };
 use tim_wire::structs::operation::{BURN, NORMAL, REVOKE};
 
 /// An edit cannot change the keys of `extend` with this prefix.
 const RESERVED_PREFIX: &str = "tim.";
+/// The maximum size of an encrypted reaction's ciphertext in bytes.
+const REACTION_DATA_BYTES_MAX: usize = 1 << 10;
 
 /// Returns a message with the content of its edit.
 pub fn merge_edit(original: TimMessage, edit: TimMessage) -> TimMessage {
@@ -58,15 +60,7 @@ fn has_key(message: &TimMessage, key: &str) -> bool {
 /// Validates a sender's message, and removes what only the server may set and what its `odType` does not use.
 pub(crate) fn sanitize(message: &mut TimMessage) -> Result<(), Error> {
     match message.od_type {
-        REACTION => {
-            let bytes = message.data_string.as_ref().map_or(0, String::len);
-            if bytes > REACTION_BYTES_MAX {
-                return Err(Error::Invalid(format!(
-                    "message.dataString: {bytes} bytes; a reaction has at most {REACTION_BYTES_MAX}"
-                )));
-            }
-            (message.data_binary, message.extend) = (None, None);
-        }
+        REACTION => sanitize_reaction(message)?,
         EDIT => {
             if let Some(extend) = &mut message.extend {
                 extend.retain(|key, _| !key.starts_with(RESERVED_PREFIX));
@@ -76,6 +70,31 @@ pub(crate) fn sanitize(message: &mut TimMessage) -> Result<(), Error> {
     }
     (message.extra, message.udtype, message.udshow, message.bn_type) = (None, None, None, None);
     Ok(())
+}
+
+/// Keeps the text, and of an encrypted reaction also the key epoch and the ciphertext.
+fn sanitize_reaction(message: &mut TimMessage) -> Result<(), Error> {
+    let epoch = key_epoch(message).map(|epoch| (KEY_EPOCH.to_owned(), epoch.to_string()));
+    message.data_binary.take_if(|_| epoch.is_none());
+    message.extend = epoch.map(|epoch| [epoch].into());
+    let text_bytes = message.data_string.as_ref().map_or(0, String::len);
+    let data_bytes = message.data_binary.as_ref().map_or(0, bytes::Bytes::len);
+    for (field, bytes, max) in [
+        ("dataString", text_bytes, REACTION_BYTES_MAX),
+        ("dataBinary", data_bytes, REACTION_DATA_BYTES_MAX),
+    ] {
+        if bytes > max {
+            return Err(Error::Invalid(format!(
+                "message.{field}: {bytes} bytes; a reaction has at most {max}"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// A value that is not a number is no error, because a plain conversation may use the key for anything.
+fn key_epoch(message: &TimMessage) -> Option<u64> {
+    message.extend.as_ref()?.get(KEY_EPOCH)?.parse().ok()
 }
 
 fn check_reserved_keys(message: &mut TimMessage) -> Result<(), Error> {
@@ -106,6 +125,11 @@ fn check_reserved_keys(message: &mut TimMessage) -> Result<(), Error> {
 }
 
 impl Body {
+    /// Returns the key epoch that the sender has encrypted for.
+    pub(crate) fn key_epoch(&self) -> Option<u64> {
+        key_epoch(&self.0)
+    }
+
     /// Marks an edit for [`edit_for_others`].
     pub(crate) fn withhold_content(&mut self) {
         self.0.extend.get_or_insert_default().extend([withheld()]);
@@ -171,6 +195,19 @@ mod tests {
         for od_type in [5, 31] {
             assert!(sanitized(message(od_type, "text", &forged)).is_err());
         }
+    }
+
+    #[test]
+    fn only_an_encrypted_reaction_keeps_its_binary_data() {
+        let reaction = |bytes, extend| TimMessage {
+            data_binary: Some(vec![0; bytes].into()),
+            ..message(REACTION, "+", extend)
+        };
+        let (epoch, extra) = ([(KEY_EPOCH, "7")], [(KEY_EPOCH, "7"), ("own", "1")]);
+        assert_eq!(sanitized(reaction(1_024, &extra)), Ok(reaction(1_024, &epoch)));
+        assert!(sanitized(reaction(1_025, &epoch)).is_err());
+        let plain = sanitized(reaction(1_025, &[(KEY_EPOCH, "text")])).unwrap();
+        assert_eq!((plain.data_binary, plain.extend), (None, None));
     }
 
     #[test]

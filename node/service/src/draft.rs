@@ -36,6 +36,7 @@ impl Draft {
             content_hash,
             attempt: 1,
             vouched: false,
+            key_epoch: None,
             body,
             replicated: None,
         };
@@ -47,7 +48,7 @@ impl Draft {
 
     /// A message or notice between two accounts.
     pub(crate) fn direct(from: &Principal, to: AccountId, operation: Operation, body: Body) -> Self {
-        let client_id = body.client_id();
+        let (client_id, key_epoch) = (body.client_id(), body.key_epoch());
         let sealed = Envelope::seal(
             *body.0,
             &from.address_for(operation),
@@ -55,7 +56,9 @@ impl Draft {
             operation.target(),
         );
         let conversation = placement::direct_conversation(&from.account, &to);
-        Self::new(from, (conversation, to), operation, sealed).with_client_id(client_id)
+        Self::new(from, (conversation, to), operation, sealed)
+            .with_client_id(client_id)
+            .with_key_epoch(key_epoch)
     }
 
     /// An entry in a room that concerns `target`.
@@ -74,6 +77,11 @@ impl Draft {
 
     pub(crate) fn with_client_id(mut self, client_id: Option<i64>) -> Self {
         self.submission.client_id = client_id;
+        self
+    }
+
+    pub(crate) fn with_key_epoch(mut self, key_epoch: Option<u64>) -> Self {
+        self.submission.key_epoch = key_epoch;
         self
     }
 

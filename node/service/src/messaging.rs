@@ -142,9 +142,11 @@ impl Service {
         let key = self.attachment_key(from, chat, &mut body).await?;
         body.0.room_tid = Some(Tid::of(room.as_str()));
         let (client_id, in_room) = (body.client_id(), Operation::Room(operation));
+        let key_epoch = body.key_epoch();
         let sealed = Envelope::seal(*body.0, &from.address_for(in_room), None, in_room.target());
         let draft = Draft::in_room(from, (room, from.account.clone()), operation, sealed);
-        self.if_available(draft.with_client_id(client_id).with_key(key))
+        let draft = draft.with_client_id(client_id).with_key_epoch(key_epoch);
+        self.if_available(draft.with_key(key))
     }
 
     pub(crate) async fn notify(&self, from: &Principal, to: AccountId, body: Body) -> Result<Draft, Error> {

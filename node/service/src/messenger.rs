@@ -5,6 +5,7 @@ pub mod attachments;
 pub mod conversations;
 pub mod devices;
 mod dispatch;
+mod encryption;
 pub mod events;
 mod history;
 mod moderation;
@@ -21,10 +22,18 @@ use tim_core::feature::Feature;
 impl Service {
     /// Fails until the cluster's feature level enables the messenger. It does no I/O.
     pub fn require_messenger(&self) -> Result<(), Error> {
-        let features = self.runtime.databases.store().features();
-        match features.enables(Feature::Messenger) {
+        self.require_feature(Feature::Messenger)
+    }
+
+    /// Fails until the cluster's feature level enables encryption and push. It does no I/O.
+    pub fn require_privacy(&self) -> Result<(), Error> {
+        self.require_feature(Feature::Privacy)
+    }
+
+    fn require_feature(&self, feature: Feature) -> Result<(), Error> {
+        match self.runtime.databases.store().features().enables(feature) {
             true => Ok(()),
-            false => Err(Error::FeatureLevelTooLow(Feature::Messenger.level())),
+            false => Err(Error::FeatureLevelTooLow(feature.level())),
         }
     }
 }

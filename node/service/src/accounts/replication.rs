@@ -1,10 +1,14 @@
 //! Changes to accounts that come from other data centres.
 
-use super::{Accounts, blocks, devices, online};
+use super::{Accounts, blocks, devices, online, rekey};
+use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::border::account::{AccountRecord, AccountState, DUPLICATE_BLOCKED_UNTIL_MS, LiveAccount};
 use tim_core::id::{AccountId, DataCenterNumber};
 use tim_store::Merged;
+
+/// How long a merge waits for new key epochs. [`rekey::resume`] finishes a longer pass.
+const REKEY_WAIT: Duration = Duration::from_secs(2);
 
 /// Decodes a record from another data centre.
 pub fn decode(bytes: &[u8]) -> Result<AccountRecord, Report> {
@@ -47,6 +51,12 @@ impl Accounts {
                     Box::pin(end_sessions(self, &after.id, before, account)).await;
                 }
             }
+        }
+        let generation = |record: &AccountRecord| Some(record.keys()?.version.generation());
+        if let Some(new) = generation(&after).filter(|new| before.as_ref().and_then(generation) != Some(*new))
+        {
+            let pass = Box::pin(rekey::rekey(&self.runtime, &after.id, new));
+            _ = tokio::time::timeout(REKEY_WAIT, pass).await;
         }
         Ok(())
     }

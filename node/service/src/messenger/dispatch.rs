@@ -1,5 +1,7 @@
 //! Validates the fields of a command 98 request and calls its use case.
 
+mod privacy;
+
 use super::Chat;
 use crate::error::Error;
 use crate::principal::Principal;
@@ -7,13 +9,14 @@ use crate::service::Service;
 use crate::tim;
 use tim_core::conversation::RoomConfiguration;
 use tim_core::id::{Mid, RoomId};
+use tim_store::push::DeviceId;
 use tim_wire::IdScheme;
 use tim_wire::extension::{TimRequest, TimResponse, op};
 
 /// The page size of a request without a `limit`.
 const LIMIT_DEFAULT: u32 = 50;
 
-const OPS: [&str; 13] = [
+const OPS: [&str; 24] = [
     op::INFO,
     op::CONVERSATIONS,
     op::HISTORY,
@@ -27,6 +30,17 @@ const OPS: [&str; 13] = [
     op::DOWNLOAD,
     op::DEVICES,
     op::REMOVE_DEVICE,
+    op::KEYS,
+    op::PUT_KEYS,
+    op::RECORDS,
+    op::ENCRYPT,
+    op::CONVERSATION_KEYS,
+    op::PUT_MEMBER_LIST,
+    op::PUT_GRANTS,
+    op::GRANTS,
+    op::DELETE_ACCOUNT,
+    op::REGISTER_PUSH,
+    op::UNREGISTER_PUSH,
 ];
 
 /// Returns the name of an operation for telemetry, which must not hold a client's own text.
@@ -47,7 +61,9 @@ impl Service {
         let chat = || chat(ids, &request);
         let mut response = TimResponse::default();
         match request.op.as_str() {
-            op::INFO => response.limits = Some(self.limits(principal).await?),
+            op::INFO => {
+                (response.limits, response.push) = (Some(self.limits(principal).await?), self.push.info())
+            }
             op::CONVERSATIONS => {
                 let page = self.conversations(principal, token, limit(&request)?, bytes_max);
                 response = page.await?;
@@ -96,10 +112,24 @@ impl Service {
                 let device = required(request.device.as_deref(), "device")?;
                 self.remove_device(principal, device).await?;
             }
-            _ => return Err(invalid("op", &format!("unknown; valid: {}", OPS.join(", ")))),
+            op::REGISTER_PUSH | op::UNREGISTER_PUSH => self.push_request(principal, &request).await?,
+            _ => response = Box::pin(self.key_request(principal, &request, bytes_max)).await?,
         }
         response.id = Some(request.id);
         Ok(response)
+    }
+
+    async fn push_request(&self, principal: &Principal, request: &TimRequest) -> Result<(), Error> {
+        let device = DeviceId {
+            account: principal.account.clone(),
+            class: principal.class,
+        };
+        if request.op == op::UNREGISTER_PUSH {
+            return self.unregister_push(device).await;
+        }
+        let provider = required(request.provider.as_deref(), "provider")?;
+        let address = required(request.address.as_deref(), "address")?;
+        self.register_push(&device, provider, address).await
     }
 }
 

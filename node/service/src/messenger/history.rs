@@ -123,6 +123,7 @@ fn reactions(annotations: &Annotations) -> Vec<TimReaction> {
             account: account.as_str().to_owned(),
             text: message.data_string.unwrap_or_default(),
             timestamp: reaction.timestamp_ns,
+            data: message.data_binary,
         })
     });
     let mut reactions: Vec<_> = decoded.collect();

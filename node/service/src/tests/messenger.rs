@@ -121,7 +121,7 @@ async fn invalid_requests_name_their_field() {
     let alice = user(&service, "alice").await;
     let room = Some(create_room(&service, &alice).await.as_str().to_owned());
     type Change = fn(&mut TimRequest);
-    let cases: [(&str, Change, &str); 12] = [
+    let cases: [(&str, Change, &str); 18] = [
         ("nonsense", |_| {}, "op"),
         (op::HISTORY, |request| request.room = None, "peer"),
         (op::HISTORY, |request| request.peer = Some("bob".into()), "peer"),
@@ -142,6 +142,27 @@ async fn invalid_requests_name_their_field() {
         (op::CONFIGURE_ROOM, |_| {}, "closed"),
         (op::UPLOAD, |request| request.name = Some("a".into()), "size"),
         (op::REMOVE_DEVICE, |_| {}, "device"),
+        (op::PUT_KEYS, |request| request.record = Some("".into()), "record"),
+        (
+            op::RECORDS,
+            |request| request.accounts = Some(vec!["bob".into(); 257]),
+            "accounts",
+        ),
+        (
+            op::PUT_GRANTS,
+            |request| request.boxes = Some(Vec::new()),
+            "boxes",
+        ),
+        (op::GRANTS, |_| {}, "sessions"),
+        (op::PUT_MEMBER_LIST, |_| {}, "version"),
+        (
+            op::PUT_MEMBER_LIST,
+            |request| {
+                (request.version, request.member_list) = (Some(1), Some("list".into()));
+                request.epoch = Some("-1".into());
+            },
+            "epoch",
+        ),
     ];
     for (op, change, field) in cases {
         let mut request = TimRequest {

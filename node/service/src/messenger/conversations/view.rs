@@ -49,6 +49,7 @@ pub(super) fn conversation(
         read_mid: position(details.own.read),
         pinned: details.own.pinned.is_set,
         muted: details.own.muted.is_set,
+        encrypted: candidate.summary.is_encrypted.then_some(true),
         ..TimConversation::default()
     };
     match &candidate.listed.what {

@@ -1,0 +1,117 @@
+//! Gives an account's encrypted conversations new key epochs after its keys have begun a new generation.
+//!
+//! The transaction that stores the keys also marks the account as pending, and the mark is cleared only after every conversation has
+//! its new epoch. Any node may repeat a pass: an extra epoch only makes the senders start new sessions.
+
+use crate::draft::Draft;
+use crate::error::Error;
+use crate::principal::Principal;
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt};
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::account_keys::KeyGeneration;
+use tim_core::conversation::{Operation, RoomOperation};
+use tim_core::id::{AccountId, ContentHash, ConversationId};
+use tim_core::inbox::{Relationship, Summary};
+use tim_core::submit::Outcome;
+use tim_node_runtime::{Runtime, random};
+use tim_store::{Listed, ListedConversation};
+
+/// Submissions in flight: enough for a group commit.
+const REKEYS_AT_ONCE: usize = 32;
+/// The time limit for one conversation.
+const REKEY_TIMEOUT: Duration = Duration::from_secs(10);
+const SCAN_INTERVAL_MS: u64 = 5_000;
+
+/// Changes the epochs and clears the account's mark. After an error the account stays pending.
+pub(crate) async fn rekey(
+    runtime: &Runtime,
+    account: &AccountId,
+    generation: KeyGeneration,
+) -> Result<(), Error> {
+    let databases = &runtime.databases;
+    // A conversation that is listed, joined or encrypted after these reads gets its epoch after the keys were stored.
+    let listed = databases.listed(account).await?;
+    let ids: Vec<ConversationId> = listed.iter().map(|listed| listed.conversation).collect();
+    let summaries = databases.inbox_summaries(account, &ids).await?;
+    let principal = Principal::administered(account.clone(), None);
+    let mut drafts = Vec::new();
+    for (listed, summary) in listed.into_iter().zip(summaries) {
+        if summary.is_some_and(|summary| needs_rekey(&summary)) {
+            drafts.push(draft(&principal, listed));
+        }
+    }
+    futures::stream::iter(drafts)
+        .map(Ok)
+        .try_for_each_concurrent(REKEYS_AT_ONCE, |draft| submit(runtime, draft))
+        .await?;
+    Ok(databases.finish_rekey(account, generation).await?)
+}
+
+fn needs_rekey(summary: &Summary) -> bool {
+    let is_member = match summary.relationship {
+        Relationship::Direct(_) => true,
+        Relationship::Room(standing) => standing.is_member(),
+    };
+    summary.is_encrypted && is_member
+}
+
+fn draft(principal: &Principal, listed: ListedConversation) -> Draft {
+    let empty = (Bytes::new(), ContentHash::default());
+    match listed.what {
+        Listed::Direct(peer) => Draft::new(principal, (listed.conversation, peer), Operation::Rekey, empty),
+        Listed::Room(room) => {
+            let target = (room, principal.account.clone());
+            Draft::in_room(principal, target, RoomOperation::Rekey, empty)
+        }
+    }
+}
+
+async fn submit(runtime: &Runtime, draft: Draft) -> Result<(), Error> {
+    match tokio::time::timeout(REKEY_TIMEOUT, runtime.engine.tell(draft.submission)).await {
+        // A refusal means that the conversation is gone.
+        Ok(Some(Outcome::Stored { .. } | Outcome::Refused(_))) => Ok(()),
+        Ok(Some(Outcome::Busy) | None) | Err(_) => Err(Error::overloaded(
+            "the keys are stored, but a conversation has no new key epoch yet; repeat the request",
+        )),
+    }
+}
+
+/// Finishes interrupted passes. Never returns.
+pub async fn resume(runtime: Arc<Runtime>) {
+    let mut previous = Vec::new();
+    loop {
+        tokio::time::sleep(Duration::from_millis(random::jittered_ms(SCAN_INTERVAL_MS))).await;
+        let pending = Box::pin(pending_here(&runtime)).await;
+        // An account that has only just become pending is probably being handled by its request.
+        for (account, generation) in &pending {
+            if !previous.contains(&(account.clone(), *generation)) {
+                continue;
+            }
+            match Box::pin(rekey(&runtime, account, *generation)).await {
+                Ok(()) => tracing::info!("finished an interrupted change of key epochs"),
+                Err(error) => tracing::debug!(%error, "a change of key epochs will be retried"),
+            }
+        }
+        previous = pending;
+    }
+}
+
+/// Returns the pending accounts that this node is responsible for.
+async fn pending_here(runtime: &Runtime) -> Vec<(AccountId, KeyGeneration)> {
+    let mut pending = Vec::new();
+    for name in runtime.databases.migrated() {
+        let key = [&b"rekey\0"[..], name.as_bytes()].concat();
+        if !runtime.owns(&key) || runtime.databases.trouble_at(&name).is_some() {
+            continue;
+        }
+        match runtime.databases.pending_rekeys(&name).await {
+            Ok(found) => pending.extend(found),
+            Err(report) => {
+                tracing::debug!(database = %name, %report, "cannot list pending changes of key epochs")
+            }
+        }
+    }
+    pending
+}

@@ -1,0 +1,247 @@
+//! End-to-end encryption: the key directory, and the keys of conversations. Nodes store key material without parsing it.
+
+use super::Chat;
+use crate::accounts::rekey::rekey;
+use crate::draft::Draft;
+use crate::error::Error;
+use crate::listing::list_own;
+use crate::principal::Principal;
+use crate::service::Service;
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use tim_core::account_keys::KeysUpdate;
+use tim_core::conversation::{Grants, MemberList, Operation, Refusal, RoomBody, RoomOperation, Standing};
+use tim_core::id::{AccountId, ContentHash, RoomId};
+use tim_core::placement;
+use tim_store::PutKeys;
+use tim_wire::extension::{TimGrant, TimKeyRecord, TimResponse};
+use tim_wire::{Encoding, WireStruct};
+
+/// An upper bound for the bytes of a response around its records and grants.
+const RESPONSE_OVERHEAD_BYTES: usize = 96;
+
+impl Service {
+    /// Returns the caller's record and vault, and the token for replacing them.
+    pub(super) async fn own_keys(&self, account: &AccountId) -> Result<TimResponse, Error> {
+        let keys = self.runtime.databases.account_keys(account).await?;
+        let records = keys.iter().map(|keys| key_record(account, keys.record.clone()));
+        Ok(TimResponse {
+            records: Some(records.collect()),
+            token: keys.as_ref().map(|keys| keys.version.token()),
+            vault: keys.map(|keys| keys.vault),
+            ..TimResponse::default()
+        })
+    }
+
+    /// Stores the caller's keys and returns their token, once every conversation that needs a new key epoch has one.
+    pub(super) async fn put_keys(&self, account: &AccountId, update: &KeysUpdate) -> Result<String, Error> {
+        match self.runtime.databases.put_account_keys(account, update).await? {
+            PutKeys::Stored {
+                version,
+                rekey_pending,
+            } => {
+                if rekey_pending && update.rekey {
+                    Box::pin(rekey(&self.runtime, account, version.generation())).await?;
+                }
+                Ok(version.token())
+            }
+            PutKeys::StaleToken => Err(Error::KeysChanged),
+            PutKeys::NoAccount => Err(Error::NoSuchAccount),
+        }
+    }
+
+    /// Returns the records that exist, in order, as far as they fit.
+    pub(super) async fn key_records(
+        &self,
+        accounts: &[AccountId],
+        bytes_max: usize,
+    ) -> Result<TimResponse, Error> {
+        let found = self.runtime.databases.key_records(accounts).await?;
+        let records = accounts.iter().zip(found);
+        let records = records.filter_map(|(account, record)| Some(key_record(account, record?)));
+        let mut records: Vec<_> = records.collect();
+        let count = fitting(records.iter().map(encoded_bytes), bytes_max);
+        let more = count < records.len();
+        records.truncate(count);
+        Ok(TimResponse {
+            records: Some(records),
+            more: Some(more),
+            ..TimResponse::default()
+        })
+    }
+
+    /// Makes a conversation encrypted. It succeeds if the conversation already is.
+    pub(super) async fn encrypt(&self, principal: &Principal, chat: &Chat) -> Result<(), Error> {
+        let operations = (Operation::Encrypt, RoomOperation::Encrypt);
+        let draft = self.key_draft(principal, chat, operations, Bytes::new()).await?;
+        let parties = [principal.account.clone(), draft.submission.peer.clone()];
+        let records = self.runtime.databases.key_records(&parties).await?;
+        for (record, party) in records.iter().zip(["the caller", "the peer"]) {
+            if record.is_none() {
+                return Err(Error::EncryptionNotSetUp(party));
+            }
+        }
+        match Box::pin(self.commit(draft)).await {
+            Ok(_) | Err(Error::Rule(Refusal::AlreadyEncrypted)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns what a sender needs to start a session. The response is empty for a plain conversation.
+    pub(super) async fn conversation_keys(
+        &self,
+        account: &AccountId,
+        chat: &Chat,
+    ) -> Result<TimResponse, Error> {
+        let (databases, conversation) = (&self.runtime.databases, chat.conversation(account));
+        // The epoch is read first: if the members change before they are read, the home refuses this epoch.
+        let epoch = databases.key_epoch(&conversation).await?;
+        let mut response = TimResponse::default();
+        let members = match chat {
+            Chat::Peer(_) if epoch == 0 => return Ok(response),
+            Chat::Peer(peer) => Vec::from_iter(BTreeSet::from([account.clone(), peer.clone()])),
+            Chat::Room(id) => {
+                let room = self.room_of_member(id, account).await?;
+                if epoch == 0 {
+                    return Ok(response);
+                }
+                response.founder = Some(room.founder.to_string());
+                response.member_list = databases.member_list(&conversation).await?.map(|list| list.list);
+                databases.room_accounts(id, &[Standing::MEMBER]).await?
+            }
+        };
+        response.epoch = Some(epoch.to_string());
+        response.members = Some(members.iter().map(AccountId::to_string).collect());
+        Ok(response)
+    }
+
+    pub(super) async fn put_member_list(
+        &self,
+        principal: &Principal,
+        room: RoomId,
+        list: &MemberList,
+        epoch: u64,
+    ) -> Result<(), Error> {
+        let (target, body) = (
+            (room, principal.account.clone()),
+            (list.to_body(), ContentHash::default()),
+        );
+        let draft = Draft::in_room(principal, target, RoomOperation::MemberList, body);
+        Box::pin(self.commit(draft.with_key_epoch(Some(epoch))))
+            .await
+            .map(drop)
+    }
+
+    pub(super) async fn put_grants(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        grants: &Grants,
+        epoch: u64,
+    ) -> Result<(), Error> {
+        let operations = (Operation::Grants, RoomOperation::Grants);
+        let draft = self
+            .key_draft(principal, chat, operations, grants.to_body())
+            .await?;
+        Box::pin(self.commit(draft.with_key_epoch(Some(epoch))))
+            .await
+            .map(drop)
+    }
+
+    /// Returns the caller's grants in order, as far as they fit, with the records of their senders.
+    ///
+    /// It needs no membership: a grant is addressed to the caller, and a removed member may still have messages to receive.
+    pub(super) async fn grants(
+        &self,
+        account: &AccountId,
+        chat: &Chat,
+        sessions: &[(AccountId, String)],
+        bytes_max: usize,
+    ) -> Result<TimResponse, Error> {
+        let databases = &self.runtime.databases;
+        let found = databases
+            .grants(&chat.conversation(account), account, sessions)
+            .await?;
+        let senders: BTreeSet<AccountId> = found.iter().map(|grant| grant.sender.clone()).collect();
+        let senders = Vec::from_iter(senders);
+        let records = databases.key_records(&senders).await?;
+        let mut records: BTreeMap<_, _> = senders.into_iter().zip(records).collect();
+        let mut items = Vec::with_capacity(found.len());
+        for grant in found {
+            let record = records.remove(&grant.sender).flatten();
+            let record = record.map(|record| key_record(&grant.sender, record));
+            let grant = TimGrant {
+                sender: grant.sender.to_string(),
+                session: grant.session,
+                header: grant.header,
+                data: grant.data,
+            };
+            items.push((grant, record));
+        }
+        let sizes = items.iter();
+        let sizes =
+            sizes.map(|(grant, record)| encoded_bytes(grant) + record.as_ref().map_or(0, encoded_bytes));
+        let count = fitting(sizes, bytes_max);
+        let more = count < items.len();
+        let (grants, records): (Vec<_>, Vec<_>) = items.into_iter().take(count).unzip();
+        Ok(TimResponse {
+            grants: Some(grants),
+            records: Some(records.into_iter().flatten().collect()),
+            more: Some(more),
+            ..TimResponse::default()
+        })
+    }
+
+    /// Authorises an operation like a message, and leaves the rest to the conversation's home.
+    async fn key_draft(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        (direct, in_room): (Operation, RoomOperation),
+        body: Bytes,
+    ) -> Result<Draft, Error> {
+        let (account, body) = (&principal.account, (body, ContentHash::default()));
+        let peer = match chat {
+            Chat::Peer(peer) => peer,
+            Chat::Room(room) => {
+                return Ok(Draft::in_room(
+                    principal,
+                    (room.clone(), account.clone()),
+                    in_room,
+                    body,
+                ));
+            }
+        };
+        let conversation = placement::direct_conversation(account, peer);
+        let mut draft = Draft::new(principal, (conversation, peer.clone()), direct, body);
+        draft.submission.vouched = if peer == account {
+            Box::pin(list_own(&self.runtime.databases, account)).await?;
+            true
+        } else {
+            Box::pin(self.authorise(principal, peer, None, None)).await?
+        };
+        Ok(draft)
+    }
+}
+
+fn key_record(account: &AccountId, record: Bytes) -> TimKeyRecord {
+    TimKeyRecord {
+        account: account.to_string(),
+        record,
+    }
+}
+
+/// Measures JSON, which is the longer encoding, with a separator.
+fn encoded_bytes(item: &impl WireStruct) -> usize {
+    item.encode_payload(Encoding::Json).len() + 1
+}
+
+/// Returns how many items of these sizes fit a response, but at least one.
+fn fitting(sizes: impl Iterator<Item = usize>, bytes_max: usize) -> usize {
+    let mut bytes = RESPONSE_OVERHEAD_BYTES;
+    let fit = sizes.take_while(|size| {
+        bytes += size;
+        bytes <= bytes_max
+    });
+    fit.count().max(1)
+}
