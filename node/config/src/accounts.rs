@@ -26,6 +26,8 @@ pub struct Accounts {
     /// Blocks and room membership are still enforced. Alias: `strangers_may_write`.
     #[serde(rename = "allow_non_friend_messages", alias = "strangers_may_write")]
     pub strangers_may_write: bool,
+    /// Allows users to delete their own accounts, after confirming their password.
+    pub self_deletion: bool,
     /// External user database.
     pub database: UserDatabase,
     /// Login with JSON Web Tokens.
@@ -99,6 +101,7 @@ impl Default for Accounts {
             ids: AccountIds::default(),
             users: Users::default(),
             strangers_may_write: false,
+            self_deletion: true,
             database: UserDatabase::default(),
             jwt: JsonWebTokens::default(),
             callback: LoginCallback::default(),

@@ -13,7 +13,7 @@ use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
-use tim_wire::extension::op;
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::{Command, TimAck, TimAuth, Token};
 
 /// Another user system: it signs, and publishes its keys as long as it is up.
@@ -152,6 +152,25 @@ async fn who_has_a_token_of_the_issuer_is_in_and_nobody_else() {
     phone.send_struct(Command::Auth, &named).await;
     let devices = phone.call(request(op::DEVICES)).await.devices.unwrap();
     assert!(devices[0].id == "phone" && devices[0].current, "{devices:?}");
+    only_the_own_token_confirms_a_deletion(phone, &signer).await;
+}
+
+async fn only_the_own_token_confirms_a_deletion(mut client: Raw, signer: &Signer) {
+    for (token, code) in [
+        (signer.token("tim2", 60), Some(4105)),
+        (signer.token("tim1", -31), Some(4105)),
+        (signer.token("tim1", 60), None),
+    ] {
+        let deletion = TimRequest {
+            password: Some(token),
+            ..request(op::DELETE_ACCOUNT)
+        };
+        assert_eq!(
+            client.try_call(deletion).await.error.and_then(|error| error.code),
+            code
+        );
+    }
+    client.ack(Command::Logout).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

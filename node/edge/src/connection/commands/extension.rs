@@ -4,10 +4,12 @@ use super::pieces;
 use crate::connection::Connection;
 use crate::refusal::Refusal;
 use crate::session::frames;
+use std::sync::Arc;
 use std::time::Instant;
+use tim_node_service::accounts::{Asker, blocks};
 use tim_node_service::{Error, messenger};
 use tim_telemetry::{Kind, Span, attribute, names};
-use tim_wire::extension::{TimRequest, TimResponse};
+use tim_wire::extension::{TimRequest, TimResponse, op};
 use tim_wire::{ClientFrame, WireStruct};
 
 /// The size at which a page ends, unless the session's frame limit is lower.
@@ -33,11 +35,33 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     live.learn(&connection.edge, frame);
     let bytes_max = live.frame_bytes_max.min(PAGE_BYTES_MAX);
     super::after_outcomes(connection, move |connection| {
+        if request.op == op::DELETE_ACCOUNT {
+            return delete_account(connection, call, request);
+        }
         connection.call(
             |service, principal| async move { service.extension(&principal, request, bytes_max).await },
             |connection, result| call.respond(connection, result.map_err(Refusal::from)),
         );
     });
+}
+
+/// Responds before the account's sessions are closed, because this session is one of them.
+fn delete_account(connection: &mut Connection, call: Call, request: TimRequest) {
+    let asker = Asker::client(connection.address);
+    connection.call(
+        |service, principal| async move {
+            let result = Box::pin(service.delete_account(&principal, asker, &request)).await;
+            (result, principal.account)
+        },
+        |connection, (result, account)| {
+            let is_deleted = result.is_ok();
+            call.respond(connection, result.map_err(Refusal::from));
+            if is_deleted {
+                let accounts = Arc::clone(&connection.edge.service.accounts);
+                tokio::spawn(async move { blocks::tell_deleted(&accounts, &account).await });
+            }
+        },
+    );
 }
 
 /// Answers a request that is disabled or rate-limited.

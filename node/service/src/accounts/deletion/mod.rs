@@ -51,6 +51,19 @@ pub async fn begin(
     account: &AccountId,
     sent: SentMessages,
 ) -> Result<Option<Begun>, Report> {
+    let Some(deletion) = record(accounts, account, sent).await? else {
+        return Ok(None);
+    };
+    let untold = blocks::tell_deleted(accounts, account).await;
+    Ok(Some(Begun { deletion, untold }))
+}
+
+/// Writes the task without notifying the nodes.
+pub(super) async fn record(
+    accounts: &Accounts,
+    account: &AccountId,
+    sent: SentMessages,
+) -> Result<Option<Deletion>, Report> {
     let wanted = Deletion {
         account: account.clone(),
         begun_ms: clock::wall_ms(),
@@ -63,16 +76,8 @@ pub async fn begin(
     }
     // Of those who were never here there may be something all the same: what others have said to them.
     let unknown_too = accounts.users.are_elsewhere();
-    let Some(deletion) = accounts
-        .runtime
-        .databases
-        .begin_deletion(&wanted, unknown_too)
-        .await?
-    else {
-        return Ok(None);
-    };
-    let untold = blocks::tell_deleted(accounts, account).await;
-    Ok(Some(Begun { deletion, untold }))
+    let databases = &accounts.runtime.databases;
+    databases.begin_deletion(&wanted, unknown_too).await
 }
 
 /// Until when nobody logs in as a deleted account. One that belongs to another system may come back when nothing of it can

@@ -1,0 +1,83 @@
+//! Deletion of an account by its own user, who confirms it with a password or a JSON Web Token.
+
+use super::passwords::Stored;
+use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, deletion, imported, jwt};
+use crate::error::Error;
+use crate::principal::Principal;
+use tim_catalogue::node::ISSUER_KEYS_UNREADABLE;
+use tim_core::conversation::SentMessages;
+use tim_core::id::AccountId;
+use tim_wire::TimAuth;
+
+impl Accounts {
+    /// Records the deletion of the caller's account and its messages. `name` is the login name, which only external users need.
+    ///
+    /// The sessions stay open, so that the adapter can respond before it calls [`super::blocks::tell_deleted`]. If it never does, the
+    /// nodes find the deletion in the database.
+    pub(crate) async fn delete_own(
+        &self,
+        principal: &Principal,
+        asker: Asker,
+        name: Option<&str>,
+        password: &str,
+    ) -> Result<(), Error> {
+        if !self.runtime.config.accounts.self_deletion {
+            return Err(Error::SelfDeletionDisabled);
+        }
+        self.may_guess(asker)?;
+        let account = &principal.account;
+        let auth = TimAuth {
+            name: Some(name.unwrap_or(account.as_str()).to_owned()),
+            pwd: Some(password.to_owned()),
+            domain: principal.address.domain.clone(),
+            ..TimAuth::default()
+        };
+        let is_confirmed = match self.jwt_account(password).await? {
+            Some(owner) => owner == *account,
+            None if self.users.are_elsewhere() => {
+                let verified = Box::pin(self.verify(&auth, asker)).await?;
+                verified.is_some_and(|verified| verified.account == *account)
+            }
+            None => Box::pin(self.has_password(account, &auth, asker)).await?,
+        };
+        if !is_confirmed {
+            return Err(Error::DeletionNotConfirmed);
+        }
+        deletion::record(self, account, SentMessages::Erased).await?;
+        tracing::info!("a user has requested the deletion of their account");
+        Ok(())
+    }
+
+    /// Returns the account of a valid token, or `None` if the text may be a password.
+    async fn jwt_account(&self, text: &str) -> Result<Option<AccountId>, Error> {
+        let Some(tokens) = self.tokens.as_ref().filter(|_| text.matches('.').count() == 2) else {
+            return Ok(None);
+        };
+        match Box::pin(tokens.identity(text)).await {
+            Ok(identity) => Ok(identity.account(&self.runtime.ids, &TimAuth::default())),
+            Err(jwt::Denied::Wrong) => Ok(None),
+            Err(jwt::Denied::NoKeys) => Err(Error::Unavailable(
+                &ISSUER_KEYS_UNREADABLE,
+                "the JWT issuer's keys are unavailable".to_owned(),
+            )),
+        }
+    }
+
+    /// Checks the stored hash by account ID, because a session does not keep its login name.
+    async fn has_password(&self, account: &AccountId, auth: &TimAuth, asker: Asker) -> Result<bool, Error> {
+        let password = auth.pwd.clone().unwrap_or_default();
+        let domain = auth.domain.as_deref().unwrap_or_default();
+        let stored = self.find(account).await?.map(|found| {
+            let hash = found.password_hash;
+            Stored::of(hash.clone(), || {
+                imported::before_password(&self.runtime, account, domain, &hash)
+            })
+        });
+        let matches = (1..=CREDENTIAL_BYTES_MAX).contains(&password.len())
+            && self.workers.verify(asker, password, stored).await?;
+        if !matches {
+            self.guessed_wrong(asker);
+        }
+        Ok(matches)
+    }
+}
