@@ -51,6 +51,15 @@ pub static HOME_COMMIT: SpanName = SpanName {
     stability: Stability::Development,
 };
 
+/// `tim.push check`
+pub static PUSH_CHECK: SpanName = SpanName {
+    name: "tim.push check",
+    kind: "INTERNAL",
+    description: "search for the devices that have missed a batch of messages; root span",
+    attributes: &[&MESSAGING_BATCH_MESSAGE_COUNT, &DATABASE_NAME],
+    stability: Stability::Development,
+};
+
 /// `INSERT tim_message`
 pub static INSERT_MESSAGE: SpanName = SpanName {
     name: "INSERT tim_message",
@@ -190,12 +199,22 @@ pub static ATTACHMENT_DOWNLOAD: SpanName = SpanName {
     stability: Stability::Development,
 };
 
+/// `tim.push send`
+pub static PUSH_SEND: SpanName = SpanName {
+    name: "tim.push send",
+    kind: "CLIENT",
+    description: "one attempt to hand a notification to a push provider; root span",
+    attributes: &[&ERROR_TYPE],
+    stability: Stability::Development,
+};
+
 /// All spans.
 pub static SPANS: &[&SpanName] = &[
     &FRAME_MESSAGE,
     &FRAME_REQUEST,
     &HOME_APPEND,
     &HOME_COMMIT,
+    &PUSH_CHECK,
     &INSERT_MESSAGE,
     &PRESENCE_LOOKUP,
     &PRESENCE_REDIS,
@@ -209,4 +228,5 @@ pub static SPANS: &[&SpanName] = &[
     &BORDER_RECEIVE,
     &ATTACHMENT_UPLOAD,
     &ATTACHMENT_DOWNLOAD,
+    &PUSH_SEND,
 ];

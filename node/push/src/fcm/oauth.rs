@@ -1,0 +1,134 @@
+//! OAuth 2.0 access tokens for a Google service account (RFC 7523).
+
+use crate::credentials::{Cached, SetupError, read, sign};
+use crate::http::Client;
+use crate::outcome::Failure;
+use hyper::{Request, Uri};
+use jsonwebtoken::{Algorithm, EncodingKey, Header};
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+use tokio::sync::Mutex;
+
+const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
+const GRANT_TYPE: &str = "urn%3Aietf%3Aparams%3Aoauth%3Agrant-type%3Ajwt-bearer";
+const LIFETIME_SECONDS_MAX: i64 = 3_600;
+/// A token is replaced this long before it expires.
+const MARGIN_SECONDS: i64 = 120;
+/// A failure is cached, so that a backlog of notifications does not flood the token endpoint.
+const FAILURE_SECONDS: i64 = 5;
+
+/// The contents of a service account's JSON key.
+pub(super) struct ServiceAccount {
+    pub(super) project_id: String,
+    client_email: String,
+    token_uri: String,
+    header: Header,
+    key: EncodingKey,
+}
+
+impl ServiceAccount {
+    pub(super) fn read(file: &Path) -> Result<Self, SetupError> {
+        read(file)
+            .and_then(|bytes| Self::parse(&bytes))
+            .map_err(|reason| SetupError::new("push.fcm.service_account_file", file, reason))
+    }
+
+    fn parse(bytes: &[u8]) -> Result<Self, String> {
+        let expected = "expected a service account's JSON key from the Firebase console";
+        let json: Value = serde_json::from_slice(bytes).map_err(|_| format!("not JSON; {expected}"))?;
+        let invalid = |name: &str| format!("{name} is missing or invalid; {expected}");
+        let field = |name: &str, is_valid: fn(&str) -> bool| {
+            let value = json[name]
+                .as_str()
+                .filter(|value| !value.is_empty() && is_valid(value));
+            value.map(str::to_owned).ok_or_else(|| invalid(name))
+        };
+        let is_id = |id: &str| {
+            id.bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"-.:".contains(&byte))
+        };
+        let is_url = |url: &str| {
+            let uri = url.parse::<Uri>();
+            uri.is_ok_and(|uri| matches!(uri.scheme_str(), Some("https" | "http")))
+        };
+        let mut header = Header::new(Algorithm::RS256);
+        header.kid = json["private_key_id"].as_str().map(str::to_owned);
+        // The key is fully parsed only when it signs.
+        let key = EncodingKey::from_rsa_pem(field("private_key", |_| true)?.as_bytes()).ok();
+        let key = key.filter(|key| sign(&header, &json!({}), key).is_ok());
+        Ok(Self {
+            project_id: field("project_id", is_id)?,
+            client_email: field("client_email", |_| true)?,
+            token_uri: field("token_uri", is_url)?,
+            key: key.ok_or_else(|| invalid("private_key"))?,
+            header,
+        })
+    }
+}
+
+/// Fetches and caches the access token. Concurrent callers share one request.
+pub(super) struct AccessTokens {
+    file: PathBuf,
+    cached: Mutex<Option<Cached<Result<String, Failure>>>>,
+}
+
+impl AccessTokens {
+    pub(super) fn new(file: PathBuf) -> Self {
+        let cached = Mutex::default();
+        Self { file, cached }
+    }
+
+    pub(super) async fn get(&self, client: &Client, now: i64) -> Result<String, Failure> {
+        let mut cached = self.cached.lock().await;
+        if let Some(result) = cached.as_ref().and_then(|cached| cached.get(now)) {
+            return result.clone();
+        }
+        let started = std::time::Instant::now();
+        let (result, seconds) = match self.fetch(client, now).await {
+            Ok((token, lifetime)) => (Ok(token), lifetime - MARGIN_SECONDS),
+            // Includes the time spent, so that callers who waited for this request do not each repeat it.
+            Err(failure) => (
+                Err(failure.context("cannot get an access token")),
+                started.elapsed().as_secs().cast_signed() + FAILURE_SECONDS,
+            ),
+        };
+        *cached = Some(Cached::new(result.clone(), now, seconds));
+        result
+    }
+
+    /// Evicts a token that FCM refused, unless it has been replaced already.
+    pub(super) async fn discard(&self, token: &str) {
+        let mut cached = self.cached.lock().await;
+        cached.take_if(|cached| cached.value.as_deref() == Ok(token));
+    }
+
+    /// Returns a new token and its lifetime in seconds.
+    async fn fetch(&self, client: &Client, now: i64) -> Result<(String, i64), Failure> {
+        let file = self.file.clone();
+        let account = tokio::task::spawn_blocking(move || ServiceAccount::read(&file)).await;
+        let account = account.map_err(|error| Failure::brief(error.to_string()))?;
+        let account = account.map_err(|error| Failure::brief(error.to_string()))?;
+        let claims = json!({
+            "iss": account.client_email,
+            "scope": SCOPE,
+            "aud": account.token_uri,
+            "iat": now,
+            "exp": now + LIFETIME_SECONDS_MAX,
+        });
+        let assertion = sign(&account.header, &claims, &account.key)?;
+        let request =
+            Request::post(account.token_uri).header("content-type", "application/x-www-form-urlencoded");
+        let form = format!("grant_type={GRANT_TYPE}&assertion={assertion}");
+        let response = client.send(request, form.into()).await?;
+        let reason = response.body["error"].as_str().unwrap_or_default();
+        let lifetime = response.body["expires_in"]
+            .as_i64()
+            .unwrap_or(LIFETIME_SECONDS_MAX);
+        match (response.status, response.body["access_token"].as_str()) {
+            (200, Some(token)) => Ok((token.to_owned(), lifetime.clamp(0, LIFETIME_SECONDS_MAX))),
+            (200, None) => Err(Failure::brief("the response has no access_token".to_owned())),
+            (408 | 429 | 500..=599, _) => Err(response.transient(10, reason)),
+            _ => Err(response.permanent(reason)),
+        }
+    }
+}

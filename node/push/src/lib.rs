@@ -1,0 +1,136 @@
+//! Clients for Web Push, APNs and FCM.
+//!
+//! A notification only wakes a device: its payload is constant. This crate makes one attempt and classifies the
+//! response. The caller stores registrations, schedules retries and limits concurrency.
+
+mod apns;
+mod credentials;
+mod fcm;
+pub mod guard;
+mod http;
+mod outcome;
+mod web;
+
+pub use credentials::SetupError;
+pub use outcome::Outcome;
+
+use crate::apns::Apns;
+use crate::fcm::Fcm;
+use crate::http::Transport;
+use crate::web::Web;
+use std::fmt;
+use tim_telemetry::{Kind, Span, names};
+
+/// Providers replace an undelivered notification with a newer one that has the same key.
+const COLLAPSE_KEY: &str = "wake";
+/// How long a provider keeps a notification for an unreachable device.
+const TTL_SECONDS: i64 = 86_400;
+
+/// Why a registration is refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// The provider is unknown or has no credentials.
+    #[error("the provider is not configured")]
+    NotConfigured,
+    /// The address is malformed or forbidden. The reason does not quote it.
+    #[error("{0}")]
+    Address(String),
+}
+
+/// The configured providers, with their connections and cached tokens.
+#[derive(Default)]
+pub struct Providers {
+    web: Option<Web>,
+    apns: Option<Apns>,
+    fcm: Option<Fcm>,
+}
+
+impl Providers {
+    /// Reads the credentials. Opens no connection.
+    ///
+    /// # Errors
+    /// A file is unreadable or has the wrong format.
+    pub fn new(config: &tim_config::Push) -> Result<Self, SetupError> {
+        let mut providers = Self::default();
+        if !config.is_enabled() {
+            return Ok(providers);
+        }
+        let transport = Transport::new(config)?;
+        if config.web.is_enabled() {
+            providers.web = Some(Web::new(&config.web, &transport, guard::Resolver::system())?);
+        }
+        if config.apns.is_enabled() {
+            providers.apns = Some(Apns::new(&config.apns, &transport)?);
+        }
+        if config.fcm.is_enabled() {
+            providers.fcm = Some(Fcm::new(&config.fcm, &transport)?);
+        }
+        Ok(providers)
+    }
+
+    /// Returns the configured ones of `web`, `apns` and `fcm`.
+    #[must_use]
+    pub fn names(&self) -> Vec<&'static str> {
+        let names = [
+            self.web.as_ref().map(|_| "web"),
+            self.apns.as_ref().map(|_| "apns"),
+            self.fcm.as_ref().map(|_| "fcm"),
+        ];
+        names.into_iter().flatten().collect()
+    }
+
+    /// Returns the public key that browsers subscribe with, in base64url.
+    #[must_use]
+    pub fn vapid_key(&self) -> Option<&str> {
+        self.web.as_ref().map(Web::public_key)
+    }
+
+    /// Checks an address without using the network.
+    ///
+    /// # Errors
+    /// The provider is not configured, or the address is malformed or forbidden.
+    pub fn validate(&self, provider: &str, address: &str) -> Result<(), Refusal> {
+        match (provider, self) {
+            ("web", Self { web: Some(web), .. }) => web.target(address).map(drop),
+            ("apns", Self { apns: Some(_), .. }) => apns::validate(address),
+            ("fcm", Self { fcm: Some(_), .. }) => fcm::validate(address),
+            _ => Err(Refusal::NotConfigured),
+        }
+    }
+
+    /// Sends one notification, after checking the address against the current configuration.
+    ///
+    /// `registered_at_millis` is the Unix time of the registration's last renewal. `attempt` counts the earlier
+    /// failures of this notification and determines the backoff.
+    pub async fn send(
+        &self,
+        provider: &str,
+        address: &str,
+        registered_at_millis: i64,
+        attempt: u32,
+    ) -> Outcome {
+        let mut span = Span::root(&names::PUSH_SEND, Kind::Client);
+        let now = jiff::Timestamp::now().as_second();
+        let sent = match (provider, self) {
+            ("web", Self { web: Some(web), .. }) => web.send(address, now).await,
+            ("apns", Self { apns: Some(apns), .. }) => apns.send(address, registered_at_millis, now).await,
+            ("fcm", Self { fcm: Some(fcm), .. }) => fcm.send(address, now).await,
+            _ => Err(Refusal::NotConfigured.into()),
+        };
+        let Err(failure) = sent else {
+            return Outcome::Sent;
+        };
+        let outcome = failure.outcome(attempt);
+        span.fail(outcome.label());
+        outcome
+    }
+}
+
+impl fmt::Debug for Providers {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_tuple("Providers").field(&self.names()).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests;

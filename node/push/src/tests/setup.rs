@@ -1,0 +1,78 @@
+//! Credential files and address validation.
+
+use super::Fixture;
+use crate::{Providers, Refusal};
+use serde_json::Value;
+
+#[tokio::test]
+async fn addresses_are_validated_per_provider() {
+    let mut fixture = Fixture::start().await;
+    let providers = fixture.providers();
+    assert_eq!(providers.names(), ["web", "apns", "fcm"]);
+    let long = "a".repeat(2_049);
+    for provider in providers.names() {
+        assert_eq!(
+            providers.validate(provider, &fixture.address(provider, "a1")),
+            Ok(())
+        );
+        for address in ["", "a1/../a2", "a1\"", &long] {
+            assert!(matches!(
+                providers.validate(provider, address),
+                Err(Refusal::Address(_))
+            ));
+            assert_eq!(providers.send(provider, address, 0, 0).await.label(), "rejected");
+        }
+    }
+    assert_eq!(providers.validate("sms", "a1"), Err(Refusal::NotConfigured));
+
+    fixture.config.web.key_file.clear();
+    let providers = fixture.providers();
+    assert_eq!(
+        (providers.names(), providers.vapid_key()),
+        (vec!["apns", "fcm"], None)
+    );
+    let endpoint = fixture.receiver.endpoint("a1");
+    assert_eq!(providers.validate("web", &endpoint), Err(Refusal::NotConfigured));
+    assert_eq!(providers.send("web", &endpoint, 0, 0).await.label(), "rejected");
+    assert!(fixture.receiver.try_next().is_none());
+}
+
+#[tokio::test]
+async fn bad_files_are_reported_by_key_without_their_content() {
+    let fixture = Fixture::start().await;
+    let account = std::fs::read(fixture.receiver.file("fcm.json")).unwrap();
+    let account_with = |field: &str, value: &str| {
+        let mut account: Value = serde_json::from_slice(&account).unwrap();
+        account[field] = value.into();
+        Some(account.to_string())
+    };
+    let p384 = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384)
+        .unwrap()
+        .serialize_pem();
+    let garbage = || Some("hunter2".to_owned());
+    let fcm = "push.fcm.service_account_file";
+    for (name, content, key, reason) in [
+        ("vapid.pem", None, "push.web.key_file", "cannot read"),
+        ("vapid.pem", Some(p384.clone()), "push.web.key_file", "P-256"),
+        ("apns.p8", garbage(), "push.apns.key_file", "P-256"),
+        ("tls.crt", garbage(), "push.ca_file", "CA certificates"),
+        ("fcm.json", garbage(), fcm, "not JSON"),
+        ("fcm.json", account_with("private_key", &p384), fcm, "private_key"),
+        ("fcm.json", account_with("project_id", "a/b"), fcm, "project_id"),
+        ("fcm.json", account_with("token_uri", "hunter2"), fcm, "token_uri"),
+    ] {
+        let file = fixture.receiver.file(name);
+        let original = std::fs::read(&file).unwrap();
+        match content {
+            Some(content) => std::fs::write(&file, content).unwrap(),
+            None => std::fs::remove_file(&file).unwrap(),
+        }
+        let error = Providers::new(&fixture.config).unwrap_err().to_string();
+        assert!(
+            [key, name, reason].iter().all(|part| error.contains(part)),
+            "{error}"
+        );
+        assert!(!error.contains("hunter2"), "{error}");
+        std::fs::write(&file, original).unwrap();
+    }
+}
