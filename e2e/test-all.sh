@@ -88,7 +88,8 @@ shared_servers() {
 }
 
 install_tier() {
-    step "check disk space" make_room && step "install prerequisites" e2e/install-prerequisites
+    step "check disk space" make_room && step "install prerequisites" e2e/install-prerequisites || return
+    [ -z "${TIM_TEST_FULL:-}" ] || step "install push verifiers" e2e/push/install
 }
 
 tests_tier() {
@@ -101,6 +102,8 @@ tests_tier() {
         '(package(tim-simulator) & test(/is_found$|_trace$/))' 'test(in_ten_minutes_at)'
         # Query plans and decoder limits, which need large data.
         'binary(=plans)' 'test(all_maps_are_measured_together)'
+        # Push requests checked by other implementations, which need Maven and PyPI packages.
+        '(package(tim-push) & test(::independent::))'
         # Load tests through the CLI. The node's own scenarios kill nodes and split partitions under load.
         'test(/^cluster::(load::a_split_moves|trouble::.*killed_under)/)'
     )
@@ -123,14 +126,15 @@ kubernetes_tier() {
 readonly CLIPPY=(cargo clippy --quiet "${WORKSPACE[@]}" --all-targets -- -D warnings)
 style_tier() {
     step "format" cargo fmt --all --check
-    step "shellcheck" shellcheck e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run} e2e/cluster/provisioner node/{fuzz/run,chat/generate-sdk}
+    step "shellcheck" shellcheck e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run,push/install} e2e/cluster/provisioner node/{fuzz/run,chat/generate-sdk,e2ee/wasm/generate}
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
     step "TypeScript types" e2e/browser/node_modules/.bin/tsc --project e2e/browser
     step "console types" e2e/browser/node_modules/.bin/tsc --project node/admin/console
     step "chat page types" e2e/browser/node_modules/.bin/tsc --project node/chat
     step "chat page's copy of the SDK" node/chat/generate-sdk --check
+    step "WebAssembly module" node/e2ee/wasm/generate --check
     step "SDK types" e2e/browser/node_modules/.bin/tsc --project node/sdk --noEmit
-    step "ruff" ruff check --no-cache --target-version py310 e2e/benchmark.py e2e/benchmarks e2e/fixtures
+    step "ruff" ruff check --no-cache --target-version py310 e2e/benchmark.py e2e/benchmarks e2e/fixtures e2e/interop e2e/push
     step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/benchmark.py
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources
     step "clippy" "${CLIPPY[@]}"

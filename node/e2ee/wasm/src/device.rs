@@ -1,0 +1,137 @@
+//! `tim_e2ee::Device` on a host that is written in JavaScript.
+
+use serde::{Deserialize, Serialize};
+use serde_json::to_string;
+use tim_e2ee::{Chat, Content, Decrypted, Host, HostError, Incoming, State};
+use wasm_bindgen::prelude::*;
+
+use crate::Failure;
+
+#[wasm_bindgen]
+extern "C" {
+    /// The object that sends a device's requests and stores its state.
+    pub type JsHost;
+
+    #[wasm_bindgen(method, catch, js_name = call)]
+    async fn js_call(this: &JsHost, request: &str) -> Result<JsValue, JsValue>;
+
+    #[wasm_bindgen(method, catch, js_name = save)]
+    async fn js_save(this: &JsHost, state: Vec<u8>) -> Result<JsValue, JsValue>;
+
+    #[wasm_bindgen(js_namespace = Date)]
+    fn now() -> f64;
+}
+
+/// The JavaScript side keeps the cause and reports that instead.
+const HOST_FAILED: &str = "the request or the key store failed";
+
+impl Host for JsHost {
+    async fn call(&self, request: String) -> Result<String, HostError> {
+        let response = self.js_call(&request).await.ok();
+        Ok(response.and_then(|text| text.as_string()).ok_or(HOST_FAILED)?)
+    }
+
+    async fn save(&self, state: Vec<u8>) -> Result<(), HostError> {
+        Ok(self.js_save(state).await.map(drop).or(Err(HOST_FAILED))?)
+    }
+
+    fn now_ms(&self) -> u64 {
+        now() as u64
+    }
+}
+
+/// The arguments of all operations. One struct compiles to much less code than an enum.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Arguments {
+    recovery_key: String,
+    name: String,
+    id: String,
+    account: String,
+    accounts: Vec<String>,
+    fingerprint: String,
+    room: String,
+    chat: Option<Chat>,
+    content: Content,
+    incoming: Vec<Incoming>,
+    live: bool,
+    mid: i64,
+}
+
+/// A result of `decrypt`, and the sentence that explains an unreadable one.
+#[derive(Serialize)]
+struct Explained {
+    decrypted: Decrypted,
+    explanation: Option<String>,
+}
+
+impl From<Decrypted> for Explained {
+    fn from(decrypted: Decrypted) -> Self {
+        let explanation = match &decrypted {
+            Decrypted::Unreadable { reason } => Some(reason.to_string()),
+            _ => None,
+        };
+        Self {
+            decrypted,
+            explanation,
+        }
+    }
+}
+
+/// One device of one account.
+#[wasm_bindgen]
+pub struct Device(tim_e2ee::Device<JsHost>);
+
+#[wasm_bindgen]
+impl Device {
+    /// Restores the device from `state`, or creates one with the ID `device_id`.
+    #[wasm_bindgen(constructor)]
+    pub fn new(
+        host: JsHost,
+        account: &str,
+        device_id: &str,
+        state: Option<Vec<u8>>,
+    ) -> Result<Device, Failure> {
+        let state = state.map_or_else(|| Ok(State::new(device_id)), |bytes| State::parse(&bytes))?;
+        Ok(Self(tim_e2ee::Device::new(host, account, state)?))
+    }
+
+    /// Calls the method that `operation` names. Await each call before making the next.
+    pub async fn run(&mut self, operation: String, json: String) -> Result<String, Failure> {
+        let it: Arguments = serde_json::from_slice(json.as_bytes())?;
+        let device = &mut self.0;
+        let key = || it.recovery_key.parse();
+        match (operation.as_str(), &it.chat) {
+            ("sync", _) => return Ok(to_string(&device.sync().await?)?),
+            ("fingerprint", _) => return Ok(to_string(&device.fingerprint())?),
+            ("devices", _) => return Ok(to_string(&device.devices().await?)?),
+            ("exportIdentity", _) => return Ok(to_string(&device.export_identity().await?)?),
+            ("contact", _) => return Ok(to_string(&device.contact(&it.account).await?)?),
+            ("members", _) => return Ok(to_string(&device.members(&it.room).await?)?),
+            ("isEncrypted", Some(chat)) => return Ok(to_string(&device.is_encrypted(chat).await?)?),
+            ("knownEncrypted", Some(chat)) => return Ok(to_string(&device.known_encrypted(chat))?),
+            ("encrypt", Some(chat)) => return Ok(to_string(&device.encrypt(chat, &it.content).await?)?),
+            ("decrypt", Some(chat)) => {
+                let results = device.decrypt(chat, &it.incoming, it.live).await?;
+                let results: Vec<Explained> = results.into_iter().map(Explained::from).collect();
+                return Ok(to_string(&results)?);
+            }
+            ("create", _) => device.create(&key()?, &it.name).await?,
+            ("reset", _) => device.reset(&key()?, &it.name).await?,
+            ("addDevice", _) => device.add_device(&key()?, &it.name).await?,
+            ("removeDevice", _) => device.remove_device(&key()?, &it.id).await?,
+            ("verify", _) => device.verify(&it.account, &it.fingerprint).await?,
+            ("accept", _) => device.accept(&it.account, &it.fingerprint).await?,
+            ("admit", _) => device.admit(&it.room, &it.accounts).await?,
+            ("enable", Some(chat)) => device.enable(chat).await?,
+            ("invalidate", Some(chat)) => device.invalidate(chat),
+            ("sent", Some(chat)) => device.sent(chat, it.mid),
+            _ => {
+                return Err(Failure::invalid_argument(format!(
+                    "unknown operation {operation}"
+                )));
+            }
+        }
+        Ok("null".to_owned())
+    }
+}
