@@ -18,12 +18,16 @@ export async function put(url, blob, options, stallMs) {
         throw error;
     }
 }
-export async function get(url, size, options, stallMs) {
-    const { start = 0, end = size } = options;
+export function rangeOf({ start = 0, end }, size) {
+    end ??= size;
     if (!(Number.isSafeInteger(start) && Number.isSafeInteger(end) && start >= 0 && end >= 0)) {
         throw new RangeError(`start and end must be byte offsets; got ${start} and ${end}`);
     }
-    const bytes = new Uint8Array(Math.max(Math.min(end, size) - start, 0));
+    return [start, Math.max(Math.min(end, size), start)];
+}
+export async function get(url, size, options, stallMs) {
+    const [start, end] = rangeOf(options, size);
+    const bytes = new Uint8Array(end - start);
     if (bytes.length === 0)
         return bytes;
     const headers = bytes.length < size ? { range: `bytes=${start}-${start + bytes.length - 1}` } : undefined;

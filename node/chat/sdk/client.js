@@ -1,5 +1,6 @@
 // Generated from node/sdk by: npm run sdk --prefix node/chat. Do not edit.
 import { TimError } from "./errors.js";
+import { exportLines } from "./export.js";
 import { Messenger } from "./messenger.js";
 import { asContent, OdType, toMessage, toWire, } from "./model.js";
 import { CHANGE_PASSWORD } from "./outbox.js";
@@ -48,7 +49,8 @@ export class Client extends Messenger {
     async burn(conversation, mid) {
         await this.call({ kind: "write", command: Command.Burn, payload: { ...toWire(conversation, OdType.Burn), mid } });
     }
-    async *history({ account, room }, { before = Infinity, pageSize = 50 } = {}) {
+    async *history(conversation, { before = Infinity, pageSize = 50 } = {}) {
+        const { account, room } = conversation;
         const of = account === undefined ? { rtype: 2, node: room } : { rtype: 1, node: account };
         for (;;) {
             const payload = {
@@ -62,8 +64,11 @@ export class Client extends Messenger {
             if (older.length === 0)
                 return;
             before = Math.min(...older.map(({ mid }) => mid));
-            yield* older;
+            yield* (await this.e2ee?.messages.decryptPage(conversation, older)) ?? older;
         }
+    }
+    exportAccount(name) {
+        return exportLines(this, name, this.e2ee?.keys);
     }
     sendPresence(presence, to) {
         return this.post(to ? Command.Presence : Command.Broadcast, { ...presence, toList: to });
@@ -107,14 +112,26 @@ export class Client extends Messenger {
     dissolveRoom(room) {
         return this.#change(Business.Dissolve, room);
     }
-    addMember(room, account) {
-        return this.#change(Business.AddMember, room, account);
+    async addMember(room, account) {
+        await this.#changeMembers(room, async (isEncrypted) => {
+            if (isEncrypted)
+                await this.encryption.admit(room, [account]);
+            await this.#change(Business.AddMember, room, account);
+        });
     }
     rejectJoin(room, account) {
         return this.#change(Business.RejectJoin, room, account);
     }
-    removeMember(room, account, { ban = false } = {}) {
-        return this.#change(ban ? Business.Ban : Business.RemoveMember, room, account);
+    async removeMember(room, account, { ban = false } = {}) {
+        await this.#changeMembers(room, async (isEncrypted) => {
+            await this.#change(ban ? Business.Ban : Business.RemoveMember, room, account);
+            if (!isEncrypted)
+                return;
+            await this.encryption.admit(room, []).catch((error) => {
+                if (error.reason !== "notFounder" && error.reason !== "notReady")
+                    throw error;
+            });
+        });
     }
     rooms() {
         return this.#list(Business.Rooms);
@@ -165,6 +182,10 @@ export class Client extends Messenger {
                 this.notify(["error", error]);
             });
         }
+    }
+    #changeMembers(room, change) {
+        const run = async () => change(await this.isEncrypted({ room }));
+        return this.e2ee?.messages.inLane(`members of ${room}`, run) ?? change(false);
     }
     #virtualRoom(rtype, node, node2) {
         return this.call({ kind: "write", command: Command.VirtualRoom, payload: { rtype, node, node2 } });

@@ -21,11 +21,15 @@ export class TimError extends Error {
     code;
     timCode;
     status;
+    reason;
+    account;
     constructor(kind, message, options = {}) {
         super(message, options);
         this.kind = kind;
         this.code = options.code;
         this.status = options.status;
+        this.reason = options.reason;
+        this.account = options.account;
         this.timCode = /^TIM-[A-Z]\d{3}/.exec(message)?.[0];
     }
     get temporary() {

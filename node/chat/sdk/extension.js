@@ -1,6 +1,6 @@
 // Generated from node/sdk by: npm run sdk --prefix node/chat. Do not edit.
 import { toMessage } from "./model.js";
-import { toMillis } from "./wire.js";
+import { fromBase64, toMillis } from "./wire.js";
 export const toTarget = ({ account, room }) => account === undefined ? { room } : { peer: account };
 const fromTarget = ({ peer = "", room }) => (room === undefined ? { account: peer } : { room });
 export function toSummary(wire, me) {
@@ -14,6 +14,7 @@ export function toSummary(wire, me) {
         peerReadMid: wire.peerReadMid ?? 0,
         pinned: wire.pinned ?? false,
         muted: wire.muted ?? false,
+        encrypted: wire.encrypted ?? false,
         contact: wire.contact,
         topic: wire.topic,
         members: wire.members,
@@ -26,15 +27,18 @@ export function toSummary(wire, me) {
 export function toHistoryMessage({ message, editedAt, reactions = [] }, me) {
     return {
         ...toMessage(message, me),
+        ...(message.udshow !== undefined && { udshow: message.udshow }),
+        ...(message.extra && { extra: message.extra }),
         editedAt: editedAt === undefined ? undefined : toMillis(editedAt),
         editedAtNs: editedAt?.toString(),
         reactions: reactions
             .filter(({ text }) => text !== "")
-            .map(({ account, text, timestamp }) => ({
+            .map(({ account, text, timestamp, data }) => ({
             account,
             text,
             timestamp: toMillis(timestamp),
             timestampNs: String(timestamp),
+            ...(data && { data: fromBase64(data) }),
         })),
     };
 }

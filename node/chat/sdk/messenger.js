@@ -1,5 +1,9 @@
 // Generated from node/sdk by: npm run sdk --prefix node/chat. Do not edit.
-import { get, put } from "./attachments.js";
+import { get, put, rangeOf } from "./attachments.js";
+import { DeviceKeys } from "./device_keys.js";
+import { decryptFile, encryptFile } from "./encrypted_files.js";
+import { EncryptedMessages } from "./encrypted_messages.js";
+import { Encryption } from "./encryption.js";
 import { TimError } from "./errors.js";
 import { toHistoryMessage, toSummary, toTarget, } from "./extension.js";
 import { httpUrl } from "./http.js";
@@ -10,13 +14,15 @@ import { Command, toMillis } from "./wire.js";
 const PAGE_SIZE = 100;
 const TYPING_INTERVAL_MS = 3000;
 const CONTENT_WITHHELD = "tim.content_withheld";
+const BINARY = "application/octet-stream";
 export class Messenger extends Session {
     #hasExtensions;
     #synchronizer;
     #lastRequestId = 0;
     #lastTyping;
-    constructor({ sync, ...options }) {
-        const extensions = Boolean(options.extensions || sync);
+    e2ee;
+    constructor({ sync, encryption, ...options }) {
+        const extensions = Boolean(options.extensions || sync || encryption);
         super({ ...options, extensions });
         this.#hasExtensions = extensions;
         this.#synchronizer = new Synchronizer({
@@ -27,6 +33,16 @@ export class Messenger extends Session {
         this.on("state", ({ state }) => state === "online" && this.#synchronizer.setAccount(this.account));
         if (sync)
             this.#syncOnEvents(this.#synchronizer);
+        if (encryption)
+            this.e2ee = this.#setUpEncryption(encryption, options.device?.id, Boolean(sync));
+    }
+    get encryption() {
+        if (!this.e2ee)
+            throw new TimError("unsupported", "end-to-end encryption needs the option encryption");
+        return this.e2ee.api;
+    }
+    async isEncrypted(conversation) {
+        return (await this.e2ee?.messages.isEncrypted(conversation)) ?? false;
     }
     get conversations() {
         return this.#synchronizer.list.items;
@@ -48,7 +64,8 @@ export class Messenger extends Session {
             mid: before,
             limit,
         });
-        return { messages: messages.map((item) => toHistoryMessage(item, this.account)), more };
+        const page = messages.map((item) => toHistoryMessage(item, this.account));
+        return { messages: (await this.e2ee?.messages.decryptPage(conversation, page)) ?? page, more };
     }
     async edit(conversation, mid, content) {
         const { text, data, extend } = asContent(content);
@@ -106,35 +123,65 @@ export class Messenger extends Session {
     async limits() {
         return required((await this.#request("info")).limits, "limits");
     }
+    async pushInfo() {
+        return (await this.#request("info")).push ?? { providers: [] };
+    }
+    async registerPush(provider, address) {
+        await this.#request("registerPush", { provider, address });
+    }
+    async unregisterPush() {
+        await this.#request("unregisterPush");
+    }
+    async deleteAccount(password, name) {
+        await this.#request("deleteAccount", { password, name });
+        this.close();
+        if (await this.e2ee?.keys.exist())
+            await this.e2ee?.keys.delete();
+    }
     async upload(conversation, file, options = {}) {
         options.signal?.throwIfAborted();
         const blob = file instanceof Uint8Array ? new Blob([file]) : file;
         const { name = blob.name || "file", mediaType = blob.type.replace(/\s*;.*/, "") } = options;
-        const { url, expiresAt: _, ...attachment } = await this.#access("upload", { ...toTarget(conversation), name, mediaType, size: blob.size });
-        await put(url, blob, options, this.timeoutMs);
-        return attachment;
+        if (!(await this.isEncrypted(conversation)))
+            return this.#put(conversation, blob, { ...options, name, mediaType });
+        const encrypted = await encryptFile(blob, name, mediaType || BINARY, options.signal);
+        const { id } = await this.#put(conversation, encrypted.blob, { ...options, name: "encrypted", mediaType: BINARY });
+        return { ...encrypted.description, id };
     }
     downloadUrl(conversation, mid) {
         return this.#access("download", { ...toTarget(conversation), mid });
     }
     async download(conversation, mid, options = {}) {
+        const message = (await this.isEncrypted(conversation)) ? await this.#message(conversation, mid) : undefined;
+        if (message?.unreadable)
+            throw new TimError("encryption", message.unreadable.explanation, message.unreadable);
         const { url, size } = await this.downloadUrl(conversation, mid);
-        return get(url, size, options, this.timeoutMs);
+        if (!message?.encrypted)
+            return get(url, size, options, this.timeoutMs);
+        const attachment = required(message.attachment, "attachment");
+        const range = rangeOf(options, attachment.size);
+        const bytes = await decryptFile(attachment, size, () => get(url, size, { signal: options.signal }, this.timeoutMs));
+        return range[1] - range[0] === bytes.length ? bytes : bytes.slice(...range);
     }
     async submit(to, odType, content, mid) {
-        const payload = { ...toWire(to, odType, content), mid, id: 1 + Math.floor(Math.random() * 2 ** 52) };
-        const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
-        const message = toMessage(echo, this.account);
+        const submit = async (frame) => {
+            const payload = { ...toWire(to, odType, frame), mid, id: 1 + Math.floor(Math.random() * 2 ** 52) };
+            const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
+            return toMessage(echo, this.account);
+        };
+        const original = () => this.#message(to, mid ?? 0);
+        const message = await (this.e2ee?.messages.send(to, { odType, content, mid }, submit, original) ?? submit(content));
         this.#synchronizer.message(message, this.account);
         return message;
     }
     async complete(event) {
-        if (event[0] !== "edited" || !event[1].extend?.[CONTENT_WITHHELD])
-            return event;
+        if (event[0] !== "edited" || !event[1].extend?.[CONTENT_WITHHELD]) {
+            return this.e2ee ? this.e2ee.messages.decryptEvent(event) : event;
+        }
         const { conversation, mid } = event[1];
         try {
-            const [message] = (await this.historyPage(conversation, { before: mid + 1, limit: 1 })).messages;
-            if (message?.mid !== mid)
+            const message = await this.#message(conversation, mid);
+            if (!message)
                 return undefined;
             const { editedAt: timestamp = event[1].timestamp, editedAtNs: timestampNs = event[1].timestampNs } = message;
             return ["edited", { ...toEdit(message), timestamp, timestampNs }];
@@ -144,6 +191,41 @@ export class Messenger extends Session {
                 return undefined;
             throw error;
         }
+    }
+    async #message(conversation, mid) {
+        const [message] = (await this.historyPage(conversation, { before: mid + 1, limit: 1 })).messages;
+        return message?.mid === mid ? message : undefined;
+    }
+    async #put(conversation, blob, options) {
+        const fields = { ...toTarget(conversation), name: options.name, mediaType: options.mediaType, size: blob.size };
+        const { url, expiresAt: _, ...attachment } = await this.#access("upload", fields);
+        await put(url, blob, options, this.timeoutMs);
+        return attachment;
+    }
+    #setUpEncryption(store, deviceId, isSyncing) {
+        if (!deviceId)
+            throw new TypeError("the option encryption needs device.id, a stable ID of this device");
+        const host = {
+            account: () => this.account,
+            request: (op, fields) => this.#request(op, fields),
+            listedAsEncrypted: (conversation) => isSyncing ? this.#synchronizer.list.get(conversation)?.encrypted : undefined,
+            timeoutMs: this.timeoutMs,
+            outboxSize: this.outboxSize,
+        };
+        const keys = new DeviceKeys(host, store, deviceId);
+        const messages = new EncryptedMessages(keys, host);
+        const api = new Encryption(keys, host, (conversation) => messages.markEncrypted(conversation));
+        this.on("state", async ({ state }) => {
+            try {
+                if (state === "online")
+                    await keys.refresh();
+            }
+            catch (error) {
+                if (error instanceof TimError && this.state !== "closed")
+                    this.notify(["error", error]);
+            }
+        });
+        return { keys, messages, api };
     }
     #annotate(to, odType, content, mid) {
         if (!this.#hasExtensions)

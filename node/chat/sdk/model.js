@@ -64,11 +64,14 @@ function fromExtend(keys = {}) {
         attachment: id === undefined ? undefined : { id, name, mediaType, size: Number(size) || 0 },
     };
 }
-export function toEdit({ conversation, from, mid, timestamp, timestampNs, text, data, extend }) {
-    return { conversation, from, mid, timestamp, timestampNs, text, data, extend };
+export function toEdit(message) {
+    const { conversation, from, mid, timestamp, timestampNs, text, data, extend, encrypted, unreadable } = message;
+    const protection = { ...(encrypted && { encrypted }), ...(unreadable && { unreadable }) };
+    return { conversation, from, mid, timestamp, timestampNs, text, data, extend, ...protection };
 }
-export function toReactionChange({ conversation, from, mid, timestamp, timestampNs, text = "", }) {
-    return { conversation, mid, account: from, text, timestamp, timestampNs };
+export function toReactionChange({ conversation, from, mid, timestamp, timestampNs, text = "", data, extend, encrypted, }) {
+    const optional = { ...(data && { data, extend }), ...(encrypted && { encrypted }) };
+    return { conversation, mid, account: from, text, timestamp, timestampNs, ...optional };
 }
 export function toEvent(wire, me) {
     const message = toMessage(wire, me);

@@ -14,6 +14,7 @@ export class Session {
     #outbox;
     #inbox = new Inbox((event) => this.#dispatch(event), (error) => this.notify(["error", error]));
     timeoutMs;
+    outboxSize;
     #timer;
     #syncTimer;
     #connected;
@@ -23,6 +24,7 @@ export class Session {
             throw new RangeError("timeoutMs must be positive and below 2^31, and outboxSize at least 1");
         }
         this.timeoutMs = timeoutMs;
+        this.outboxSize = outboxSize;
         this.#outbox = new Outbox(outboxSize, timeoutMs);
         this.#connection = new Connection(options, {
             state: (change) => this.#stateChanged(change),

@@ -39,6 +39,15 @@ export async function put(url: string, blob: Blob, options: UploadOptions, stall
   }
 }
 
+/** Returns the offsets of a range within a file of `size` bytes. */
+export function rangeOf({ start = 0, end }: DownloadOptions, size: number): [start: number, end: number] {
+  end ??= size;
+  if (!(Number.isSafeInteger(start) && Number.isSafeInteger(end) && start >= 0 && end >= 0)) {
+    throw new RangeError(`start and end must be byte offsets; got ${start} and ${end}`);
+  }
+  return [start, Math.max(Math.min(end, size), start)];
+}
+
 /** Downloads a range of a file of `size` bytes. */
 export async function get(
   url: string,
@@ -46,11 +55,8 @@ export async function get(
   options: DownloadOptions,
   stallMs: number,
 ): Promise<Uint8Array<ArrayBuffer>> {
-  const { start = 0, end = size } = options;
-  if (!(Number.isSafeInteger(start) && Number.isSafeInteger(end) && start >= 0 && end >= 0)) {
-    throw new RangeError(`start and end must be byte offsets; got ${start} and ${end}`);
-  }
-  const bytes = new Uint8Array(Math.max(Math.min(end, size) - start, 0));
+  const [start, end] = rangeOf(options, size);
+  const bytes = new Uint8Array(end - start);
   if (bytes.length === 0) return bytes;
   const headers = bytes.length < size ? { range: `bytes=${start}-${start + bytes.length - 1}` } : undefined;
   return transfer(options.signal, stallMs, async (signal, progressed) => {

@@ -1,6 +1,7 @@
 // The operations of the tim protocol, one method each.
 
 import { TimError } from "./errors.ts";
+import { exportLines } from "./export.ts";
 import { type ClientOptions, Messenger } from "./messenger.ts";
 import {
   asContent,
@@ -79,7 +80,8 @@ export class Client extends Messenger {
   }
 
   /** Yields messages, newest first, and fetches pages as needed. `before` is an exclusive `mid`. */
-  async *history({ account, room }: Conversation, { before = Infinity, pageSize = 50 } = {}): AsyncGenerator<Message> {
+  async *history(conversation: Conversation, { before = Infinity, pageSize = 50 } = {}): AsyncGenerator<Message> {
+    const { account, room } = conversation;
     const of = account === undefined ? { rtype: 2, node: room } : { rtype: 1, node: account };
     for (;;) {
       // A page starts with the message at `reqInt`, which is dropped here.
@@ -93,8 +95,13 @@ export class Client extends Messenger {
       const older = page.filter(({ mid }) => mid < before);
       if (older.length === 0) return;
       before = Math.min(...older.map(({ mid }) => mid));
-      yield* older;
+      yield* (await this.e2ee?.messages.decryptPage(conversation, older)) ?? older;
     }
+  }
+
+  /** Yields the lines of an export: the profile, contacts, rooms and all messages, decrypted. `name` is the login name. */
+  exportAccount(name?: string): AsyncGenerator<string> {
+    return exportLines(this, name, this.e2ee?.keys);
   }
 
   /** Sends presence to the given accounts, or else to all friends. Returns false if this client is offline. */
@@ -160,17 +167,27 @@ export class Client extends Messenger {
     return this.#change(Business.Dissolve, room);
   }
 
-  /** Adds an account, or accepts its join request. */
-  addMember(room: string, account: string): Promise<void> {
-    return this.#change(Business.AddMember, room, account);
+  /** Adds an account, or accepts its join request. In an encrypted room, only the founder can. */
+  async addMember(room: string, account: string): Promise<void> {
+    await this.#changeMembers(room, async (isEncrypted) => {
+      if (isEncrypted) await this.encryption.admit(room, [account]);
+      await this.#change(Business.AddMember, room, account);
+    });
   }
 
   rejectJoin(room: string, account: string): Promise<void> {
     return this.#change(Business.RejectJoin, room, account);
   }
 
-  removeMember(room: string, account: string, { ban = false } = {}): Promise<void> {
-    return this.#change(ban ? Business.Ban : Business.RemoveMember, room, account);
+  async removeMember(room: string, account: string, { ban = false } = {}): Promise<void> {
+    await this.#changeMembers(room, async (isEncrypted) => {
+      await this.#change(ban ? Business.Ban : Business.RemoveMember, room, account);
+      if (!isEncrypted) return;
+      // Only the founder can drop the account from the signed member list. It gets no more keys either way.
+      await this.encryption.admit(room, []).catch((error) => {
+        if (error.reason !== "notFounder" && error.reason !== "notReady") throw error;
+      });
+    });
   }
 
   rooms(): Promise<string[]> {
@@ -241,6 +258,12 @@ export class Client extends Messenger {
         this.notify(["error", error]);
       });
     }
+  }
+
+  /** One at a time, because each new member list drops the accounts that are admitted but not yet added. */
+  #changeMembers(room: string, change: (isEncrypted: boolean) => Promise<void>): Promise<void> {
+    const run = async () => change(await this.isEncrypted({ room }));
+    return this.e2ee?.messages.inLane(`members of ${room}`, run) ?? change(false);
   }
 
   #virtualRoom(rtype: number, node?: string, node2?: string): Promise<Payload[]> {

@@ -20,7 +20,15 @@ export const Code = {
 
 /** After `timeout`, `disconnected` and `closed`, a request that was already sent may still take effect. */
 export type ErrorKind =
-  "rejected" | "unsupported" | "timeout" | "disconnected" | "closed" | "loggedOut" | "queueFull" | "handler";
+  | "rejected"
+  | "unsupported"
+  | "timeout"
+  | "disconnected"
+  | "closed"
+  | "loggedOut"
+  | "queueFull"
+  | "handler"
+  | "encryption";
 
 export class TimError extends Error {
   override readonly name = "TimError";
@@ -31,12 +39,22 @@ export class TimError extends Error {
   readonly timCode?: string;
   /** The HTTP status of a rejected upload or download. */
   readonly status?: number;
+  /** The cause of an `encryption` error, such as `identityChanged`. */
+  readonly reason?: string;
+  /** The account that an `encryption` error is about. */
+  readonly account?: string;
 
-  constructor(kind: ErrorKind, message: string, options: { code?: number; status?: number; cause?: unknown } = {}) {
+  constructor(
+    kind: ErrorKind,
+    message: string,
+    options: Partial<Pick<TimError, "code" | "status" | "reason" | "account" | "cause">> = {},
+  ) {
     super(message, options);
     this.kind = kind;
     this.code = options.code;
     this.status = options.status;
+    this.reason = options.reason;
+    this.account = options.account;
     this.timCode = /^TIM-[A-Z]\d{3}/.exec(message)?.[0];
   }
 

@@ -1,7 +1,7 @@
 // The structs of command 98, and their conversion to the types that applications see. Times become Unix milliseconds.
 
 import { type Attachment, type Conversation, type Event, type Message, type Reaction, toMessage } from "./model.ts";
-import { type Int64, type Payload, toMillis } from "./wire.ts";
+import { fromBase64, type Int64, type Payload, toMillis } from "./wire.ts";
 
 /** `incoming` and `outgoing` are open friend requests. `blocked` means that this account has blocked the other. */
 export type Contact = "friend" | "incoming" | "outgoing" | "blocked" | "self" | "none";
@@ -24,6 +24,8 @@ export interface ConversationSummary {
   pinned: boolean;
   /** Whether this account has turned notifications off. */
   muted: boolean;
+  /** Whether the server reports it as end-to-end encrypted. The preview is then a placeholder. */
+  encrypted: boolean;
   /** Direct conversations only. */
   contact?: Contact;
   /** Rooms only, like the fields below. */
@@ -52,6 +54,9 @@ export interface HistoryMessage extends Message {
   editedAtNs?: string;
   /** At most one per account. Removed reactions are omitted. */
   reactions: Reaction[];
+  /** Fields that other clients can set. The values of `extra` are base64. */
+  udshow?: number;
+  extra?: Record<string, string>;
 }
 
 export interface HistoryPage {
@@ -75,6 +80,13 @@ export interface Limits {
   attachmentUsedBytes: number;
 }
 
+export interface PushInfo {
+  /** Empty if the server sends no push notifications. */
+  providers: ("web" | "apns" | "fcm")[];
+  /** The `applicationServerKey` for Web Push, in base64url. */
+  vapidKey?: string;
+}
+
 interface Target {
   peer?: string;
   room?: string;
@@ -91,7 +103,7 @@ export interface WireConversation extends Target, Partial<Omit<ConversationSumma
 interface WireHistoryItem {
   message: Payload;
   editedAt?: Int64;
-  reactions?: { account: string; text: string; timestamp: Int64 }[];
+  reactions?: { account: string; text: string; timestamp: Int64; data?: string }[];
 }
 
 export interface Response {
@@ -105,6 +117,9 @@ export interface Response {
   attachment?: Attachment & { path: string; expiresAt: Int64 };
   devices?: (Omit<Device, "lastLogin"> & { lastLogin: Int64 })[];
   limits?: Limits;
+  push?: PushInfo;
+  records?: unknown[];
+  epoch?: string;
 }
 
 export const toTarget = ({ account, room }: Conversation): Target =>
@@ -123,6 +138,7 @@ export function toSummary(wire: WireConversation, me: string): ConversationSumma
     peerReadMid: wire.peerReadMid ?? 0,
     pinned: wire.pinned ?? false,
     muted: wire.muted ?? false,
+    encrypted: wire.encrypted ?? false,
     contact: wire.contact,
     topic: wire.topic,
     members: wire.members,
@@ -136,15 +152,18 @@ export function toSummary(wire: WireConversation, me: string): ConversationSumma
 export function toHistoryMessage({ message, editedAt, reactions = [] }: WireHistoryItem, me: string): HistoryMessage {
   return {
     ...toMessage(message, me),
+    ...(message.udshow !== undefined && { udshow: message.udshow }),
+    ...(message.extra && { extra: message.extra }),
     editedAt: editedAt === undefined ? undefined : toMillis(editedAt),
     editedAtNs: editedAt?.toString(),
     reactions: reactions
       .filter(({ text }) => text !== "")
-      .map(({ account, text, timestamp }) => ({
+      .map(({ account, text, timestamp, data }) => ({
         account,
         text,
         timestamp: toMillis(timestamp),
         timestampNs: String(timestamp),
+        ...(data && { data: fromBase64(data) }),
       })),
   };
 }

@@ -2,6 +2,8 @@ export type { DownloadOptions, UploadOptions } from "./attachments.ts";
 export { Client } from "./client.ts";
 export type { Credentials, Socket, State } from "./connection.ts";
 export type { SavedList } from "./conversation_list.ts";
+export { type DeviceStore, indexedDbStore } from "./device_store.ts";
+export type { Encryption, EncryptionStatus, Identity, KeyDevice } from "./encryption.ts";
 export { Code, type ErrorKind, TimError } from "./errors.ts";
 export type {
   Contact,
@@ -11,6 +13,7 @@ export type {
   HistoryMessage,
   HistoryPage,
   Limits,
+  PushInfo,
 } from "./extension.ts";
 export { type Account, register, requestToken } from "./http.ts";
 export type { ClientOptions } from "./messenger.ts";
@@ -21,10 +24,12 @@ export {
   conversationId,
   type Edit,
   type Events,
+  type Member,
   type Message,
   type Notice,
   type Presence,
   type Profile,
+  type Protection,
   type Reaction,
   type ReactionChange,
   type Room,

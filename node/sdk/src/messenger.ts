@@ -1,14 +1,21 @@
 // The messenger extension: command 98, edits and reactions, as specified in docs/clients/messenger.md.
 
-import { type DownloadOptions, get, put, type UploadOptions } from "./attachments.ts";
+import { type DownloadOptions, get, put, rangeOf, type UploadOptions } from "./attachments.ts";
 import type { SavedList } from "./conversation_list.ts";
+import { DeviceKeys } from "./device_keys.ts";
+import type { DeviceStore } from "./device_store.ts";
+import { decryptFile, encryptFile } from "./encrypted_files.ts";
+import { EncryptedMessages } from "./encrypted_messages.ts";
+import { Encryption } from "./encryption.ts";
 import { TimError } from "./errors.ts";
 import {
   type ConversationPage,
   type ConversationSummary,
   type Device,
+  type HistoryMessage,
   type HistoryPage,
   type Limits,
+  type PushInfo,
   type Response,
   toHistoryMessage,
   toSummary,
@@ -38,10 +45,13 @@ import { Command, toMillis } from "./wire.ts";
 const PAGE_SIZE = 100;
 const TYPING_INTERVAL_MS = 3000;
 const CONTENT_WITHHELD = "tim.content_withheld";
+const BINARY = "application/octet-stream";
 
 export interface ClientOptions extends SessionOptions {
   /** Keeps `conversations` current, starting from an earlier `exportConversations()` if given. Implies `extensions`. */
   sync?: boolean | SavedList;
+  /** Turns end-to-end encryption on, with this store for the device's keys. Needs `device.id`. Implies `extensions`. */
+  encryption?: DeviceStore;
 }
 
 export class Messenger extends Session {
@@ -49,9 +59,11 @@ export class Messenger extends Session {
   #synchronizer: Synchronizer;
   #lastRequestId = 0;
   #lastTyping?: { id: string; at: number };
+  /** Set with the option `encryption`. */
+  protected readonly e2ee?: { keys: DeviceKeys; messages: EncryptedMessages; api: Encryption };
 
-  constructor({ sync, ...options }: ClientOptions) {
-    const extensions = Boolean(options.extensions || sync);
+  constructor({ sync, encryption, ...options }: ClientOptions) {
+    const extensions = Boolean(options.extensions || sync || encryption);
     super({ ...options, extensions });
     this.#hasExtensions = extensions;
     this.#synchronizer = new Synchronizer(
@@ -64,6 +76,18 @@ export class Messenger extends Session {
     );
     this.on("state", ({ state }) => state === "online" && this.#synchronizer.setAccount(this.account));
     if (sync) this.#syncOnEvents(this.#synchronizer);
+    if (encryption) this.e2ee = this.#setUpEncryption(encryption, options.device?.id, Boolean(sync));
+  }
+
+  /** The account's identity, its devices, and trust in contacts. */
+  get encryption(): Encryption {
+    if (!this.e2ee) throw new TimError("unsupported", "end-to-end encryption needs the option encryption");
+    return this.e2ee.api;
+  }
+
+  /** Whether `send` encrypts to this conversation. Once this device knows that it does, the server cannot undo it. */
+  async isEncrypted(conversation: Conversation): Promise<boolean> {
+    return (await this.e2ee?.messages.isEncrypted(conversation)) ?? false;
   }
 
   /** Pinned first, then by latest activity. With the option `sync` it stays current, and each change is a new array. */
@@ -98,7 +122,8 @@ export class Messenger extends Session {
       mid: before,
       limit,
     });
-    return { messages: messages.map((item) => toHistoryMessage(item, this.account)), more };
+    const page = messages.map((item) => toHistoryMessage(item, this.account));
+    return { messages: (await this.e2ee?.messages.decryptPage(conversation, page)) ?? page, more };
   }
 
   /** Replaces the text, data and `extend` of a message that this account sent. */
@@ -185,22 +210,45 @@ export class Messenger extends Session {
     return required((await this.#request("info")).limits, "limits");
   }
 
+  async pushInfo(): Promise<PushInfo> {
+    return (await this.#request("info")).push ?? { providers: [] };
+  }
+
+  /** Has the server wake this device for new messages. Call it after each login: a registration lasts 60 days. */
+  async registerPush(provider: PushInfo["providers"][number], address: string): Promise<void> {
+    await this.#request("registerPush", { provider, address });
+  }
+
+  async unregisterPush(): Promise<void> {
+    await this.#request("unregisterPush");
+  }
+
+  /**
+   * Deletes the account, its sent messages and this device's keys, and closes the client. A server with an external
+   * user database also needs the login `name`.
+   */
+  async deleteAccount(password: string, name?: string): Promise<void> {
+    await this.#request("deleteAccount", { password, name });
+    this.close();
+    if (await this.e2ee?.keys.exist()) await this.e2ee?.keys.delete();
+  }
+
   /** Uploads a file for one message in this conversation. Pass the result to `send` as `attachment`. */
   async upload(conversation: Conversation, file: Blob | Uint8Array, options: UploadOptions = {}): Promise<Attachment> {
     options.signal?.throwIfAborted();
     const blob = file instanceof Uint8Array ? new Blob([file as Uint8Array<ArrayBuffer>]) : file;
     // The server accepts no parameters, such as a charset.
     const { name = (blob as Partial<File>).name || "file", mediaType = blob.type.replace(/\s*;.*/, "") } = options;
-    const {
-      url,
-      expiresAt: _,
-      ...attachment
-    } = await this.#access("upload", { ...toTarget(conversation), name, mediaType, size: blob.size });
-    await put(url, blob, options, this.timeoutMs);
-    return attachment;
+    if (!(await this.isEncrypted(conversation))) return this.#put(conversation, blob, { ...options, name, mediaType });
+    const encrypted = await encryptFile(blob, name, mediaType || BINARY, options.signal);
+    const { id } = await this.#put(conversation, encrypted.blob, { ...options, name: "encrypted", mediaType: BINARY });
+    return { ...encrypted.description, id };
   }
 
-  /** Returns a message's attachment with a temporary URL, as for an `<img>`. The URL includes its credential. */
+  /**
+   * Returns a message's attachment with a temporary URL, as for an `<img>`. The URL includes its credential.
+   * For an encrypted file, it describes the ciphertext.
+   */
   downloadUrl(conversation: Conversation, mid: number): Promise<Attachment & { url: string; expiresAt: number }> {
     return this.#access("download", { ...toTarget(conversation), mid });
   }
@@ -211,27 +259,39 @@ export class Messenger extends Session {
     mid: number,
     options: DownloadOptions = {},
   ): Promise<Uint8Array<ArrayBuffer>> {
+    const message = (await this.isEncrypted(conversation)) ? await this.#message(conversation, mid) : undefined;
+    if (message?.unreadable) throw new TimError("encryption", message.unreadable.explanation, message.unreadable);
     const { url, size } = await this.downloadUrl(conversation, mid);
-    return get(url, size, options, this.timeoutMs);
+    if (!message?.encrypted) return get(url, size, options, this.timeoutMs);
+    const attachment = required(message.attachment, "attachment");
+    const range = rangeOf(options, attachment.size);
+    const bytes = await decryptFile(attachment, size, () => get(url, size, { signal: options.signal }, this.timeoutMs));
+    return range[1] - range[0] === bytes.length ? bytes : bytes.slice(...range);
   }
 
   /** Sends a stored message, an edit or a reaction, and returns its echo. */
   protected async submit(to: Conversation, odType: number, content: Content, mid?: number): Promise<Message> {
-    // The ID has to be unique, not secret. It stays below 2^53.
-    const payload = { ...toWire(to, odType, content), mid, id: 1 + Math.floor(Math.random() * 2 ** 52) };
-    const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
-    const message = toMessage(echo, this.account);
+    const submit = async (frame: Content) => {
+      // The ID has to be unique, not secret. It stays below 2^53.
+      const payload = { ...toWire(to, odType, frame), mid, id: 1 + Math.floor(Math.random() * 2 ** 52) };
+      const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
+      return toMessage(echo, this.account);
+    };
+    const original = () => this.#message(to, mid ?? 0);
+    const message = await (this.e2ee?.messages.send(to, { odType, content, mid }, submit, original) ?? submit(content));
     this.#synchronizer.message(message, this.account);
     return message;
   }
 
   /** In a room with hidden history, edits arrive without content. Only members who may read the message can fetch it. */
   protected async complete(event: Event): Promise<Event | undefined> {
-    if (event[0] !== "edited" || !event[1].extend?.[CONTENT_WITHHELD]) return event;
+    if (event[0] !== "edited" || !event[1].extend?.[CONTENT_WITHHELD]) {
+      return this.e2ee ? this.e2ee.messages.decryptEvent(event) : event;
+    }
     const { conversation, mid } = event[1];
     try {
-      const [message] = (await this.historyPage(conversation, { before: mid + 1, limit: 1 })).messages;
-      if (message?.mid !== mid) return undefined;
+      const message = await this.#message(conversation, mid);
+      if (!message) return undefined;
       const { editedAt: timestamp = event[1].timestamp, editedAtNs: timestampNs = event[1].timestampNs } = message;
       return ["edited", { ...toEdit(message), timestamp, timestampNs }];
     } catch (error) {
@@ -239,6 +299,41 @@ export class Messenger extends Session {
       if (error instanceof TimError && error.kind === "rejected" && !error.temporary) return undefined;
       throw error;
     }
+  }
+
+  async #message(conversation: Conversation, mid: number): Promise<HistoryMessage | undefined> {
+    const [message] = (await this.historyPage(conversation, { before: mid + 1, limit: 1 })).messages;
+    return message?.mid === mid ? message : undefined;
+  }
+
+  async #put(conversation: Conversation, blob: Blob, options: UploadOptions): Promise<Attachment> {
+    const fields = { ...toTarget(conversation), name: options.name, mediaType: options.mediaType, size: blob.size };
+    const { url, expiresAt: _, ...attachment } = await this.#access("upload", fields);
+    await put(url, blob, options, this.timeoutMs);
+    return attachment;
+  }
+
+  #setUpEncryption(store: DeviceStore, deviceId: string | undefined, isSyncing: boolean) {
+    if (!deviceId) throw new TypeError("the option encryption needs device.id, a stable ID of this device");
+    const host = {
+      account: () => this.account,
+      request: (op: string, fields?: object) => this.#request(op, fields),
+      listedAsEncrypted: (conversation: Conversation) =>
+        isSyncing ? this.#synchronizer.list.get(conversation)?.encrypted : undefined,
+      timeoutMs: this.timeoutMs,
+      outboxSize: this.outboxSize,
+    };
+    const keys = new DeviceKeys(host, store, deviceId);
+    const messages = new EncryptedMessages(keys, host);
+    const api = new Encryption(keys, host, (conversation) => messages.markEncrypted(conversation));
+    this.on("state", async ({ state }) => {
+      try {
+        if (state === "online") await keys.refresh();
+      } catch (error) {
+        if (error instanceof TimError && this.state !== "closed") this.notify(["error", error]);
+      }
+    });
+    return { keys, messages, api };
   }
 
   #annotate(to: Conversation, odType: number, content: Content, mid: number): Promise<Message> {

@@ -18,6 +18,27 @@ export interface Attachment {
   mediaType: string;
   /** In bytes. */
   size: number;
+  /** An encrypted file's secret key. */
+  key?: string;
+  /** The hash of an encrypted file's upload. */
+  sha256?: string;
+}
+
+/** A member of an encrypted room. Only those with `granted` receive keys. */
+export interface Member {
+  account: string;
+  access: "granted" | "notAdmitted" | "identityChanged" | "noKeys";
+}
+
+/** Neither field is set for plain content. */
+export interface Protection {
+  /**
+   * Set if the content was end-to-end encrypted. `verified`: this account has verified the sender's fingerprint.
+   * `retired`: it comes from a removed device, an earlier identity or a former member.
+   */
+  encrypted?: { verified: boolean; retired: boolean };
+  /** Why there is no content: a reason of docs/clients/encryption.md, and a sentence for users. */
+  unreadable?: { reason: string; explanation: string };
 }
 
 export interface Content {
@@ -32,8 +53,10 @@ export interface Content {
   attachment?: { id: string };
 }
 
-export interface Message extends Content {
+export interface Message extends Content, Protection {
   attachment?: Attachment;
+  /** In the result of an encrypted `send`: the members that cannot read it. */
+  excluded?: Member[];
   conversation: Conversation;
   /** The sender's account ID. */
   from: string;
@@ -52,11 +75,11 @@ export interface Message extends Content {
 /** The new content of the message `mid`. Of several edits, the one with the latest timestamp applies. */
 export type Edit = Pick<
   Message,
-  "conversation" | "from" | "mid" | "timestamp" | "timestampNs" | "text" | "data" | "extend"
+  "conversation" | "from" | "mid" | "timestamp" | "timestampNs" | "text" | "data" | "extend" | keyof Protection
 >;
 
 /** One account's reaction to a message. The one with the latest timestamp applies. */
-export interface Reaction extends Pick<Message, "timestamp" | "timestampNs"> {
+export interface Reaction extends Pick<Message, "timestamp" | "timestampNs" | "data" | "extend" | "encrypted"> {
   account: string;
   /** Empty if the account has removed its reaction. */
   text: string;
@@ -216,8 +239,10 @@ function fromExtend(keys: Record<string, string> = {}): Pick<Message, "extend" |
   };
 }
 
-export function toEdit({ conversation, from, mid, timestamp, timestampNs, text, data, extend }: Message): Edit {
-  return { conversation, from, mid, timestamp, timestampNs, text, data, extend };
+export function toEdit(message: Message): Edit {
+  const { conversation, from, mid, timestamp, timestampNs, text, data, extend, encrypted, unreadable } = message;
+  const protection = { ...(encrypted && { encrypted }), ...(unreadable && { unreadable }) };
+  return { conversation, from, mid, timestamp, timestampNs, text, data, extend, ...protection };
 }
 
 export function toReactionChange({
@@ -227,8 +252,12 @@ export function toReactionChange({
   timestamp,
   timestampNs,
   text = "",
+  data,
+  extend,
+  encrypted,
 }: Message): ReactionChange {
-  return { conversation, mid, account: from, text, timestamp, timestampNs };
+  const optional = { ...(data && { data, extend }), ...(encrypted && { encrypted }) };
+  return { conversation, mid, account: from, text, timestamp, timestampNs, ...optional };
 }
 
 export function toEvent(wire: Payload, me: string): Event {

@@ -29,6 +29,7 @@ export abstract class Session {
     (error) => this.notify(["error", error]),
   );
   protected readonly timeoutMs: number;
+  protected readonly outboxSize: number;
   #timer?: ReturnType<typeof setTimeout>;
   #syncTimer?: ReturnType<typeof setTimeout>;
   #connected?: Promise<void>;
@@ -39,6 +40,7 @@ export abstract class Session {
       throw new RangeError("timeoutMs must be positive and below 2^31, and outboxSize at least 1");
     }
     this.timeoutMs = timeoutMs;
+    this.outboxSize = outboxSize;
     this.#outbox = new Outbox(outboxSize, timeoutMs);
     this.#connection = new Connection(options, {
       state: (change) => this.#stateChanged(change),

@@ -46,6 +46,8 @@ export interface Payload {
   dataString?: string;
   dataBinary?: string;
   udtype?: number;
+  udshow?: number;
+  extra?: Record<string, string>;
   extend?: Record<string, string>;
   isOffline?: boolean;
   messageList?: Payload[];

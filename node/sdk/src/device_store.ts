@@ -1,0 +1,58 @@
+// Where a device keeps its encryption keys.
+
+/** Keeps one opaque state per account. The state holds secret keys. */
+export interface DeviceStore {
+  load(account: string): Promise<Uint8Array | undefined>;
+  /**
+   * Replaces the state atomically, or deletes it if `state` is undefined. If several clients share the store, it must
+   * return false and change nothing unless it still holds `previous`.
+   */
+  save(account: string, state: Uint8Array | undefined, previous: Uint8Array | undefined): Promise<boolean>;
+}
+
+const STATES = "states";
+
+export const sameBytes = (one?: Uint8Array, other?: Uint8Array) =>
+  one?.length === other?.length && (one ?? new Uint8Array()).every((byte, index) => byte === other?.[index]);
+
+/** Returns a store for browsers, which tabs can share. If the browser blocks storage, it is empty and `save` fails. */
+export function indexedDbStore(name = "tim.encryption"): DeviceStore {
+  const open = () =>
+    new Promise<IDBDatabase>((resolve, reject) => {
+      const request = indexedDB.open(name, 1);
+      request.onupgradeneeded = () => request.result.createObjectStore(STATES);
+      request.onsuccess = () => resolve(request.result);
+      request.onerror = () => reject(request.error);
+    });
+
+  /** Reads the state and calls `change` in one transaction. Resolves to the state that was read. */
+  const transact = (
+    database: IDBDatabase,
+    account: string,
+    change?: (states: IDBObjectStore, stored?: Uint8Array) => void,
+  ) =>
+    new Promise<Uint8Array | undefined>((resolve, reject) => {
+      const transaction = database.transaction(STATES, change ? "readwrite" : "readonly", { durability: "strict" });
+      const states = transaction.objectStore(STATES);
+      const read = states.get(account);
+      read.onsuccess = () => change?.(states, read.result);
+      transaction.oncomplete = () => resolve(read.result);
+      transaction.onabort = () => reject(transaction.error);
+    }).finally(() => database.close());
+
+  return {
+    load: (account) =>
+      open().then(
+        (database) => transact(database, account),
+        () => undefined,
+      ),
+    async save(account, state, previous) {
+      const replaced = await transact(await open(), account, (states, stored) => {
+        if (!sameBytes(stored, previous)) return;
+        if (state) states.put(state, account);
+        else states.delete(account);
+      });
+      return sameBytes(replaced, previous);
+    },
+  };
+}

@@ -1,0 +1,97 @@
+// Writes an account's data in the format of docs/reference/export.md.
+
+import type { Client } from "./client.ts";
+import type { DeviceKeys } from "./device_keys.ts";
+import { TimError } from "./errors.ts";
+import { type Contact, type HistoryMessage, toTarget } from "./extension.ts";
+import { type Conversation, conversationId } from "./model.ts";
+import { type Int64, toBase64 } from "./wire.ts";
+
+const PAGE_SIZE = 100;
+
+/** Yields the lines. It holds the conversation list and one page of messages in memory. */
+export async function* exportLines(client: Client, name?: string, keys?: DeviceKeys): AsyncGenerator<string> {
+  let records = 0;
+  for await (const record of exportRecords(client, name, keys)) {
+    records++;
+    yield `${JSON.stringify(record, (_, value) => (value === false ? undefined : value))}\n`;
+  }
+  yield `${JSON.stringify({ type: "end", records })}\n`;
+}
+
+async function* exportRecords(client: Client, name?: string, keys?: DeviceKeys): AsyncGenerator<object> {
+  const status = keys && (await client.encryption.status());
+  const hasKeys = status === "ready";
+  yield { type: "header", format: "tim-export", version: 1, account: client.account, name, exportedAt: Date.now() };
+  const profile = (await client.profiles([client.account])).get(client.account);
+  if (profile) yield { type: "profile", profile: toBean(profile) };
+
+  await client.syncConversations();
+  const summaries = client.conversations;
+  for (const { conversation, contact = "none", encrypted, pinned, muted } of summaries) {
+    const { account, room = "" } = conversation;
+    const record = await (account ? contactRecord(client, account, contact, hasKeys) : roomRecord(client, room));
+    yield { ...record, encrypted, pinned, muted };
+    yield* messageRecords(client, conversation);
+  }
+  const listed = new Set(summaries.map(({ conversation }) => conversationId(conversation)));
+  for (const account of await client.blocked()) {
+    if (!listed.has(conversationId({ account }))) yield await contactRecord(client, account, "blocked", hasKeys);
+  }
+  for (const room of await client.blockedRooms()) yield { type: "room", room, relation: "blocked" };
+
+  // It comes last, so that the vault holds the identities that the export has pinned.
+  const identity = status !== "notSetUp" && (await keys?.run<string | null>("exportIdentity"));
+  if (!identity) return;
+  const fingerprint = hasKeys ? await client.encryption.fingerprint() : undefined;
+  yield { type: "identity", fingerprint, data: toBase64(new TextEncoder().encode(identity)) };
+}
+
+/** The decoder has turned the 64-bit time into a string. */
+const toBean = ({ createtime, ...fields }: { createtime?: Int64 }) => ({
+  ...fields,
+  createtime: createtime && Number(createtime),
+});
+
+async function roomRecord(client: Client, room: string): Promise<object> {
+  const details = (await client.roomDetails([room])).get(room);
+  return { type: "room", room, relation: "member", details: details && toBean(details) };
+}
+
+/** Leaves out a fingerprint that has changed or whose record is invalid. */
+async function contactRecord(client: Client, account: string, relation: Contact, hasKeys: boolean): Promise<object> {
+  const { nickName, name = nickName } = (await client.profiles([account])).get(account) ?? {};
+  const record = { type: "contact", account, relation, name };
+  try {
+    const identity = hasKeys ? await client.encryption.identity(account) : undefined;
+    if (!identity || identity.trust === "changed") return record;
+    return { ...record, fingerprint: identity.fingerprint, verified: identity.trust === "verified" };
+  } catch (error) {
+    if (error instanceof TimError && error.reason === "invalidRecord") return record;
+    throw error;
+  }
+}
+
+async function* messageRecords(client: Client, conversation: Conversation): AsyncGenerator<object> {
+  for (let before: number | undefined; ; ) {
+    const { messages, more } = await client.historyPage(conversation, { before, limit: PAGE_SIZE });
+    for (const message of messages) yield { type: "message", ...toTarget(conversation), ...messageFields(message) };
+    const lowest = messages.at(-1)?.mid;
+    if (!more || lowest === undefined || lowest >= (before ?? Infinity)) return;
+    before = lowest;
+  }
+}
+
+function messageFields(message: HistoryMessage): object {
+  const { mid, from, timestamp: sentAt, text, data, udtype, udshow, extra, replyTo, editedAt, attachment } = message;
+  if (message.unreadable) return { mid, from, sentAt, encrypted: true, unreadable: message.unreadable.explanation };
+  const extend = Object.entries(message.extend ?? {}).filter(([key]) => !key.startsWith("tim."));
+  const reactions = message.reactions.map(({ account, text }) => ({ account, text }));
+  return {
+    ...{ mid, from, sentAt, text, data: data && toBase64(data), udtype, udshow, extra, replyTo, editedAt },
+    extend: extend.length > 0 ? Object.fromEntries(extend) : undefined,
+    attachment: attachment && { name: attachment.name, mediaType: attachment.mediaType, size: attachment.size },
+    reactions: reactions.length > 0 ? reactions : undefined,
+    encrypted: message.encrypted !== undefined,
+  };
+}
