@@ -2,8 +2,9 @@
 
 import { describe } from "./errors.js";
 import { excerpt } from "./format.js";
+import { Keys } from "./keys.js";
 import { People } from "./people.js";
-import { conversationId } from "./sdk/index.js";
+import { conversationId, TimError } from "./sdk/index.js";
 import { joinRequests } from "./storage.js";
 import { CHAT_MESSAGE, Thread } from "./thread.js";
 
@@ -27,7 +28,14 @@ export const keyOf = (conversation) =>
  * @returns {ConversationSummary}
  */
 function unlisted(conversation, fields) {
-  const flags = { pinned: false, muted: false, moderator: false, closed: false, historyHidden: false };
+  const flags = {
+    pinned: false,
+    muted: false,
+    moderator: false,
+    closed: false,
+    historyHidden: false,
+    encrypted: false,
+  };
   return { key: "", conversation, timestamp: 0, unread: 0, readMid: 0, peerReadMid: 0, ...flags, ...fields };
 }
 
@@ -60,6 +68,7 @@ export class Chat {
   constructor(client) {
     this.client = client;
     this.people = new People(client, () => this.changed());
+    this.keys = new Keys(client, () => this.changed());
     /** @type {<Name extends keyof Events>(name: Name, handler: (event: Events[Name]) => void) => void} */
     const on = (name, handler) =>
       client.on(name, (event) => {
@@ -70,7 +79,7 @@ export class Chat {
     on("conversations", () => (this.syncError ? this.#resync() : this.#updateFriends()));
     on("message", (message) => this.#received(message));
     on("system", (message) => this.#receivedFromSystem(message));
-    on("edited", ({ conversation, mid, text, timestamp }) => this.#loaded(conversation)?.edit(mid, text, timestamp));
+    on("edited", (edit) => this.#loaded(edit.conversation)?.edit(edit));
     on("reaction", (change) => this.#reacted(change));
     on("revoked", ({ conversation, mid }) => this.#loaded(conversation)?.erase(mid));
     on("burned", ({ conversation, mid }) => this.#loaded(conversation)?.erase(mid));
@@ -175,8 +184,11 @@ export class Chat {
     this.changed();
     try {
       const attachment = upload && (await this.#upload(conversation, upload));
-      thread.stored(item, await this.client.send(conversation, { text, replyTo, attachment }));
+      const echo = await this.client.send(conversation, { text, replyTo, attachment });
+      thread.stored(item, echo);
+      if (echo.excluded?.length) this.on.notice("Some members cannot read this message. The room's details show why.");
     } catch (error) {
+      if (error instanceof TimError && error.kind === "encryption") this.checkKeys(conversation);
       const note = describe(error, conversation.account === undefined ? "room" : "direct");
       if (upload?.abort.signal.aborted) thread.discard(item);
       else thread.failed(item, note);
@@ -191,8 +203,7 @@ export class Chat {
    * @param {string} text
    */
   async edit(conversation, mid, text) {
-    const { timestamp } = await this.client.edit(conversation, mid, { text });
-    this.thread(conversation).edit(mid, text, timestamp);
+    this.thread(conversation).edit(await this.client.edit(conversation, mid, { text }));
     this.changed();
   }
 
@@ -233,6 +244,34 @@ export class Chat {
     const result = await change;
     await this.client.syncConversations();
     return result;
+  }
+
+  /** @param {Conversation} conversation */
+  async encrypt(conversation) {
+    await this.apply(this.client.encryption.enable(conversation));
+    await this.keys.check(conversation);
+  }
+
+  /** Updates `keys` in the background. A failure is reported when the user next sends. @param {Conversation} conversation */
+  checkKeys(conversation) {
+    if (conversation.account !== SYSTEM) this.keys.check(conversation).catch(() => {});
+  }
+
+  /** Waits for a change of keys or trust, and loads the messages again that were unreadable. @param {Promise<void>} change */
+  async changeKeys(change) {
+    await change;
+    await this.keys.refresh();
+    for (const { conversation, thread } of this.#threads.values()) {
+      this.checkKeys(conversation);
+      if (!thread.items.some(({ unreadable }) => unreadable)) continue;
+      thread.clear();
+      this.load(conversation, "newest").catch((error) => this.on.notice(describe(error)));
+    }
+  }
+
+  /** Returns the newest message if it is loaded, and therefore decrypted. @param {ConversationSummary} summary */
+  decryptedPreview({ conversation, preview }) {
+    return preview && this.#loaded(conversation)?.find(preview.mid);
   }
 
   /** @param {string | undefined} room */
@@ -308,6 +347,7 @@ export class Chat {
     const { conversation, from, odType } = message;
     this.#loaded(conversation)?.add(message);
     this.#setTyping(conversation, from, false);
+    if (message.unreadable && this.#loaded(conversation)) this.checkKeys(conversation);
     if (from === this.me || odType !== CHAT_MESSAGE || this.summary(conversation).muted) return;
     this.on.message(`${this.author(from)}: ${excerpt(message)}`);
   }

@@ -1,13 +1,13 @@
 // The demo for first-time visitors: two ordinary clients side by side, with the messenger's own thread view.
 
 import { announce, byId, drawAvatar, element, find, keepFocus, onSubmit, setText, template, toast } from "./dom.js";
-import { describe } from "./errors.js";
+import { attempt, describe } from "./errors.js";
 import { loggedSocket } from "./frames_view.js";
 import { languagesView } from "./languages.js";
 import { createChat } from "./login.js";
 import { register, TimError } from "./sdk/index.js";
 import { checkServer, socketUrl } from "./server.js";
-import { demoAccounts, randomText } from "./storage.js";
+import { demoAccounts, demoKeys, randomText } from "./storage.js";
 import { ThreadView } from "./thread_view.js";
 
 /** @import { Chat } from "./chat.js" */
@@ -105,7 +105,8 @@ export function demoView(signal) {
     signal.throwIfAborted();
     closeAll();
     chats = panes.map((pane, index) => {
-      const chat = createChat({ name: names[index] ?? "", password }, "demo", loggedSocket(pane.name));
+      const options = { WebSocket: loggedSocket(pane.name), encryption: demoKeys };
+      const chat = createChat({ name: names[index] ?? "", password }, "demo", options);
       pane.watch(chat);
       return chat;
     });
@@ -139,6 +140,7 @@ export function demoView(signal) {
         const view = panes[index]?.attach(chat, chats[1 - index]?.me ?? "");
         signal.addEventListener("abort", () => view?.close());
       }
+      byId("demo-encrypt").hidden = false;
     } catch (error) {
       closeAll();
       isStarted = false;
@@ -146,6 +148,18 @@ export function demoView(signal) {
     }
   }
 
+  /** The recovery keys are discarded, because these accounts get no other device. */
+  async function encrypt() {
+    for (const { client } of chats) {
+      const { encryption } = client;
+      if ((await encryption.status()) === "notSetUp")
+        await encryption.create(await encryption.generateRecoveryKey(), "demo");
+    }
+    for (const [index, chat] of chats.entries()) await chat.encrypt({ account: chats[1 - index]?.me ?? "" });
+    setText(byId("demo-encrypt"), "New messages are end-to-end encrypted. The protocol frames show the ciphertext.");
+  }
+
+  find(byId("demo-encrypt"), "button", HTMLElement).addEventListener("click", () => attempt(encrypt()));
   byId("demo-users").append(...panes.map(({ node }) => node));
   languagesView(socketUrl);
   signal.addEventListener("abort", closeAll);

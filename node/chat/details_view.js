@@ -2,19 +2,27 @@
 
 import { confirmed, showMenu } from "./dialogs.js";
 import { button, byId, copyLink, drawAvatar, element, icon, keyedList, render, setText, toast } from "./dom.js";
+import { compareFingerprints, encryptChat } from "./encryption_forms.js";
 import { attempt } from "./errors.js";
 import { invitation } from "./navigation.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { Action } from "./dialogs.js" */
 /** @import { Forms } from "./forms.js" */
-/** @import { Conversation, ConversationSummary, Room } from "./sdk/index.js" */
+/** @import { Conversation, ConversationSummary, Member, Room } from "./sdk/index.js" */
 
 /** @typedef {{account: string, note: string, actions: Action[], inline?: boolean}} Person */
 /** @typedef {{label: string, checked: boolean, set: (checked: boolean) => Promise<unknown>}} Switch */
 
 const MEMBERS_SHOWN_MAX = 200;
 const MUTE_SECONDS = 3600;
+/** Why a member of an encrypted room cannot read new messages. */
+const ACCESS = {
+  granted: "",
+  notAdmitted: "Not admitted",
+  identityChanged: "Fingerprint changed",
+  noKeys: "No encryption keys",
+};
 
 export class DetailsView {
   #chat;
@@ -23,6 +31,8 @@ export class DetailsView {
   #conversation;
   /** @type {Room & {members: string[], banned: string[]}} */
   #room = { members: [], banned: [] };
+  /** In an encrypted room. @type {Map<string, Member["access"]>} */
+  #access = new Map();
   #requests = 0;
   #drawSwitches = keyedList(byId("switches"), (/** @type {Switch} */ { label }) => label, switchRow);
   #drawPeople;
@@ -55,6 +65,7 @@ export class DetailsView {
   show(conversation) {
     this.#conversation = conversation;
     this.#room = { members: [], banned: [] };
+    this.#access = new Map();
     this.#fetchRoom();
   }
 
@@ -71,7 +82,9 @@ export class DetailsView {
     byId("room").hidden = room === undefined;
     if (room !== undefined) this.#drawRoom(room, summary);
     const actions =
-      room === undefined ? this.#contactActions(account ?? "", summary) : this.#roomActions(room, summary);
+      room === undefined
+        ? [...this.#encryptionActions(account ?? "", summary), ...this.#contactActions(account ?? "", summary)]
+        : this.#roomActions(room, summary);
     render(byId("actions"), [subject, actions], () =>
       actions.map(({ label, run, danger }) => button(label, run, { className: danger ? "danger" : "" })),
     );
@@ -91,6 +104,10 @@ export class DetailsView {
       for (const { account } of this.#chat.applicants(room)) {
         if (members.includes(account)) this.#chat.setApplicant(room, account);
       }
+      this.#chat.changed();
+      if (!this.#chat.summary({ room }).encrypted || (await this.#chat.keys.refresh()) !== "ready") return;
+      const access = await client.encryption.members(room);
+      if (request === this.#requests) this.#access = new Map(access.map(({ account, access }) => [account, access]));
       this.#chat.changed();
     } catch (error) {
       // A request that crosses leaving the room fails, which is no error.
@@ -132,6 +149,19 @@ export class DetailsView {
   }
 
   /** @param {string} account @param {ConversationSummary} summary @returns {Action[]} */
+  #encryptionActions(account, summary) {
+    if (this.#chat.keys.isEncrypted(summary)) return account === this.#chat.me ? [] : [this.#compareAction(account)];
+    if (summary.contact !== "friend" && summary.contact !== "self") return [];
+    return [{ label: "Encrypt this chat", run: () => attempt(encryptChat(this.#chat, { account })) }];
+  }
+
+  /** @param {string} account @returns {Action} */
+  #compareAction(account) {
+    const run = () => attempt(compareFingerprints(this.#chat, account).then(() => this.#fetchRoom()));
+    return { label: "Compare fingerprints", run };
+  }
+
+  /** @param {string} account @param {ConversationSummary} summary @returns {Action[]} */
   #contactActions(account, { contact }) {
     const [{ client }, name] = [this.#chat, this.#chat.people.name(account)];
     const remove = () => client.removeFriend(account);
@@ -143,20 +173,23 @@ export class DetailsView {
   }
 
   /** @param {string} room @param {ConversationSummary} summary @returns {Action[]} */
-  #roomActions(room, { moderator, topic }) {
+  #roomActions(room, { moderator, topic, encrypted }) {
     const [{ client, me }, { founder, gtype, members }] = [this.#chat, this.#room];
     /** @type {Action[]} */
     const actions = [
       { label: "Copy invitation link", run: async () => toast(await copyLink(invitation("join", room))) },
     ];
-    if (moderator || gtype === 2) {
+    if (encrypted ? founder === me : moderator || gtype === 2) {
       actions.push({ label: "Add a member", run: () => this.#forms.addMember(room, () => this.#fetchRoom()) });
     }
     if (moderator) actions.push({ label: "Rename", run: () => this.#forms.renameRoom(room, topic) });
     if (founder === undefined) return actions;
     const leave = { question: "Leave this room?", done: "You have left the room." };
     const dissolve = { question: "Delete this room and its history?", done: "The room was deleted." };
-    const explain = () => toast("You own this room. Make another member the owner first, or remove all members.");
+    const remedy = encrypted
+      ? "Remove all members first."
+      : "Make another member the owner first, or remove all members.";
+    const explain = () => toast(`You own this room. ${remedy}`);
     if (founder !== me) actions.push(this.#action("Leave room", () => client.leaveRoom(room), leave));
     else if (members.length === 1) actions.push(this.#action("Delete room", () => client.dissolveRoom(room), dissolve));
     else actions.push({ label: "Leave room…", run: explain, danger: true });
@@ -164,15 +197,20 @@ export class DetailsView {
   }
 
   /** @param {string} room @param {ConversationSummary} summary */
-  #drawRoom(room, { moderator }) {
+  #drawRoom(room, { moderator, encrypted }) {
     const [chat, { members, banned, founder, managers = [] }] = [this.#chat, this.#room];
     /** @param {string} account */
     const rank = (account) => (account === founder ? 2 : managers.includes(account) ? 1 : 0);
     const shown = members.toSorted((one, other) => rank(other) - rank(one)).slice(0, MEMBERS_SHOWN_MAX);
     this.#drawPeople.members(
       shown.map((account) => {
-        const actions = rank(chat.me) > rank(account) ? this.#memberActions(room, account) : [];
-        return { account, note: ["", "Manager", "Owner"][rank(account)] ?? "", actions };
+        const actions = rank(chat.me) > rank(account) ? this.#memberActions(room, account, encrypted) : [];
+        const problem = ACCESS[this.#access.get(account) ?? "granted"];
+        if (problem && founder === chat.me) {
+          actions.unshift(this.#action("Admit", () => chat.client.encryption.admit(room, [account])));
+        }
+        if (encrypted && account !== chat.me) actions.unshift(this.#compareAction(account));
+        return { account, note: problem || (["", "Manager", "Owner"][rank(account)] ?? ""), actions };
       }),
     );
     const count = shown.length < members.length ? `${shown.length} of ${members.length}` : members.length;
@@ -197,8 +235,8 @@ export class DetailsView {
     byId("banned-title").hidden = bans.length === 0;
   }
 
-  /** @param {string} room @param {string} account */
-  #memberActions(room, account) {
+  /** @param {string} room @param {string} account @param {boolean} encrypted */
+  #memberActions(room, account, encrypted) {
     const [{ client, me, people }, { founder, managers = [] }] = [this.#chat, this.#room];
     const [name, isManager] = [people.name(account), managers.includes(account)];
     const toggled = isManager ? managers.filter((each) => each !== account) : [...managers, account];
@@ -215,7 +253,8 @@ export class DetailsView {
         done: `${name} is muted.`,
       }),
       this.#action("Unmute", () => client.muteMember(room, account, 0), { done: `${name} can write again.` }),
-      ...(founder === me ? ownersActions : []),
+      // An encrypted room cannot change its owner.
+      ...(founder === me ? ownersActions.slice(0, encrypted ? 1 : 2) : []),
       this.#action("Remove", () => client.removeMember(room, account), { question: `Remove ${name} from the room?` }),
       this.#action("Ban", () => client.removeMember(room, account, { ban: true }), {
         question: `Ban ${name} from the room?`,

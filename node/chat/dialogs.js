@@ -4,7 +4,16 @@ import { arrowKeys, button, byId, element, icon, onSubmit, setText } from "./dom
 import { describe } from "./errors.js";
 
 /** @typedef {{label: string, run: () => unknown, danger?: boolean, pressed?: boolean}} Action */
-/** @typedef {{name: string, label: string, value?: string, optional?: boolean, checkbox?: boolean}} Field */
+/**
+ * @typedef {object} Field
+ * @property {string} name
+ * @property {string} label
+ * @property {string} [value]
+ * @property {boolean} [optional]
+ * @property {boolean} [checkbox]
+ * @property {boolean} [required] For a checkbox.
+ * @property {string} [password] The `autocomplete` value of a password field.
+ */
 
 const MENU_MARGIN_PX = 8;
 
@@ -37,21 +46,26 @@ export function confirmed(question, label) {
 
 /**
  * Shows a form. If `submit` fails, the form stays open with its input and shows the error.
- * @param {{title: string, label: string, fields: Field[], context?: string}} form
+ * @param {{title: string, label: string, fields: Field[], content?: Node[], context?: string, danger?: boolean}} form
  * @param {(value: (name: string) => string) => Promise<unknown>} submit
+ * @returns {Promise<boolean>} Whether it was submitted, once it has closed.
  */
-export function showForm({ title, label, fields, context }, submit) {
-  const labels = fields.map(({ name, label, value = "", optional, checkbox }) => {
-    if (checkbox) return element("label", { className: "switch" }, label, element("input", { name, type: "checkbox" }));
+export function showForm({ title, label, fields, content = [], context, danger }, submit) {
+  const labels = fields.map(({ name, label, value = "", optional, checkbox, required = false, password }) => {
+    if (checkbox) {
+      return element("label", { className: "switch" }, label, element("input", { name, type: "checkbox", required }));
+    }
     const properties = { name, value, required: !optional, maxLength: 200, autocapitalize: "none", spellcheck: false };
-    return element("label", {}, label, element("input", properties));
+    const field = element("input", properties);
+    if (password) Object.assign(field, { type: "password", autocomplete: password });
+    return element("label", {}, label, field);
   });
   const error = element("p", { className: "error", role: "alert" });
-  const ok = element("button", { className: "primary" }, label);
+  const ok = element("button", { className: danger ? "danger" : "primary" }, label);
   const cancel = button("Cancel", () => dialog.close());
   const buttons = element("p", { className: "buttons" }, cancel, ok);
   const form = element("form", { className: "fields", autocomplete: "off" }, element("h2", {}, title));
-  form.append(...labels, error, buttons);
+  form.append(...content, ...labels, error, buttons);
   const dialog = show("", title, form);
   onSubmit(form, async () => {
     if (form.ariaBusy) return;
@@ -59,13 +73,17 @@ export function showForm({ title, label, fields, context }, submit) {
     form.ariaBusy = "true";
     setText(error, "");
     try {
-      await submit((name) => String(values.get(name) ?? "").trim());
-      dialog.close();
+      await submit((name) => {
+        const value = String(values.get(name) ?? "");
+        return fields.some((field) => field.name === name && field.password) ? value : value.trim();
+      });
+      dialog.close("submitted");
     } catch (cause) {
       setText(error, describe(cause, context));
     }
     form.ariaBusy = null;
   });
+  return new Promise((resolve) => dialog.addEventListener("close", () => resolve(dialog.returnValue === "submitted")));
 }
 
 /**

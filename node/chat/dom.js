@@ -2,6 +2,7 @@
 
 const SVG = "http://www.w3.org/2000/svg";
 const TOAST_MS = 6000;
+const DOWNLOAD_MS = 60_000;
 const AVATAR_COLOURS = 7;
 
 /**
@@ -187,6 +188,13 @@ export function toast(text) {
   const notice = Object.assign(byId("toast"), { textContent: text, className: text ? "toast" : "" });
   clearTimeout(toastTimer);
   toastTimer = setTimeout(() => notice.classList.replace("toast", "unseen"), TOAST_MS);
+}
+
+/** Offers content as a download. Its type is dropped, so that the browser never renders it. @param {Blob} blob @param {string} name */
+export function saveFile(blob, name) {
+  const href = URL.createObjectURL(new Blob([blob], { type: "application/octet-stream" }));
+  element("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_MS);
 }
 
 /** Copies a link, and returns the notice to show. @param {string} link */

@@ -24,8 +24,21 @@ const SENTENCES = new Map([
   ["join 4110", "You are banned from this room."],
   ["member 4101", "This account is already a member."],
   ["member 4110", "This account has blocked you or the room, or the room has banned you."],
+  ["password 4102", "The password is wrong."],
+  ["password 4105", "The password is wrong."],
   ["stream 4104", "This is not a stream ID."],
   ["stream 5101", "There is no such stream, or it has ended."],
+]);
+
+/** By the reason of an encryption error. The SDK's own text names accounts by their addresses. */
+const ENCRYPTION = new Map([
+  ["peerNotSetUp", "This account has not set up encryption. Ask its owner to do so in the account settings."],
+  ["identityChanged", "A contact's fingerprint has changed. Review it in the chat's details."],
+  [
+    "fingerprintMismatch",
+    "The fingerprint is not the one that the server has for this account. Compare them in person.",
+  ],
+  ["notReady", "This device has no encryption keys. Add it in the account settings."],
 ]);
 
 /**
@@ -40,7 +53,8 @@ export function describe(error, context) {
   if (error.code === undefined && (error.kind === "timeout" || error.kind === "disconnected")) {
     return "The server is not responding. Check your connection and try again.";
   }
-  const known = SENTENCES.get(`${context} ${error.code}`) ?? SENTENCES.get(`${error.code}`);
+  const known =
+    ENCRYPTION.get(error.reason ?? "") ?? SENTENCES.get(`${context} ${error.code}`) ?? SENTENCES.get(`${error.code}`);
   const text = error.message.slice(error.timCode?.length).trim();
   const codes = [error.code, error.timCode].filter(Boolean).join(" ");
   return `${known ?? text.charAt(0).toUpperCase() + text.slice(1)}${codes && ` (${codes})`}`;

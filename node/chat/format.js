@@ -30,9 +30,11 @@ export function fileSize(bytes) {
   return `${Number((bytes / 1000 ** power).toFixed(1))} ${["B", "kB", "MB", "GB"][power]}`;
 }
 
-/** One line that stands for a message. @param {{text?: string, attachment?: {name?: string}}} message */
-export const excerpt = ({ text, attachment }) =>
-  text?.slice(0, 200).replace(/\s+/g, " ") || attachment?.name || "Message without text";
+/** One line that stands for a message. @param {{text?: string, attachment?: {name?: string}, unreadable?: object}} message */
+export const excerpt = ({ text, attachment, unreadable }) =>
+  text?.slice(0, 200).replace(/\s+/g, " ") ||
+  attachment?.name ||
+  (unreadable ? "Unreadable message" : "Message without text");
 
 /**
  * Splits text into plain parts and HTTP or HTTPS links. A link's text is its target, and one with a user name is

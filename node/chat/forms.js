@@ -2,6 +2,7 @@
 
 import { showForm } from "./dialogs.js";
 import { toast } from "./dom.js";
+import { prepareDevice } from "./encryption_forms.js";
 import { finder } from "./names.js";
 import { select } from "./navigation.js";
 
@@ -21,10 +22,14 @@ export function forms(chat, loginName) {
   const textField = { name: "text", label: "Message (optional)", optional: true };
 
   return {
-    addFriend(address = "") {
+    /** @param {string} [address] @param {string} [fingerprint] From an invitation link. A device with keys verifies the account with it. */
+    addFriend(address = "", fingerprint = "") {
       const fields = [{ ...accountField, value: address }, textField];
       showForm({ title: "Add a friend", label: "Send request", fields, context: "friend" }, async (value) => {
         const account = addressOf(value("account"));
+        if (fingerprint && account === address && (await chat.keys.refresh()) === "ready") {
+          await client.encryption.verify(account, fingerprint);
+        }
         await chat.apply(client.addFriend(account, value("text")));
         select({ account });
       });
@@ -33,9 +38,17 @@ export function forms(chat, loginName) {
       const fields = [
         { name: "topic", label: "Room name" },
         { name: "open", label: "Anyone with the link can join", checkbox: true },
+        { name: "encrypted", label: "End-to-end encrypted", checkbox: true },
       ];
+      /** Kept if encrypting fails, so that a retry creates no second room. @type {string | undefined} */
+      let room;
       showForm({ title: "Create a room", label: "Create", fields }, async (value) => {
-        select({ room: await chat.apply(client.createRoom(value("topic"), { open: value("open") !== "" })) });
+        const [open, encrypted] = [value("open") !== "", value("encrypted") !== ""];
+        if (open && encrypted) throw new Error("An encrypted room is private: only you can add members.");
+        if (encrypted && !(await prepareDevice(chat))) throw new Error("An encrypted room needs keys on this device.");
+        room ??= await chat.apply(client.createRoom(value("topic"), { open }));
+        if (encrypted) await chat.encrypt({ room });
+        select({ room });
       });
     },
     joinRoom(id = "") {

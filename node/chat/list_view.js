@@ -42,11 +42,14 @@ export function listView(chat) {
 }
 
 /** @type {(chat: Chat, summary: ConversationSummary) => string} */
-function previewText(chat, { conversation, contact, preview }) {
+function previewText(chat, summary) {
+  const { conversation, contact } = summary;
+  const preview = summary.encrypted ? chat.decryptedPreview(summary) : summary.preview;
   const applicants = chat.applicants(conversation.room).length;
   if (applicants > 0) return applicants === 1 ? "1 join request" : `${applicants} join requests`;
   if (contact === "outgoing") return "Friend request sent";
   if (contact === "blocked") return "Blocked";
+  if (!preview && summary.encrypted) return "End-to-end encrypted";
   if (!preview) return contact === "self" ? "Keep notes and files here" : "No messages yet";
   const namesSender = contact !== "self" && (conversation.account === undefined || preview.from === chat.me);
   return `${namesSender ? `${chat.author(preview.from)}: ` : ""}${excerpt(preview)}`;
@@ -62,6 +65,7 @@ function conversationRow(chat, { conversation }) {
   /** @param {ConversationSummary} summary */
   function update(summary) {
     const { pinned, muted, timestamp } = summary;
+    const isEncrypted = chat.keys.isEncrypted(summary);
     const [subject, typing, open] = [chat.subject(summary), chat.typing(conversation), selected()];
     const unread = summary.unread + chat.applicants(conversation.room).length;
     drawAvatar(avatar, subject);
@@ -70,11 +74,16 @@ function conversationRow(chat, { conversation }) {
     setText(preview, typing || previewText(chat, summary));
     preview.classList.toggle("active", Boolean(typing));
     link.ariaCurrent = open && keyOf(open) === keyOf(conversation) ? "true" : null;
-    render(marks, [pinned, muted, unread], () => {
+    render(marks, [isEncrypted, pinned, muted, unread], () => {
       const count = unread > UNREAD_MAX ? `${UNREAD_MAX}+` : String(unread);
       const badge = element("span", { className: muted ? "badge quiet" : "badge" }, count);
       badge.append(element("span", { className: "unseen" }, " unread"));
-      return [muted ? icon("muted", "Muted") : "", pinned ? icon("pinned", "Pinned") : "", unread > 0 ? badge : ""];
+      return [
+        isEncrypted ? icon("lock", "Encrypted") : "",
+        muted ? icon("muted", "Muted") : "",
+        pinned ? icon("pinned", "Pinned") : "",
+        unread > 0 ? badge : "",
+      ];
     });
   }
   return { node: element("li", {}, link), update };

@@ -3,7 +3,7 @@
 import { Chat } from "./chat.js";
 import { byId, find, input, onSubmit, setText, template } from "./dom.js";
 import { describe } from "./errors.js";
-import { Client, Code, register, requestToken, TimError } from "./sdk/index.js";
+import { Client, Code, indexedDbStore, register, requestToken, TimError } from "./sdk/index.js";
 import { about, socketUrl } from "./server.js";
 import { deviceId, lastName, session } from "./storage.js";
 
@@ -15,11 +15,12 @@ const TERMTYP_BROWSER = 2;
  * Returns a chat whose client is not connected yet.
  * @param {Credentials} credentials
  * @param {string} device
- * @param {ClientOptions["WebSocket"]} [WebSocket]
+ * @param {Partial<ClientOptions>} [overrides]
  */
-export function createChat(credentials, device = deviceId(), WebSocket) {
+export function createChat(credentials, device = deviceId(), overrides) {
   const description = { id: device, resource: "chat page", termtyp: TERMTYP_BROWSER };
-  return new Chat(new Client({ url: socketUrl, credentials, device: description, sync: true, WebSocket }));
+  const options = { url: socketUrl, credentials, device: description, sync: true, encryption: indexedDbStore() };
+  return new Chat(new Client({ ...options, ...overrides }));
 }
 
 /**

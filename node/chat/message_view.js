@@ -57,6 +57,7 @@ export function messageView(host, item) {
   function update({ summary, startsDay, startsRun, isLast }) {
     const name = chat.author(item.from);
     node.className = `${isMine ? "mine" : "theirs"}${startsRun ? " first" : ""}`;
+    node.classList.toggle("unreadable", Boolean(item.unreadable));
     Object.assign(node.dataset, { state: item.state, mid: item.mid });
     setText(day, startsDay ? dayLabel(item.timestamp) : "");
     if (showsSender) drawAvatar(avatar, { id: item.from, name });
@@ -64,12 +65,13 @@ export function messageView(host, item) {
     setText(author, name);
     drawQuote(host, item, quote);
     drawMedia(host, item, media);
-    const shown =
-      item.state === "erased" ? "This message was deleted." : item.text || (media.firstChild ? "" : excerpt(item));
+    const absent = item.state === "erased" ? "This message was deleted." : item.unreadable?.explanation;
+    const shown = absent ?? (item.text || (media.firstChild ? "" : excerpt(item)));
     render(text, shown, () => splitLinks(shown).map(({ text, isLink }) => (isLink ? link(text) : text)));
     drawMeta(host, item, summary, meta);
     drawReactions(host, item, reactions);
-    setText(note, item.state === "failed" ? `Not sent. ${item.note}` : "");
+    const origin = item.encrypted?.retired ? "From a removed device, an earlier identity or a former member" : "";
+    setText(note, item.state === "failed" ? `Not sent. ${item.note}` : origin);
     more.hidden = item.state === "erased" || item.from === SYSTEM || (item.state === "sending" && !item.upload);
     more.ariaLabel = `Actions for message from ${name} at ${clock.format(item.timestamp)}`;
     // The arrow keys reach the others.
@@ -100,7 +102,7 @@ function drawQuote({ chat, conversation, jumpTo }, { replyTo }, target) {
 /** @type {(host: Host, item: Item, target: HTMLElement) => void} */
 function drawMedia({ chat, conversation }, { attachment, upload, mid, state }, target) {
   render(target, [attachment?.id, upload?.percent, state], () => {
-    if (attachment) return [attachmentView(attachment, () => chat.client.downloadUrl(conversation, mid))];
+    if (attachment) return [attachmentView(chat.client, conversation, mid, attachment)];
     if (!upload) return [];
     const progress = element("progress", { max: 100, value: upload.percent, ariaLabel: "Upload" });
     return [fileLabel(upload.file.name, fileSize(upload.file.size)), ...(state === "sending" ? [progress] : [])];
@@ -108,7 +110,12 @@ function drawMedia({ chat, conversation }, { attachment, upload, mid, state }, t
 }
 
 /** @type {(host: Host, item: Item, summary: ConversationSummary, target: HTMLElement) => void} */
-function drawMeta({ chat, conversation }, { from, mid, state, timestamp, editedAt }, { peerReadMid }, target) {
+function drawMeta(
+  { chat, conversation },
+  { from, mid, state, timestamp, editedAt, encrypted },
+  { peerReadMid },
+  target,
+) {
   let receipt = "";
   if (from === chat.me && state !== "erased") {
     const positions = [...chat.thread(conversation).receipts];
@@ -117,11 +124,11 @@ function drawMeta({ chat, conversation }, { from, mid, state, timestamp, editedA
     else if (conversation.account === undefined && readers.length > 0) receipt = `Read by ${names(chat, readers)}`;
     else receipt = conversation.account !== from && (readers.length > 0 || peerReadMid >= mid) ? "Read" : "Sent";
   }
-  render(target, [timestamp, editedAt, receipt], () => {
+  render(target, [timestamp, editedAt, receipt, Boolean(encrypted)], () => {
     const time = element("time", { title: dateAndTime.format(timestamp) }, clock.format(timestamp));
     const symbol = receipt.startsWith("Read") ? "read" : receipt.toLowerCase();
     const mark = receipt && element("span", { className: `receipt ${symbol}`, title: receipt }, icon(symbol, receipt));
-    return [editedAt ? "edited " : "", time, mark];
+    return [editedAt ? "edited " : "", encrypted ? icon("lock", "Encrypted") : "", time, mark];
   });
 }
 
@@ -176,7 +183,7 @@ function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
   /** @type {Action[]} */
   const actions = [];
   if (canWrite()) actions.push({ label: "Reply", run: () => compose("reply", item) });
-  if (canWrite() && isMine) actions.push({ label: "Edit", run: () => compose("edit", item) });
+  if (canWrite() && isMine && !item.unreadable) actions.push({ label: "Edit", run: () => compose("edit", item) });
   if (text && isSecureContext) actions.push({ label: "Copy", run: () => attempt(navigator.clipboard.writeText(text)) });
   if (isMine || conversation.account !== undefined || chat.summary(conversation).moderator) {
     actions.push({ label: "Delete", run: erase, danger: true });

@@ -4,9 +4,11 @@ import { keyOf, SYSTEM } from "./chat.js";
 import { DetailsView } from "./details_view.js";
 import { showMenu } from "./dialogs.js";
 import { announce, byId, drawAvatar, keepFocus, setText, template, toast } from "./dom.js";
+import { attempt } from "./errors.js";
 import { forms } from "./forms.js";
 import { listView } from "./list_view.js";
 import { clearHash, parameter, select, selected } from "./navigation.js";
+import { hasPush, subscribe } from "./push.js";
 import { settingsView } from "./settings_view.js";
 import { streamView } from "./stream_view.js";
 import { ThreadView } from "./thread_view.js";
@@ -40,9 +42,10 @@ export function messengerView(chat, name, signal) {
   /** @type {{conversation: Conversation, view: ThreadView} | undefined} */
   let open;
   settingsView(chat, name);
+  if (hasPush(chat.client)) attempt(subscribe(chat.client));
 
   function navigate() {
-    const [friend, room, conversation] = [parameter("add"), parameter("join"), selected()];
+    const [friend, key, room, conversation] = [parameter("add"), parameter("key"), parameter("join"), selected()];
     if (!conversation) clearHash();
     if (open && conversation && keyOf(open.conversation) === keyOf(conversation)) return;
     const previous = open;
@@ -54,7 +57,7 @@ export function messengerView(chat, name, signal) {
     // Focusing the composer would open a phone's keyboard.
     const canType = matchMedia("(pointer: fine)").matches && open?.view.field.checkVisibility();
     (canType && open ? open.view.field : byId(open ? "peer" : "chats-title")).focus();
-    if (friend) form.addFriend(friend);
+    if (friend) form.addFriend(friend, key);
     if (room) form.joinRoom(room);
   }
 
@@ -112,5 +115,8 @@ function drawHeader(chat, summary, hasDetails) {
   drawAvatar(byId("peer-avatar"), subject);
   setText(byId("peer"), subject.name);
   setText(byId("peer-state"), stateText(chat, summary));
+  const isVerified = chat.keys.identities.get(subject.id)?.trust === "verified";
+  byId("lock-state").hidden = !chat.keys.isEncrypted(summary);
+  setText(byId("lock-text"), isVerified ? "Verified" : "Encrypted");
   Object.assign(byId("show-details"), { hidden: subject.id === SYSTEM, ariaExpanded: String(hasDetails) });
 }

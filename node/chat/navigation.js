@@ -2,7 +2,7 @@
 
 /** @import { Conversation } from "./sdk/index.js" */
 
-/** @param {"account" | "room" | "add" | "join"} name */
+/** @param {"account" | "room" | "add" | "join" | "key"} name */
 export const parameter = (name) => new URLSearchParams(location.hash.slice(1)).get(name) || undefined;
 
 /** @param {Conversation} conversation */
@@ -26,5 +26,9 @@ export const clearHash = () => history.replaceState(null, "", location.pathname 
 /**
  * @param {"add" | "join"} kind A friend request or a room.
  * @param {string} id
+ * @param {string} [fingerprint] The inviting account's.
  */
-export const invitation = (kind, id) => new URL(`#${kind}=${encodeURIComponent(id)}`, location.href).href;
+export function invitation(kind, id, fingerprint) {
+  const key = fingerprint ? `&key=${fingerprint.replaceAll(" ", "")}` : "";
+  return new URL(`#${kind}=${encodeURIComponent(id)}${key}`, location.href).href;
+}

@@ -1,13 +1,25 @@
-// The account dialog: invitation link, status, theme, devices and logout.
+// The account dialog: invitation link, status, theme, notifications, encryption, devices, export, deletion and logout.
 
+import { changePassword, deleteAccount, exportAccount } from "./account_forms.js";
 import { confirmed } from "./dialogs.js";
-import { button, byId, copyLink, drawAvatar, element, find, input, onSubmit, setText } from "./dom.js";
+import { button, byId, copyLink, drawAvatar, element, find, input, onSubmit, render, setText } from "./dom.js";
+import { prepareDevice, removeKeyDevice, resetIdentity } from "./encryption_forms.js";
 import { describe } from "./errors.js";
 import { dayLabel } from "./format.js";
 import { invitation } from "./navigation.js";
+import { hasPush, startPush, stopPush, supportsPush } from "./push.js";
 import { theme } from "./storage.js";
 
 /** @import { Chat } from "./chat.js" */
+/** @import { EncryptionStatus } from "./sdk/index.js" */
+
+/** @type {Record<EncryptionStatus, string>} */
+const ENCRYPTION = {
+  notSetUp: "Not set up. Chats can be encrypted once both sides have set it up.",
+  needsRecoveryKey: "Set up on another device. This one needs your recovery key.",
+  removed: "This device was removed. It needs your recovery key again.",
+  ready: "This device has your keys. Your fingerprint:",
+};
 
 /** Without a choice, the page follows the operating system. */
 export function applyTheme(choice = theme.get() ?? "") {
@@ -27,19 +39,85 @@ export function settingsView(chat, name) {
   /** @param {unknown} error */
   const report = (error) => setText(state, describe(error));
 
-  async function showDevices() {
-    const rows = (await client.devices()).map(({ id, resource, lastLogin, current }) => {
-      const detail = element("span", {}, current ? "This device" : `Last login: ${dayLabel(lastLogin)}`);
-      const titles = element("span", { className: "titles" }, element("strong", { title: id }, resource || id), detail);
-      const remove = () => client.removeDevice(id).then(showDevices).catch(report);
-      return element(
-        "li",
-        {},
-        titles,
-        current ? "" : button("Remove", remove, { ariaLabel: `Remove ${resource || id}` }),
-      );
-    });
-    list.replaceChildren(...rows);
+  /** Runs an action and then shows its effect. @param {() => Promise<unknown>} action */
+  const update = (action) => () => {
+    setText(state, "");
+    return action().then(refresh).catch(report);
+  };
+
+  /** @param {string} id */
+  async function removeWithKeys(id) {
+    const reason = "The removed device may know your password. With it, it could log in and replace your keys.";
+    if (await removeKeyDevice(chat, id)) changePassword(client, reason);
+  }
+
+  /** @param {{id: string, resource?: string, lastLogin: number, current: boolean}} device @param {boolean} hasKeys */
+  function deviceRow({ id, resource, lastLogin, current }, hasKeys) {
+    const detail = `${current ? "This device" : `Last login: ${dayLabel(lastLogin)}`}${hasKeys ? " · has keys" : ""}`;
+    const titles = element("span", { className: "titles" }, element("strong", { title: id }, resource || id));
+    titles.append(element("span", {}, detail));
+    const remove = update(() => (hasKeys ? removeWithKeys(id) : client.removeDevice(id)));
+    return element(
+      "li",
+      {},
+      titles,
+      current ? "" : button("Remove", remove, { ariaLabel: `Remove ${resource || id}` }),
+    );
+  }
+
+  /** @param {EncryptionStatus} status */
+  function showEncryption(status) {
+    const { fingerprint } = chat.keys;
+    const deleteKeys = async () => {
+      const question = "Delete the encryption keys from this browser? It then needs the recovery key again.";
+      if (await confirmed(question, "Delete keys")) await chat.changeKeys(client.encryption.deleteLocalKeys());
+    };
+    const prepare = update(() => prepareDevice(chat));
+    const add = [
+      button("Enter recovery key", prepare),
+      button(
+        "I lost my key",
+        update(() => resetIdentity(chat)),
+      ),
+    ];
+    const ready = [
+      button("Delete keys here", update(deleteKeys)),
+      button(
+        "Reset identity",
+        update(() => resetIdentity(chat)),
+      ),
+    ];
+    const actions = { notSetUp: [button("Set up encryption", prepare)], needsRecoveryKey: add, removed: add, ready };
+    link.href = invitation("add", me, fingerprint);
+    setText(byId("encryption-state"), ENCRYPTION[status]);
+    setText(byId("my-fingerprint"), fingerprint ?? "");
+    render(byId("encryption-actions"), status, () => actions[status]);
+  }
+
+  async function refresh() {
+    const [status, devices, { vapidKey }] = await Promise.all([
+      chat.keys.refresh(),
+      client.devices(),
+      client.pushInfo(),
+    ]);
+    showEncryption(status);
+    byId("push-setting").hidden = !supportsPush || !vapidKey;
+    input("push").checked = hasPush(client);
+    const withKeys = status === "ready" ? await client.encryption.devices() : [];
+    // A device keeps its keys when the server's list drops it.
+    const unlisted = withKeys.filter(({ id }) => !devices.some((device) => device.id === id));
+    const all = [
+      ...devices,
+      ...unlisted.map((device) => ({ ...device, resource: device.name, lastLogin: device.addedMs })),
+    ];
+    list.replaceChildren(
+      ...all.map((device) =>
+        deviceRow(
+          device,
+          withKeys.some(({ id }) => id === device.id),
+        ),
+      ),
+    );
   }
 
   for (const avatar of [byId("my-avatar"), byId("account").appendChild(element("span"))]) {
@@ -50,7 +128,7 @@ export function settingsView(chat, name) {
   byId("account").addEventListener("click", () => {
     setText(state, "");
     dialog.showModal();
-    showDevices().catch(report);
+    refresh().catch(report);
   });
   link.href = invitation("add", me);
   link.addEventListener("click", async (event) => {
@@ -66,8 +144,26 @@ export function settingsView(chat, name) {
     theme.set(themes.value || undefined);
     applyTheme(themes.value);
   });
+  input("push").addEventListener("change", async () => {
+    await update(() => (input("push").checked ? startPush(client) : stopPush(client)))();
+    input("push").checked = hasPush(client);
+  });
+  byId("change-password").addEventListener("click", () => changePassword(client));
+  byId("delete-account").addEventListener("click", () => deleteAccount(client, name));
+  byId("export").addEventListener("click", async () => {
+    if (byId("export").ariaBusy) return;
+    const control = byId("export");
+    control.ariaBusy = "true";
+    await exportAccount(client, name, (records) => setText(state, `Exporting: ${records} records…`)).then(
+      (records) => setText(state, `Exported ${records} records. The file holds your messages unencrypted.`),
+      report,
+    );
+    control.ariaBusy = null;
+  });
   byId("log-out").addEventListener("click", async () => {
     const question = "Some messages are not sent yet. They are lost if you log out now.";
-    if (!chat.hasUnsent || (await confirmed(question, "Log out"))) client.close();
+    if (chat.hasUnsent && !(await confirmed(question, "Log out"))) return;
+    await stopPush(client).catch(() => {});
+    client.close();
   });
 }

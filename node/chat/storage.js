@@ -1,4 +1,6 @@
-// The page's data in the browser. It never includes a user's password or messages.
+// The page's data in the browser. It never includes a user's password or messages. Encryption keys are in IndexedDB.
+
+/** @import { DeviceStore } from "./sdk/index.js" */
 
 /**
  * @template T
@@ -37,6 +39,20 @@ const device = slot("localStorage", "tim.device");
 export const session = slot("sessionStorage", "tim.session");
 /** The demo's temporary accounts. @type {Slot<{names: string[], password: string}>} */
 export const demoAccounts = slot("sessionStorage", "tim.pair");
+/** The account that this browser gets push notifications for. @type {Slot<string>} */
+export const pushAccount = slot("localStorage", "tim.push");
+
+/** The demo's encryption keys, which end with the tab like its accounts. @type {DeviceStore} */
+export const demoKeys = {
+  async load(account) {
+    const bytes = /** @type {Slot<number[]>} */ (slot("sessionStorage", `tim.keys.${account}`)).get();
+    return bytes && Uint8Array.from(bytes);
+  },
+  async save(account, state) {
+    slot("sessionStorage", `tim.keys.${account}`).set(state && [...state]);
+    return true;
+  },
+};
 
 /**
  * Open join requests, which the server delivers only once.

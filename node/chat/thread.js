@@ -1,6 +1,6 @@
 // The loaded messages of one conversation. Merges history pages, live changes and unsent messages. No I/O.
 
-/** @import { Attachment, HistoryMessage, Message } from "./sdk/index.js" */
+/** @import { Attachment, HistoryMessage, Message, Protection } from "./sdk/index.js" */
 
 /**
  * @typedef {object} Item
@@ -15,6 +15,8 @@
  * @property {number} [replyTo]
  * @property {Attachment} [attachment]
  * @property {number} [editedAt]
+ * @property {Protection["encrypted"]} [encrypted]
+ * @property {Protection["unreadable"]} [unreadable]
  * @property {string} [note] Why it failed or was erased.
  * @property {{file: File, percent: number, abort: AbortController}} [upload]
  */
@@ -67,19 +69,30 @@ export class Thread {
     if (leavesGap || before !== undefined) Object.assign(this, { oldest: lowest, complete: !more });
     if (before === undefined) this.#contiguous = messages[0]?.mid ?? 0;
     for (const message of messages) {
-      const { mid, text, editedAt, reactions } = message;
+      const { mid, editedAt, reactions } = message;
       this.add(message);
-      if (editedAt) this.edit(mid, text, editedAt);
+      if (editedAt) this.edit({ ...message, timestamp: editedAt });
       for (const { account, text, timestamp } of reactions) this.react(mid, account, text, timestamp);
     }
     for (const change of replay) change();
   }
 
   /** @param {Omit<Message, "conversation">} message */
-  add({ mid, from, timestamp, text, replyTo, attachment, odType }) {
+  add({ mid, from, timestamp, text, replyTo, attachment, odType, encrypted, unreadable }) {
     this.newest = Math.max(this.newest, mid);
     if (odType !== CHAT_MESSAGE || this.find(mid)) return;
-    this.#insert({ mid, position: mid, state: "sent", from, timestamp, text, replyTo, attachment });
+    this.#insert({
+      mid,
+      position: mid,
+      state: "sent",
+      from,
+      timestamp,
+      text,
+      replyTo,
+      attachment,
+      encrypted,
+      unreadable,
+    });
   }
 
   /** @param {Pick<Item, "from" | "text" | "replyTo" | "upload">} content */
@@ -91,10 +104,10 @@ export class Thread {
    * @param {Item} item
    * @param {Message} echo
    */
-  stored(item, { mid, timestamp, attachment }) {
+  stored(item, { mid, timestamp, attachment, encrypted }) {
     // A history page can arrive before the echo.
     const isKnown = this.find(mid) !== undefined;
-    Object.assign(item, { mid, position: mid, state: "sent", timestamp, attachment, upload: undefined });
+    Object.assign(item, { mid, position: mid, state: "sent", timestamp, attachment, encrypted, upload: undefined });
     this.newest = Math.max(this.newest, mid);
     if (isKnown) this.discard(item);
     this.#sort();
@@ -114,13 +127,14 @@ export class Thread {
     this.items = this.items.filter((other) => other !== item);
   }
 
-  /**
-   * @param {number} mid
-   * @param {string | undefined} text
-   * @param {number} editedAt
-   */
-  edit(mid, text, editedAt) {
-    this.#change(mid, (item) => editedAt >= (item.editedAt ?? 0) && Object.assign(item, { text, editedAt }));
+  /** @param {Pick<Message, "mid" | "from" | "text" | "timestamp" | keyof Protection>} edit */
+  edit({ mid, from, text, timestamp: editedAt, encrypted, unreadable }) {
+    this.#change(mid, (item) => {
+      if (from !== item.from || editedAt < (item.editedAt ?? 0)) return;
+      // Nothing authenticates a plain attachment.
+      if (encrypted && !item.attachment?.key) item.attachment = undefined;
+      Object.assign(item, { text, editedAt, encrypted, unreadable });
+    });
   }
 
   /**
@@ -137,7 +151,13 @@ export class Thread {
 
   /** @param {number} mid */
   erase(mid) {
-    const empty = { text: undefined, attachment: undefined, replyTo: undefined, editedAt: undefined };
+    const empty = {
+      text: undefined,
+      attachment: undefined,
+      replyTo: undefined,
+      editedAt: undefined,
+      unreadable: undefined,
+    };
     this.#change(mid, (item) => Object.assign(item, empty, { state: "erased", reactions: new Map() }));
   }
 
@@ -147,6 +167,11 @@ export class Thread {
    */
   read(account, mid) {
     this.receipts.set(account, Math.max(mid, this.receipts.get(account) ?? 0));
+  }
+
+  /** Unloads the stored messages. */
+  clear() {
+    Object.assign(this, { items: this.items.filter(({ mid }) => mid === 0), oldest: undefined, complete: false });
   }
 
   /** Unloads all but the newest messages. @param {number} count */

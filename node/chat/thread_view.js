@@ -3,6 +3,7 @@
 import { SYSTEM } from "./chat.js";
 import { composer } from "./composer.js";
 import { arrowKeys, button, find, keyedList, render, setText, template, toast } from "./dom.js";
+import { compareFingerprints, prepareDevice } from "./encryption_forms.js";
 import { attempt } from "./errors.js";
 import { dateAndTime, daysAgo } from "./format.js";
 import { messageView } from "./message_view.js";
@@ -25,11 +26,30 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
  * @param {ConversationSummary} summary
  * @returns {{text: string, actions?: Action[]} | undefined}
  */
-function restriction(chat, { conversation: { account }, contact, closed, mutedUntil = 0 }) {
+function restriction(chat, summary) {
+  const {
+    conversation: { account },
+    contact,
+    closed,
+    mutedUntil = 0,
+  } = summary;
+  const { status = "ready", identities } = chat.keys;
   if (closed) return { text: "This room is closed." };
   if (mutedUntil > Date.now()) return { text: `You are muted until ${dateAndTime.format(mutedUntil)}.` };
   if (account === SYSTEM) return { text: "Announcements from the administrators. You cannot reply." };
+  if (chat.keys.isEncrypted(summary) && status !== "ready") {
+    const label = status === "notSetUp" ? "Set up encryption" : "Enter recovery key";
+    const text =
+      status === "removed"
+        ? "This device was removed from your encryption keys."
+        : "This device has no keys for this encrypted chat.";
+    return { text, actions: [{ label, run: () => attempt(prepareDevice(chat)) }] };
+  }
   if (account === undefined) return undefined;
+  if (identities.get(account)?.trust === "changed") {
+    const review = { label: "Review", run: () => attempt(compareFingerprints(chat, account)) };
+    return { text: `The fingerprint of ${chat.people.name(account)} has changed.`, actions: [review] };
+  }
   const remove = () => attempt(chat.apply(chat.client.removeFriend(account)));
   if (contact === "blocked")
     return { text: "You have blocked this account.", actions: [{ label: "Unblock", run: remove }] };
@@ -58,6 +78,8 @@ export class ThreadView {
   /** After a failure, only the button loads more. */
   #loadFailed = false;
   #muteTimer = 0;
+  /** The list's `encrypted` flag when the keys were last checked. @type {boolean | undefined} */
+  #checkedFlag;
 
   /**
    * @param {Chat} chat
@@ -112,6 +134,10 @@ export class ThreadView {
 
   draw() {
     const summary = this.#chat.summary(this.#conversation);
+    if (this.#chat.synced && this.#checkedFlag !== summary.encrypted) {
+      this.#checkedFlag = summary.encrypted;
+      this.#chat.checkKeys(this.#conversation);
+    }
     if (this.#atEnd && this.#conversation.account !== SYSTEM) this.#thread.trim(LOADED_MAX);
     const { items, complete } = this.#thread;
     const last = items.findLast(({ state }) => state === "sent" || state === "failed");
@@ -136,9 +162,12 @@ export class ThreadView {
     const panel = find(this.node, ".restriction", HTMLElement);
     panel.hidden = !text;
     this.#composer.form.hidden = Boolean(text);
+    this.#composer.field.placeholder = this.#chat.keys.isEncrypted(summary) ? "Encrypted message" : "Message";
     this.#composer.draw();
     setText(find(panel, "p", HTMLElement), text);
-    render(find(panel, ".buttons", HTMLElement), text, () => actions.map(({ label, run }) => button(label, run)));
+    render(find(panel, ".buttons", HTMLElement), [text, actions], () =>
+      actions.map(({ label, run }) => button(label, run)),
+    );
     clearTimeout(this.#muteTimer);
     const mutedMs = (summary.mutedUntil ?? 0) - Date.now();
     if (mutedMs > 0) this.#muteTimer = setTimeout(() => this.#chat.changed(), Math.min(mutedMs, TIMER_MS_MAX));

@@ -21,11 +21,13 @@ const STYLE: &str = "text/css; charset=utf-8";
 const IMAGE: &str = "image/svg+xml";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 const TEXT: &str = "text/plain; charset=utf-8";
+const WASM: &str = "application/wasm";
 
 /// What a browser may do on the page. `'self'` of `connect-src` covers the WebSocket of the same host and port.
-const POLICY: &str = "default-src 'self'; connect-src 'self'; img-src 'self'; script-src 'self'; style-src 'self'; \
-     object-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
-     trusted-types 'none'";
+/// `blob:` is for decrypted pictures. `'wasm-unsafe-eval'` allows compiling WebAssembly, but not `eval`.
+const POLICY: &str = "default-src 'self'; connect-src 'self'; img-src 'self' blob:; \
+     script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; object-src 'none'; base-uri 'none'; form-action 'none'; \
+     frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types service-worker";
 
 /// Sent with each file. Browsers keep the files and ask each time whether they are still the ones: a page must not be put
 /// together of two versions after an upgrade.
@@ -44,7 +46,7 @@ const HEADERS: [(HeaderName, &str); 5] = [
 struct File {
     path: &'static str,
     content_type: &'static str,
-    content: &'static str,
+    content: &'static [u8],
 }
 
 macro_rules! files {
@@ -52,7 +54,7 @@ macro_rules! files {
         &[$(File {
             path: $path,
             content_type: $content_type,
-            content: include_str!(concat!("../../chat/", $file)),
+            content: include_bytes!(concat!("../../chat/", $file)),
         }),*]
     };
 }
@@ -63,6 +65,7 @@ const FILES: &[File] = files![
     "/chat/thread.css" STYLE "thread.css",
     "/chat/icon.svg" IMAGE "icon.svg",
     "/chat/threat-model.txt" TEXT "../../docs/explanation/threat-model.md",
+    "/chat/account_forms.js" SCRIPT "account_forms.js",
     "/chat/app.js" SCRIPT "app.js",
     "/chat/attachment_view.js" SCRIPT "attachment_view.js",
     "/chat/chat.js" SCRIPT "chat.js",
@@ -72,10 +75,12 @@ const FILES: &[File] = files![
     "/chat/dialogs.js" SCRIPT "dialogs.js",
     "/chat/dom.js" SCRIPT "dom.js",
     "/chat/drawing.js" SCRIPT "drawing.js",
+    "/chat/encryption_forms.js" SCRIPT "encryption_forms.js",
     "/chat/errors.js" SCRIPT "errors.js",
     "/chat/format.js" SCRIPT "format.js",
     "/chat/forms.js" SCRIPT "forms.js",
     "/chat/frames_view.js" SCRIPT "frames_view.js",
+    "/chat/keys.js" SCRIPT "keys.js",
     "/chat/languages.js" SCRIPT "languages.js",
     "/chat/list_view.js" SCRIPT "list_view.js",
     "/chat/login.js" SCRIPT "login.js",
@@ -84,7 +89,9 @@ const FILES: &[File] = files![
     "/chat/names.js" SCRIPT "names.js",
     "/chat/navigation.js" SCRIPT "navigation.js",
     "/chat/people.js" SCRIPT "people.js",
+    "/chat/push.js" SCRIPT "push.js",
     "/chat/server.js" SCRIPT "server.js",
+    "/chat/service_worker.js" SCRIPT "service_worker.js",
     "/chat/settings_view.js" SCRIPT "settings_view.js",
     "/chat/storage.js" SCRIPT "storage.js",
     "/chat/stream_view.js" SCRIPT "stream_view.js",
@@ -94,7 +101,13 @@ const FILES: &[File] = files![
     "/chat/sdk/client.js" SCRIPT "sdk/client.js",
     "/chat/sdk/connection.js" SCRIPT "sdk/connection.js",
     "/chat/sdk/conversation_list.js" SCRIPT "sdk/conversation_list.js",
+    "/chat/sdk/device_keys.js" SCRIPT "sdk/device_keys.js",
+    "/chat/sdk/device_store.js" SCRIPT "sdk/device_store.js",
+    "/chat/sdk/encrypted_files.js" SCRIPT "sdk/encrypted_files.js",
+    "/chat/sdk/encrypted_messages.js" SCRIPT "sdk/encrypted_messages.js",
+    "/chat/sdk/encryption.js" SCRIPT "sdk/encryption.js",
     "/chat/sdk/errors.js" SCRIPT "sdk/errors.js",
+    "/chat/sdk/export.js" SCRIPT "sdk/export.js",
     "/chat/sdk/extension.js" SCRIPT "sdk/extension.js",
     "/chat/sdk/failover.js" SCRIPT "sdk/failover.js",
     "/chat/sdk/http.js" SCRIPT "sdk/http.js",
@@ -105,7 +118,11 @@ const FILES: &[File] = files![
     "/chat/sdk/outbox.js" SCRIPT "sdk/outbox.js",
     "/chat/sdk/session.js" SCRIPT "sdk/session.js",
     "/chat/sdk/synchronizer.js" SCRIPT "sdk/synchronizer.js",
+    "/chat/sdk/wasm.js" SCRIPT "sdk/wasm.js",
     "/chat/sdk/wire.js" SCRIPT "sdk/wire.js",
+    "/chat/wasm/e2ee.js" SCRIPT "../sdk/wasm/e2ee.js",
+    "/chat/wasm/e2ee_bg.wasm" WASM "../sdk/wasm/e2ee_bg.wasm",
+    "/chat/wasm/LICENSES.txt" TEXT "../sdk/wasm/LICENSES.txt",
 ];
 
 /// What tells one version of the whole page from another: one that was loaded before an upgrade sees by it that there is
@@ -113,8 +130,8 @@ const FILES: &[File] = files![
 static VERSION: LazyLock<String> = LazyLock::new(|| version(FILES));
 
 fn version(files: &[File]) -> String {
-    let contents: String = files.iter().map(|file| file.content).collect();
-    digest(&contents)
+    let contents: Vec<&[u8]> = files.iter().map(|file| file.content).collect();
+    digest(&contents.concat())
 }
 
 /// What the page has to know of the server before anybody logs in.
@@ -201,12 +218,12 @@ fn policy_with(urls: impl Iterator<Item = String>) -> HeaderValue {
 }
 
 /// What tells one version of a file from another.
-fn tag(content: &str) -> String {
+fn tag(content: &[u8]) -> String {
     format!("\"{}\"", digest(content))
 }
 
-fn digest(content: &str) -> String {
-    let digest = Sha256::digest(content.as_bytes());
+fn digest(content: &[u8]) -> String {
+    let digest = Sha256::digest(content);
     digest.iter().take(16).map(|byte| format!("{byte:02x}")).collect()
 }
 
@@ -251,10 +268,10 @@ mod tests {
     #[test]
     fn one_file_that_differs_makes_another_version() {
         let page = |script| {
-            let file = |path, content| File {
+            let file = |path, content: &'static str| File {
                 path,
                 content_type: SCRIPT,
-                content,
+                content: content.as_bytes(),
             };
             version(&[file("/chat/app.js", script), file("/chat/chat.js", "the same")])
         };

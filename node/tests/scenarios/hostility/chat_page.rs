@@ -4,8 +4,8 @@ use crate::support;
 use crate::support::{Cluster, http};
 use std::collections::BTreeMap;
 
-/// All files together, without compression.
-const PAGE_BYTES_MAX: usize = 250_000;
+/// All files together, without compression and without the encryption module, which is loaded on demand.
+const PAGE_BYTES_MAX: usize = 300_000;
 
 fn policy(headers: &BTreeMap<String, String>) -> Vec<&str> {
     headers["content-security-policy"].split("; ").collect()
@@ -49,7 +49,9 @@ async fn the_page_and_all_it_links_to_come_with_type_policy_and_tag() {
         assert_eq!(answer.headers["cache-control"], "no-cache");
         assert!(policy(&answer.headers).contains(&"default-src 'self'"));
         assert!(policy(&answer.headers).contains(&"connect-src 'self'"));
-        assert!(!answer.headers["content-security-policy"].contains("unsafe"));
+        let mut sources = policy(&answer.headers);
+        sources.retain(|directive| directive.contains("unsafe"));
+        assert_eq!(sources, ["script-src 'self' 'wasm-unsafe-eval'"]);
         for forbidden in [
             "innerHTML",
             "insertAdjacentHTML",

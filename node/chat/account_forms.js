@@ -1,0 +1,64 @@
+// Changing the password, and exporting or deleting the account.
+
+import { showForm } from "./dialogs.js";
+import { element, saveFile, toast } from "./dom.js";
+import { stopPush } from "./push.js";
+import { joinRequests, lastName } from "./storage.js";
+
+/** @import { Client } from "./sdk/index.js" */
+
+/** The export is collected in blobs of about this many characters, which the browser can move to disk. */
+const PART_CHARACTERS = 1_000_000;
+
+/**
+ * @param {Client} client
+ * @param {string} [reason]
+ */
+export function changePassword(client, reason = "Your other sessions end.") {
+  const fields = [
+    { name: "old", label: "Current password", password: "current-password" },
+    { name: "new", label: "New password", password: "new-password" },
+  ];
+  const content = [element("p", {}, reason)];
+  return showForm({ title: "Change your password", label: "Change", content, fields, context: "password" }, (value) =>
+    client.changePassword(value("old"), value("new")),
+  );
+}
+
+/**
+ * Saves the file only once it is complete. Resolves to the number of records.
+ * @param {Client} client
+ * @param {string} name The login name.
+ * @param {(records: number) => void} progress
+ */
+export async function exportAccount(client, name, progress) {
+  const parts = [];
+  let [text, records] = ["", 0];
+  for await (const line of client.exportAccount(name)) {
+    text += line;
+    if (++records % 100 === 0) progress(records);
+    if (text.length < PART_CHARACTERS) continue;
+    parts.push(new Blob([text]));
+    text = "";
+  }
+  saveFile(new Blob([...parts, text]), `${name}.tim-export.jsonl`);
+  return records;
+}
+
+/**
+ * @param {Client} client
+ * @param {string} name The login name.
+ */
+export function deleteAccount(client, name) {
+  const warning =
+    "This deletes your account, your contacts and the messages that you sent. It cannot be undone. Export your data first if you want to keep it.";
+  const fields = [{ name: "password", label: "Password", password: "current-password" }];
+  const form = { title: "Delete your account", label: "Delete account", content: [element("p", {}, warning)], fields };
+  return showForm({ ...form, context: "password", danger: true }, async (value) => {
+    await client.deleteAccount(value("password"), name);
+    lastName.set(undefined);
+    joinRequests(client.account).set(undefined);
+    toast("Your account was deleted.");
+    await stopPush(client);
+  });
+}

@@ -1,0 +1,106 @@
+// The dialogs of end-to-end encryption: setting up, adding and removing devices, and comparing fingerprints.
+
+import { confirmed, showForm } from "./dialogs.js";
+import { button, element, saveFile, toast } from "./dom.js";
+
+/** @import { Chat } from "./chat.js" */
+/** @import { Conversation } from "./sdk/index.js" */
+
+const DEVICE_NAME = "chat page";
+const RECOVERY_FIELD = { name: "key", label: "Recovery key" };
+
+/** @param {string} text */
+const paragraph = (text) => element("p", {}, text);
+/** Each group stays on one line. @param {string} text @param {string} className */
+const code = (text, className) =>
+  element(
+    "code",
+    { className: `key ${className}` },
+    ...text.split(/(?<=[- ])/).map((group) => element("span", {}, group)),
+  );
+
+/**
+ * Shows a new recovery key, and creates the identity once the user has saved it.
+ * @param {Chat} chat
+ * @param {"create" | "reset"} action
+ */
+async function createIdentity(chat, action) {
+  const key = await chat.client.encryption.generateRecoveryKey();
+  const download = () => saveFile(new Blob([`${key}\n`]), "timcluster.recovery");
+  const content = [
+    paragraph(
+      "This is your recovery key. You need it to read your encrypted chats on another device. The server cannot restore it.",
+    ),
+    code(key, "recovery"),
+    button("Download", download),
+  ];
+  const fields = [{ name: "saved", label: "I have saved it in a safe place", checkbox: true, required: true }];
+  const form = { title: "Save your recovery key", label: action === "create" ? "Set up" : "Reset", content, fields };
+  return showForm(form, () => chat.changeKeys(chat.client.encryption[action](key, DEVICE_NAME)));
+}
+
+/** @param {Chat} chat */
+export async function resetIdentity(chat) {
+  const question =
+    "Replace your encryption identity? Devices without your old keys cannot read earlier encrypted messages, and your contacts must accept the change.";
+  return (await confirmed(question, "Continue")) && createIdentity(chat, "reset");
+}
+
+/** Sets encryption up on this device if necessary. Resolves to false if the user cancels. @param {Chat} chat */
+export async function prepareDevice(chat) {
+  const status = await chat.keys.refresh();
+  if (status === "ready") return true;
+  if (status === "notSetUp") return createIdentity(chat, "create");
+  const content = [paragraph("Enter the recovery key that you saved when you set up encryption.")];
+  return showForm({ title: "Add this device", label: "Add", content, fields: [RECOVERY_FIELD] }, (value) =>
+    chat.changeKeys(chat.client.encryption.addDevice(value("key"), DEVICE_NAME)),
+  );
+}
+
+/**
+ * @param {Chat} chat
+ * @param {string} id
+ */
+export function removeKeyDevice(chat, id) {
+  const content = [paragraph("The device is logged out and cannot read new encrypted messages.")];
+  return showForm({ title: "Remove the device", label: "Remove", content, fields: [RECOVERY_FIELD] }, (value) =>
+    chat.client.encryption.removeDevice(value("key"), id),
+  );
+}
+
+/**
+ * @param {Chat} chat
+ * @param {Conversation} conversation
+ */
+export async function encryptChat(chat, conversation) {
+  if (!(await prepareDevice(chat))) return;
+  const question = "Encrypt new messages in this chat end to end? This cannot be undone.";
+  if (await confirmed(question, "Encrypt")) await chat.encrypt(conversation);
+}
+
+/**
+ * Verifies an account's identity, or accepts it if it has changed.
+ * @param {Chat} chat
+ * @param {string} account
+ */
+export async function compareFingerprints(chat, account) {
+  if (!(await prepareDevice(chat))) return;
+  const [identity, name, { encryption }] = [await chat.keys.identity(account), chat.people.name(account), chat.client];
+  if (!identity) return toast(`${name} has not set up encryption.`);
+  const { fingerprint, trust } = identity;
+  const advice = {
+    unverified: `Compare both fingerprints with ${name}, in person or in a call.`,
+    verified: `You have verified ${name}.`,
+    changed: `${name} has a new fingerprint. They may have reset their keys, or someone may be impersonating them. Ask them over another channel.`,
+  }[trust];
+  const content = [
+    paragraph(advice),
+    element("div", {}, element("h3", {}, name), code(fingerprint, "their-fingerprint")),
+    element("div", {}, element("h3", {}, "You"), code(chat.keys.fingerprint ?? "", "my-fingerprint")),
+  ];
+  const label = trust === "changed" ? "Accept the change" : "They match";
+  await showForm({ title: "Fingerprints", label, content, fields: [] }, async () => {
+    await chat.changeKeys(encryption[trust === "changed" ? "accept" : "verify"](account, fingerprint));
+    await chat.keys.identity(account);
+  });
+}
