@@ -3,14 +3,14 @@
 //! A token stands in the partition of its own hash and is found by its value alone; whose it is, is sealed in its row.
 
 use tim_core::id::Epoch;
-use tim_core::placement;
+use tim_core::{placement, push};
 
 use crate::admit::Admitted;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
 use crate::keys::RowKey;
-use crate::schema::{ACCOUNT_BLOCK, OUTBOX, TOKEN};
+use crate::schema::{ACCOUNT_BLOCK, OUTBOX, PUSH, TOKEN};
 use crate::seal::Place;
 use crate::statement::{Cell, Row};
 use crate::store::Database;
@@ -210,7 +210,7 @@ impl Database {
         .await
     }
 
-    /// Removes tokens and blocks that have expired, and events that were handed over, wherever no repartition is under way; how many.
+    /// Removes tokens, blocks and push registrations that have expired, and events that were handed over, wherever no repartition is under way; how many.
     ///
     /// Whether one is there makes no difference once it has expired, so no node needs to do this at a certain
     /// time. A range that is being copied keeps its rows: both sides are compared.
@@ -234,13 +234,19 @@ impl Database {
                     .filter(|fence| !fence.copying && fence.state == FenceState::Open)
                     .map(|fence| (fence.from, fence.to))
                     .collect();
+                let lapsed_ms = now_ms.saturating_sub(push::LIFETIME_MS);
+                let abandoned_ns = now_ms.saturating_sub(push::GIVE_UP_MS).saturating_mul(1_000_000);
                 let mut swept = 0;
                 for (from, to) in quiet {
                     let over = [
                         (&TOKEN, "expires_ms <= ?", now_ms),
                         (&ACCOUNT_BLOCK, "until_ms <= ?", now_ms),
                         // By its index: what waits may be much.
-                        (&OUTBOX, "target IN (1, 2, 3) AND sent = ?", 1),
+                        (&OUTBOX, "target IN (1, 2, 3, 4) AND sent = ?", 1),
+                        (&PUSH, "queue = 0 AND due_ms <= ?", now_ms),
+                        // Left over after push, or one of its providers, was turned off.
+                        (&PUSH, "queue IN (1, 2, 3) AND due_ms <= ?", lapsed_ms),
+                        (&OUTBOX, "target = 4 AND sent = 0 AND made_ns <= ?", abandoned_ns),
                     ];
                     for (table, condition, value) in over {
                         let text = format!(

@@ -1,0 +1,306 @@
+//! The outbox rows that start wakes: one per conversation and sender.
+//!
+//! The first message creates the row with its [`Notice`]. Later ones only raise the version, which holds the newest `seq`, so a
+//! commit need not read the row.
+
+use std::collections::BTreeMap;
+
+use sea_orm::Value;
+use tim_core::conversation::{ConversationBatch, ConversationState, Standing, Verdict};
+use tim_core::feature::Feature;
+use tim_core::id::{AccountId, ConversationId, Epoch, Seq, Slot};
+use tim_core::placement;
+use tim_core::push::{Audience, MessageRef, Notice};
+
+use crate::admit::{Admitted, BY_CONVERSATION, Wanted};
+use crate::dsn::Engine;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::queries::Query;
+use crate::read;
+use crate::replication::rows::{place, signed};
+use crate::schema::{OUTBOX, ROOM_MEMBER};
+use crate::statement::{Cell, Manner, Row, join, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// The rows' `target`.
+const TARGET: i16 = 4;
+/// The low bits of a version count the changes that are not commits.
+const SEQ_SHIFT: u32 = 20;
+
+// Indexes into the columns of `OUTBOX`.
+const SENT: usize = 3;
+const MADE: usize = 4;
+const SEALED: usize = 5;
+const VERSION: usize = 6;
+
+/// Keeps a waiting notice, and replaces one that was checked while its range was being copied.
+const EXTEND: &str = "ON CONFLICT (slot, event) DO UPDATE SET \
+    made_ns = CASE WHEN tim_outbox.sent = 0 THEN tim_outbox.made_ns ELSE excluded.made_ns END, \
+    sealed = CASE WHEN tim_outbox.sent = 0 THEN tim_outbox.sealed ELSE excluded.sealed END, \
+    sent = 0, version = excluded.version";
+
+/// MySQL assigns from left to right, so `sent` follows the assignments that read it.
+const EXTEND_MYSQL: &str = "ON DUPLICATE KEY UPDATE made_ns = IF(sent = 0, made_ns, VALUES(made_ns)), \
+    sealed = IF(sent = 0, sealed, VALUES(sealed)), sent = 0, version = VALUES(version)";
+
+fn newest_seq(version: i64) -> Seq {
+    Seq(version.unsigned_abs() >> SEQ_SHIFT)
+}
+
+/// A notice that waits in the outbox.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct QueuedNotice {
+    /// `None` if the row is damaged.
+    pub notice: Option<Notice>,
+    slot: Slot,
+    id: RowKey,
+    /// The sender's newest message when the row was read, and that time.
+    newest: Seq,
+    read_ms: i64,
+}
+
+impl QueuedNotice {
+    fn key(&self) -> Row {
+        vec![Cell::Number(i64::from(self.slot.0)), Cell::bytes(&self.id)]
+    }
+}
+
+/// What has become of a notice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Checked {
+    /// Its wakes are scheduled. If the sender has sent more, the row stays for the newest message.
+    Done,
+    /// It is to be checked again.
+    Postponed,
+}
+
+/// The rows that a commit writes.
+#[derive(Debug, Default)]
+pub(crate) struct NoticeWrites(Vec<Row>);
+
+impl NoticeWrites {
+    /// Adds a row for each sender of a stored message, unless push is off.
+    pub(crate) fn add(
+        &mut self,
+        database: &Database,
+        batch: &ConversationBatch,
+        (verdicts, state): (&[Verdict], &ConversationState),
+        now_ns: i64,
+    ) -> Result<(), StoreError> {
+        let members_max = database.inner.shared.announce.push_room_members_max;
+        let Some(members_max) = members_max.filter(|_| database.features().enables(Feature::Privacy)) else {
+            return Ok(());
+        };
+        let (conversation, room) = (batch.conversation, state.room.as_deref());
+        let mut senders: BTreeMap<&AccountId, (Audience, Seq, Seq)> = BTreeMap::new();
+        for (verdict, submission) in verdicts.iter().zip(&batch.submissions) {
+            if let Verdict::Store { entry, .. } = verdict
+                && let Some(audience) = Audience::of(entry.kind, submission, room, members_max)
+            {
+                let first = (audience, entry.seq, entry.seq);
+                senders.entry(&submission.sender).or_insert(first).2 = entry.seq;
+            }
+        }
+        for (sender, (audience, seq, newest)) in senders {
+            let id = database.keys().push_notice(&conversation, sender);
+            let notice = Notice {
+                message: MessageRef { conversation, seq },
+                stored_ms: now_ns / 1_000_000,
+                sender: sender.clone(),
+                audience,
+            };
+            self.0.push(vec![
+                Cell::Number(i64::from(placement::slot(&conversation.0).0)),
+                Cell::bytes(&id),
+                Cell::Number(TARGET.into()),
+                Cell::Number(0),
+                Cell::Number(now_ns),
+                Cell::Bytes(database.encrypt(place(&OUTBOX, &[&id]), &notice)?),
+                Cell::Number(signed(newest.0 << SEQ_SHIFT)),
+            ]);
+        }
+        Ok(())
+    }
+}
+
+impl Database {
+    /// Returns the oldest notices that were queued until `until_ms`.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn push_notices(
+        &self,
+        until_ms: i64,
+        now_ms: i64,
+        limit: usize,
+    ) -> Result<Vec<QueuedNotice>, StoreError> {
+        self.transact(Access::Read, &move |transaction| {
+            Box::pin(async move {
+                let mut values: Vec<Value> = vec![TARGET.into(), until_ms.saturating_mul(1_000_000).into()];
+                let served = transaction.and_served(&mut values).await?;
+                let text = format!(
+                    "SELECT slot, event, sealed, version FROM tim_outbox WHERE target = ? AND sent = 0 \
+                     AND made_ns <= ?{served} ORDER BY made_ns, event LIMIT {limit}"
+                );
+                transaction.order_by_index().await?;
+                let rows = transaction
+                    .rows(summary("SELECT", OUTBOX.name), &text, values)
+                    .await?;
+                let notices: Result<Vec<_>, _> =
+                    rows.iter().map(|row| self.queued_notice(row, now_ms)).collect();
+                Ok((transaction, notices.map_err(|error| self.error(error))?))
+            })
+        })
+        .await
+    }
+
+    /// Removes checked notices. Those that stay count as queued at `queued_ms`. Returns `false` if it has left rows as they are,
+    /// because their range accepts no writes.
+    ///
+    /// # Errors
+    /// Any of the database. Safe to repeat.
+    pub async fn settle_push_notices(
+        &self,
+        notices: &[(QueuedNotice, Checked)],
+        queued_ms: i64,
+        now_ms: i64,
+    ) -> Result<bool, StoreError> {
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                transaction.settle_notices(notices, queued_ms, now_ms).await?;
+                let mut slots = notices.iter().map(|(queued, _)| queued.slot);
+                let is_complete = slots.all(|slot| transaction.writable_fence(slot).is_some());
+                Ok((transaction, is_complete))
+            })
+        })
+        .await
+    }
+
+    /// Returns the members of each room, with one query. Damaged rows are left out.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn members_of_rooms(
+        &self,
+        rooms: &[(ConversationId, Epoch)],
+    ) -> Result<Vec<Admitted<Vec<AccountId>>>, StoreError> {
+        let wanted = rooms.iter().map(|(room, epoch)| Wanted {
+            slot: placement::slot(&room.0),
+            epoch: *epoch,
+            keys: [self.keys().conversation(room)],
+        });
+        let wanted = &wanted.collect::<Vec<_>>();
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let query = |transaction: &Transaction, keys| {
+                    let engine = transaction.engine();
+                    Query::over(keys, summary("SELECT", ROOM_MEMBER.name), || {
+                        format!(
+                            "SELECT k.place, r.account, r.standing, r.sealed FROM {keys} {join} tim_room_member r \
+                             ON r.slot = k.slot AND r.conversation = k.conversation AND r.standing = {member}",
+                            keys = key_rows(engine, &BY_CONVERSATION),
+                            join = join(engine),
+                            member = Standing::MEMBER.to_byte(),
+                        )
+                    })
+                };
+                let (rows, mut found) = transaction.admit_each::<Vec<AccountId>, 1>(wanted, query).await?;
+                for row in &rows {
+                    let index = self.index_of(row)?;
+                    let member = self.keyed_member(&wanted[index].keys[0], row, 1);
+                    if let (Ok(members), Ok(member)) = (&mut found[index], member) {
+                        members.push(member.account);
+                    }
+                }
+                Ok((transaction, found))
+            })
+        })
+        .await
+    }
+
+    fn queued_notice(
+        &self,
+        row: &sea_orm::QueryResult,
+        read_ms: i64,
+    ) -> Result<QueuedNotice, sea_orm::DbErr> {
+        let id = read::key(row, 1)?;
+        Ok(QueuedNotice {
+            notice: self
+                .decrypt(place(&OUTBOX, &[&id]), row.try_get_by_index(2)?)
+                .ok(),
+            slot: Slot(row.try_get_by_index::<i32>(0)?.unsigned_abs()),
+            id,
+            newest: newest_seq(row.try_get_by_index(3)?),
+            read_ms,
+        })
+    }
+}
+
+impl Transaction {
+    pub(crate) async fn write_notices(&mut self, notices: NoticeWrites) -> Result<(), StoreError> {
+        if notices.0.is_empty() {
+            return Ok(());
+        }
+        let clause = match self.engine() {
+            Engine::MySql => EXTEND_MYSQL,
+            Engine::Sqlite | Engine::Postgres => EXTEND,
+        };
+        self.note_changes(&OUTBOX, &notices.0);
+        self.write(&OUTBOX, notices.0, Manner::Merge(clause))
+            .await
+            .map(drop)
+    }
+
+    async fn settle_notices(
+        &mut self,
+        notices: &[(QueuedNotice, Checked)],
+        queued_ms: i64,
+        now_ms: i64,
+    ) -> Result<(), StoreError> {
+        let slots: Vec<Slot> = notices.iter().map(|(queued, _)| queued.slot).collect();
+        self.take(&slots).await?;
+        let mut keys = Vec::with_capacity(notices.len());
+        for (queued, _) in notices {
+            keys.extend(self.writable_fence(queued.slot).map(|_| queued.key()));
+        }
+        let mut rows = self.lock_in_order(&OUTBOX, keys).await?;
+        let (mut deleted, mut written) = (Vec::new(), Vec::new());
+        for (queued, checked) in notices {
+            let Some(mut row) = rows
+                .remove(&queued.key())
+                .filter(|row| row[SENT].as_number() == 0)
+            else {
+                continue;
+            };
+            let newest = newest_seq(row[VERSION].as_number());
+            match (checked, &queued.notice) {
+                (Checked::Postponed, _) => {}
+                (Checked::Done, Some(notice)) if newest > notice.message.seq => {
+                    let mut next = notice.clone();
+                    next.message.seq = newest;
+                    // What was there before the check is covered by the wakes that the check has scheduled.
+                    next.stored_ms = if newest == queued.newest {
+                        queued.read_ms
+                    } else {
+                        now_ms
+                    };
+                    row[SEALED] = Cell::Bytes(self.database.encrypt(place(&OUTBOX, &[&queued.id]), &next)?);
+                }
+                (Checked::Done, _) if self.is_quiet(queued.slot) => {
+                    deleted.push(row);
+                    continue;
+                }
+                // A repartition copies states, not deletions.
+                (Checked::Done, _) => row[SENT] = Cell::Number(1),
+            }
+            row[MADE] = Cell::Number(queued_ms.saturating_mul(1_000_000));
+            row[VERSION] = Cell::Number(row[VERSION].as_number() + 1);
+            written.push(row);
+        }
+        self.delete_unchanged(&OUTBOX, &deleted).await?;
+        self.upsert(&OUTBOX, written).await
+    }
+}

@@ -1,0 +1,40 @@
+//! Pins the stored form of push registrations and notices.
+
+use tim_core::feature::FeatureLevel;
+use tim_core::push::{Audience, Provider};
+
+use super::*;
+use crate::push::{NOW_MS, change, missed, register, with_push};
+
+fn pair() -> Pair {
+    Pair::new("push-sender", "push-recipient")
+}
+
+pub(super) async fn fill(fresh: &Fresh) {
+    let (database, pair) = (with_push(fresh, "d0", FeatureLevel(2)).await, pair());
+    pair.befriend(&database).await;
+    pair.send(&database, 2).await.unwrap();
+    let device = register(&database, pair.other.as_str(), DeviceClass(1))
+        .await
+        .unwrap();
+    change(&database, &device, missed(&pair)).await;
+}
+
+pub(super) async fn is_as_filled(fresh: &Fresh) {
+    let (database, pair) = (fresh.node().await, pair());
+    let mut notices = database.push_notices(NOW_MS, NOW_MS, 10).await.unwrap();
+    let notice = notices.remove(0).notice.unwrap();
+    assert_eq!((notice.sender, notice.stored_ms), (pair.one, NOW_MS));
+    assert_eq!(notice.audience, Audience::Account(pair.other.clone()));
+    let (device, registration) = database
+        .due_wakes(Provider::Apns, NOW_MS, 10)
+        .await
+        .unwrap()
+        .remove(0);
+    assert_eq!(
+        (device.account, registration.address.as_str()),
+        (pair.other, "00ff")
+    );
+    assert_eq!(registration.reason, Some(notice.message));
+    assert_eq!(registration.pending.map(|pending| pending.due_ms), Some(NOW_MS));
+}
