@@ -1,0 +1,75 @@
+//! Push registrations, and the reads that decide whether a device needs a wake.
+
+use super::Databases;
+use crate::clock;
+use tim_catalogue::Report;
+use tim_core::id::{AccountId, ConversationId};
+use tim_core::push::{Change, Registration};
+use tim_store::push::DeviceId;
+use tim_store::{Position, PositionQuery};
+
+impl Databases {
+    /// Returns `false` if the account or the device has been deleted.
+    pub async fn register_push(
+        &self,
+        device: &DeviceId,
+        registration: &Registration,
+    ) -> Result<bool, Report> {
+        self.at(device.account.as_bytes(), true, |database, epoch| async move {
+            database.register_push(epoch, device, registration).await
+        })
+        .await
+    }
+
+    /// Applies changes to registrations. The changes of one device keep their order.
+    pub async fn change_push(&self, changes: &[(DeviceId, Change)]) -> Result<(), Report> {
+        let changed = self.of_each(
+            changes,
+            |(device, _)| device.account.as_bytes(),
+            |database, changes| async move { database.change_push(&changes, clock::wall_ms()).await },
+        );
+        changed.await.map(drop)
+    }
+
+    /// Returns the registrations of each account.
+    pub async fn push_registrations(
+        &self,
+        accounts: &[AccountId],
+    ) -> Result<Vec<Vec<(DeviceId, Registration)>>, Report> {
+        self.of_each(accounts, AccountId::as_bytes, |database, accounts| async move {
+            database.push_registrations(&accounts, clock::wall_ms()).await
+        })
+        .await
+    }
+
+    /// Returns the members of each room. The caller limits their total number.
+    pub async fn members_of_rooms(&self, rooms: &[ConversationId]) -> Result<Vec<Vec<AccountId>>, Report> {
+        self.of_each(
+            rooms,
+            |room| &room.0[..],
+            |database, rooms| async move { database.members_of_rooms(&rooms).await },
+        )
+        .await
+    }
+
+    /// Returns the cursors of accounts in conversations, in order.
+    pub async fn member_positions(
+        &self,
+        members: &[(ConversationId, AccountId)],
+    ) -> Result<Vec<Position>, Report> {
+        self.of_each(
+            members,
+            |(conversation, _)| &conversation.0[..],
+            |database, members| async move {
+                let query = |((conversation, account), epoch)| PositionQuery {
+                    conversation,
+                    epoch,
+                    account,
+                };
+                let queries: Vec<PositionQuery> = members.into_iter().map(query).collect();
+                database.positions(&queries).await
+            },
+        )
+        .await
+    }
+}

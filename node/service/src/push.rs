@@ -1,0 +1,146 @@
+//! Push notifications: registrations, and the tasks that wake devices.
+//!
+//! The node that serves a database's outbox checks its notices and sends the wakes of its registrations. The rules are in
+//! [`tim_core::push`].
+
+mod checker;
+mod positions;
+mod sender;
+
+use crate::error::Error;
+use crate::service::Service;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::feature::Feature;
+use tim_core::id::{AccountId, DatabaseName};
+use tim_core::push::{Change, Provider, Registration};
+use tim_node_runtime::log_limit::LogLimit;
+use tim_node_runtime::{Runtime, clock};
+use tim_push::{Providers, Refusal, SetupError};
+use tim_store::Database;
+use tim_store::push::DeviceId;
+use tim_wire::extension::TimPush;
+use tokio::sync::Semaphore;
+
+/// How often an empty queue is read.
+const POLL: Duration = Duration::from_millis(250);
+
+/// The configured providers.
+#[derive(Debug)]
+pub struct Push {
+    runtime: Arc<Runtime>,
+    providers: Providers,
+    limits: BTreeMap<Provider, ProviderLimits>,
+}
+
+/// Kept per provider, so that the outage of one neither delays nor hides the others.
+#[derive(Debug)]
+struct ProviderLimits {
+    requests: Semaphore,
+    failures: LogLimit,
+    rejections: LogLimit,
+}
+
+impl Push {
+    /// Reads the providers' credentials.
+    pub fn new(runtime: Arc<Runtime>) -> Result<Self, SetupError> {
+        let providers = Providers::new(&runtime.config.push)?;
+        let limits = || ProviderLimits {
+            requests: Semaphore::new(runtime.config.push.requests_max as usize),
+            failures: LogLimit::default(),
+            rejections: LogLimit::default(),
+        };
+        let configured = providers.names().into_iter().filter_map(Provider::named);
+        Ok(Self {
+            limits: configured.map(|provider| (provider, limits())).collect(),
+            providers,
+            runtime,
+        })
+    }
+
+    /// Returns what a client needs to register, or `None` if push is off.
+    pub fn info(&self) -> Option<TimPush> {
+        self.is_enabled().then(|| TimPush {
+            providers: self.providers.names().into_iter().map(str::to_owned).collect(),
+            vapid_key: self.providers.vapid_key().map(str::to_owned),
+        })
+    }
+
+    fn is_enabled(&self) -> bool {
+        !self.limits.is_empty()
+            && self
+                .runtime
+                .databases
+                .store()
+                .features()
+                .enables(Feature::Privacy)
+    }
+
+    /// Returns a database if this node is to serve its queues now.
+    fn served(&self, name: &DatabaseName) -> Option<Database> {
+        let databases = &self.runtime.databases;
+        let is_served = self.is_enabled()
+            && crate::outbox::is_our_turn(&self.runtime, name)
+            && databases.trouble_at(name).is_none();
+        databases.store().database(name).ok().filter(|_| is_served)
+    }
+}
+
+/// Wakes devices until the process ends.
+pub async fn run(push: Arc<Push>) {
+    if push.limits.is_empty() {
+        return std::future::pending().await;
+    }
+    let mut started = BTreeSet::new();
+    loop {
+        // Databases may be added while the node runs.
+        for name in push.runtime.databases.migrated() {
+            if started.insert(name.clone()) {
+                tokio::spawn(Box::pin(checker::run(Arc::clone(&push), name.clone())));
+                for provider in push.limits.keys() {
+                    tokio::spawn(Box::pin(sender::run(Arc::clone(&push), name.clone(), *provider)));
+                }
+            }
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+impl Service {
+    /// Registers a device for push notifications, or renews or replaces its registration.
+    pub async fn register_push(&self, device: &DeviceId, provider: &str, address: &str) -> Result<(), Error> {
+        self.require_privacy()?;
+        let unknown = || Error::Invalid("provider: unknown; valid: web, apns, fcm".to_owned());
+        let known = Provider::named(provider).ok_or_else(unknown)?;
+        match self.push.providers.validate(provider, address) {
+            Ok(()) => {}
+            Err(Refusal::NotConfigured) => return Err(Error::PushNotConfigured(known.name())),
+            Err(Refusal::Address(reason)) => return Err(Error::PushAddressRefused(reason)),
+        }
+        let registration = Registration::new(known, address.to_owned(), clock::wall_ms());
+        match Box::pin(self.runtime.databases.register_push(device, &registration)).await? {
+            true => Ok(()),
+            false => Err(Error::Invalid(
+                "device: it has been removed, or its account deleted; log in again".to_owned(),
+            )),
+        }
+    }
+
+    /// Deletes a device's registration, if it has one.
+    pub async fn unregister_push(&self, device: DeviceId) -> Result<(), Error> {
+        self.require_privacy()?;
+        Ok(Box::pin(self.runtime.databases.change_push(&[(device, Change::Remove)])).await?)
+    }
+
+    /// Returns an account's registrations in this data centre.
+    pub async fn push_registrations(
+        &self,
+        account: &AccountId,
+    ) -> Result<Vec<(DeviceId, Registration)>, Error> {
+        self.require_privacy()?;
+        let accounts = std::slice::from_ref(account);
+        let mut found = Box::pin(self.runtime.databases.push_registrations(accounts)).await?;
+        Ok(found.pop().unwrap_or_default())
+    }
+}

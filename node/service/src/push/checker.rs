@@ -1,0 +1,203 @@
+//! Turns one database's notices into pending wakes, a page at a time.
+
+use super::positions::{self, Positions, member};
+use super::{POLL, Push};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use tim_catalogue::Report;
+use tim_core::id::{AccountId, ConversationId, DatabaseName};
+use tim_core::push::{Audience, Change, GIVE_UP_MS, Missed, Notice, Registration};
+use tim_node_runtime::{Runtime, clock};
+use tim_store::Database;
+use tim_store::push::{Checked, DeviceId, QueuedNotice};
+use tracing::Instrument as _;
+
+/// The most notices in a page.
+const PAGE_MAX: usize = 512;
+/// A page ends with the room that brings its members to this number.
+const MEMBERS_MAX: u32 = 10_000;
+
+/// A registered device, and the newest message of another account in one of its conversations.
+struct Candidate<'a> {
+    device: &'a DeviceId,
+    registration: &'a Registration,
+    notice: &'a Notice,
+}
+
+/// Runs until the process ends.
+pub(super) async fn run(push: Arc<Push>, name: DatabaseName) {
+    let mut limit = PAGE_MAX;
+    loop {
+        let has_more = match push.served(&name) {
+            Some(database) => Box::pin(check_page(&push, &database, &mut limit)).await,
+            None => Ok(false),
+        };
+        if let Err(report) = &has_more {
+            tracing::debug!(database = name.as_str(), %report, "failed to check for missed messages");
+        }
+        if !matches!(has_more, Ok(true)) {
+            tokio::time::sleep(POLL).await;
+        }
+    }
+}
+
+/// Returns whether more notices may be due. Failures shrink `limit`, until a notice that always fails is alone and is postponed.
+async fn check_page(push: &Push, database: &Database, limit: &mut usize) -> Result<bool, Report> {
+    let (now_ms, delay_ms) = (
+        clock::wall_ms(),
+        push.runtime.config.push.delay_millis.cast_signed(),
+    );
+    let read = database.push_notices(now_ms - delay_ms, now_ms, *limit).await;
+    let mut page = read.map_err(|error| error.report())?;
+    let count = page.len();
+    page.truncate(fitting(&page));
+    if page.is_empty() {
+        return Ok(false);
+    }
+    let has_more = count == *limit || page.len() < count;
+    let notices = page.iter().filter_map(|queued| queued.notice.as_ref());
+    let notices: Vec<&Notice> = notices
+        .filter(|notice| now_ms - notice.stored_ms <= GIVE_UP_MS)
+        .collect();
+    let span = tracing::info_span!(
+        "tim.push check",
+        tim.database.name = database.name().as_str(),
+        messaging.batch.message_count = page.len(),
+    );
+    let postponed = match Box::pin(schedule(push, &notices)).instrument(span).await {
+        Ok(postponed) => postponed,
+        Err(report) if page.len() > 1 => {
+            *limit = (page.len() / 8).max(1);
+            return Err(report);
+        }
+        Err(report) => {
+            tracing::debug!(%report, "the check of a conversation for missed messages is postponed");
+            notices.iter().map(|notice| notice.message.conversation).collect()
+        }
+    };
+    *limit = (*limit * 2).min(PAGE_MAX);
+    let checked = |queued: QueuedNotice| match &queued.notice {
+        Some(notice) if postponed.contains(&notice.message.conversation) => (queued, Checked::Postponed),
+        _ => (queued, Checked::Done),
+    };
+    let checked: Vec<_> = page.into_iter().map(checked).collect();
+    // The newer messages of a notice have already waited for part of the delay.
+    let now_ms = clock::wall_ms();
+    let settled = database.settle_push_notices(&checked, now_ms - delay_ms / 2, now_ms);
+    let is_settled = settled.await.map_err(|error| error.report())?;
+    Ok(has_more && is_settled && postponed.is_empty())
+}
+
+/// Returns how many notices stay within [`MEMBERS_MAX`].
+fn fitting(page: &[QueuedNotice]) -> usize {
+    let (mut rooms, mut total) = (BTreeSet::new(), 0_u32);
+    let fits = |queued: &&QueuedNotice| {
+        let has_room = total < MEMBERS_MAX;
+        if let Some(notice) = &queued.notice
+            && let Audience::Room(members) = notice.audience
+            && rooms.insert(notice.message.conversation)
+        {
+            total = total.saturating_add(members);
+        }
+        has_room
+    };
+    page.iter().take_while(fits).count()
+}
+
+/// Schedules the wakes for `notices`. Returns the conversations with a recipient whose database is down.
+async fn schedule(push: &Push, notices: &[&Notice]) -> Result<BTreeSet<ConversationId>, Report> {
+    let runtime = &*push.runtime;
+    let (mut recipients, mut postponed) = (BTreeMap::<AccountId, Vec<&Notice>>::new(), BTreeSet::new());
+    for (account, notice) in recipients_of(runtime, notices).await? {
+        if runtime.databases.is_down(account.as_bytes()) {
+            postponed.insert(notice.message.conversation);
+        } else {
+            recipients.entry(account).or_default().push(notice);
+        }
+    }
+    let accounts: Vec<AccountId> = recipients.keys().cloned().collect();
+    let registered = Box::pin(runtime.databases.push_registrations(&accounts)).await?;
+    let mut candidates = Vec::new();
+    for (notices, devices) in recipients.values().zip(&registered) {
+        for (device, registration) in devices {
+            let is_configured = push.limits.contains_key(&registration.provider);
+            for notice in notices {
+                if is_configured && registration.is_new(notice.stored_ms) {
+                    candidates.push(Candidate {
+                        device,
+                        registration,
+                        notice,
+                    });
+                }
+            }
+        }
+    }
+    let changes = Box::pin(changes_for(runtime, &candidates)).await?;
+    Box::pin(runtime.databases.change_push(&changes)).await?;
+    Ok(postponed)
+}
+
+/// Pairs each recipient with the newest notice of another account, per conversation.
+async fn recipients_of<'a>(
+    runtime: &Runtime,
+    notices: &[&'a Notice],
+) -> Result<Vec<(AccountId, &'a Notice)>, Report> {
+    let mut recipients = Vec::with_capacity(notices.len());
+    let mut rooms: BTreeMap<ConversationId, Vec<&Notice>> = BTreeMap::new();
+    for notice in notices.iter().copied() {
+        match &notice.audience {
+            Audience::Account(account) => recipients.push((account.clone(), notice)),
+            Audience::Room(_) => rooms.entry(notice.message.conversation).or_default().push(notice),
+        }
+    }
+    let ids: Vec<ConversationId> = rooms.keys().copied().collect();
+    let members = Box::pin(runtime.databases.members_of_rooms(&ids)).await?;
+    for (mut notices, members) in rooms.into_values().zip(members) {
+        notices.sort_unstable_by_key(|notice| std::cmp::Reverse(notice.message.seq));
+        for account in members {
+            let newest = notices.iter().find(|notice| notice.sender != account);
+            recipients.extend(newest.map(|notice| (account, *notice)));
+        }
+    }
+    Ok(recipients)
+}
+
+/// Returns the changes for the devices that have missed their message. It omits those that would have no effect.
+async fn changes_for(
+    runtime: &Runtime,
+    candidates: &[Candidate<'_>],
+) -> Result<Vec<(DeviceId, Change)>, Report> {
+    let now_ms = clock::wall_ms();
+    let interval_ms = runtime.config.push.interval_seconds.cast_signed() * 1_000;
+    let mut members = BTreeSet::new();
+    for one in candidates {
+        let reason = one.registration.reason_to_check(interval_ms, now_ms);
+        members.insert(member(one.device, one.notice.message));
+        members.extend(reason.map(|reason| member(one.device, reason)));
+    }
+    let positions = Positions::read(runtime, members).await?;
+    let (mut missed, mut members) = (Vec::new(), BTreeSet::new());
+    for one in candidates {
+        let (device, message) = (one.device, one.notice.message);
+        if positions.has_passed(device, message) {
+            continue;
+        }
+        let reason = one.registration.reason;
+        let change = Change::Missed(Missed {
+            message,
+            stored_ms: one.notice.stored_ms,
+            confirmed: reason.filter(|reason| positions.has_passed(device, *reason)),
+            interval_ms,
+        });
+        if change.apply(one.registration.clone(), now_ms).as_ref() != Some(one.registration) {
+            members.insert(member(device, message));
+            missed.push((device, message, change));
+        }
+    }
+    let muted = positions::muted(runtime, members).await?;
+    missed.retain(|(device, message, _)| !muted.contains(&member(device, *message)));
+    let changes = missed
+        .into_iter()
+        .map(|(device, _, change)| (device.clone(), change));
+    Ok(changes.collect())
+}

@@ -1,0 +1,175 @@
+//! Sends the due wakes of one database to one provider.
+//!
+//! A wake stays due until its outcome is stored, so a crash can repeat it but cannot lose it.
+
+use super::positions::{self, Positions, member};
+use super::{POLL, Push};
+use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tim_catalogue::{Report, node as causes};
+use tim_core::id::DatabaseName;
+use tim_core::push::{Change, Outcome, Provider, Registration};
+use tim_node_runtime::{Runtime, clock};
+use tim_store::Database;
+use tim_store::push::DeviceId;
+use tokio::task::JoinSet;
+
+/// The most unfinished wakes, unless `push.requests_max` is higher.
+const UNFINISHED_MAX: usize = 512;
+/// How long outcomes are gathered for one transaction.
+const GATHER: Duration = Duration::from_millis(100);
+/// A wake that is sent this much later than `push.delay_millis` is checked again first.
+const RECHECK_AFTER_MS: i64 = 2_000;
+
+/// One queue's wakes, from when they are read until their outcomes are stored.
+struct Sender {
+    push: Arc<Push>,
+    provider: Provider,
+    unfinished: HashSet<DeviceId>,
+    requests: JoinSet<(DeviceId, Change)>,
+    outcomes: Vec<(DeviceId, Change)>,
+}
+
+/// Runs until the process ends.
+pub(super) async fn run(push: Arc<Push>, name: DatabaseName, provider: Provider) {
+    let mut sender = Sender {
+        push,
+        provider,
+        unfinished: HashSet::new(),
+        requests: JoinSet::new(),
+        outcomes: Vec::new(),
+    };
+    loop {
+        let mut result = Box::pin(sender.store_outcomes()).await;
+        if let (Ok(()), Some(database)) = (&result, sender.push.served(&name)) {
+            result = Box::pin(sender.start_due(&database)).await;
+        }
+        if let Err(report) = &result {
+            tracing::debug!(database = name.as_str(), %report, "push notifications are postponed");
+        }
+        let is_busy = result.is_ok() && !sender.unfinished.is_empty();
+        tokio::time::sleep(if is_busy { GATHER } else { POLL }).await;
+    }
+}
+
+impl Sender {
+    async fn store_outcomes(&mut self) -> Result<(), Report> {
+        while let Some(joined) = self.requests.try_join_next() {
+            self.outcomes.extend(joined);
+        }
+        self.push.runtime.databases.change_push(&self.outcomes).await?;
+        for (device, _) in self.outcomes.drain(..) {
+            self.unfinished.remove(&device);
+        }
+        if self.requests.is_empty() {
+            // A task that has panicked leaves no outcome.
+            self.unfinished.clear();
+        }
+        Ok(())
+    }
+
+    async fn start_due(&mut self, database: &Database) -> Result<(), Report> {
+        let (runtime, now_ms) = (&*self.push.runtime, clock::wall_ms());
+        let limit = UNFINISHED_MAX.max(runtime.config.push.requests_max as usize);
+        if self.unfinished.len() >= limit {
+            return Ok(());
+        }
+        let read = database.due_wakes(self.provider, now_ms, limit).await;
+        let mut due = read.map_err(|error| error.report())?;
+        due.retain(|(device, _)| !self.unfinished.contains(device));
+        due.truncate(limit - self.unfinished.len());
+        // If the check fails, a needless wake is better than a blocked queue.
+        let needless = needless(runtime, &due, now_ms).await.unwrap_or_default();
+        for (device, sent) in due {
+            self.unfinished.insert(device.clone());
+            let is_abandoned = sent.pending.is_none_or(|pending| pending.is_abandoned(now_ms));
+            if is_abandoned || needless.contains(&device) {
+                let label = if is_abandoned { "abandoned" } else { "cancelled" };
+                runtime.metrics.push_wake(self.provider.name(), label);
+                let change = Change::Attempted {
+                    sent,
+                    began_ms: now_ms,
+                    outcome: Outcome::Cancelled,
+                };
+                self.outcomes.push((device, change));
+            } else {
+                let push = Arc::clone(&self.push);
+                self.requests
+                    .spawn(async move { (device, Box::pin(send(&push, sent)).await) });
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the devices of delayed wakes that have caught up or muted the conversation in the meantime.
+async fn needless(
+    runtime: &Runtime,
+    due: &[(DeviceId, Registration)],
+    now_ms: i64,
+) -> Result<HashSet<DeviceId>, Report> {
+    let stale_ms = now_ms - runtime.config.push.delay_millis.cast_signed() - RECHECK_AFTER_MS;
+    let (mut delayed, mut members) = (Vec::new(), BTreeSet::new());
+    for (device, registration) in due {
+        if let (Some(pending), Some(reason)) = (registration.pending, registration.reason)
+            && (pending.since_ms < stale_ms || pending.attempts > 0)
+        {
+            members.insert(member(device, reason));
+            delayed.push((device, reason, pending.has_other_conversations));
+        }
+    }
+    let positions = Positions::read(runtime, members.clone()).await?;
+    let muted = positions::muted(runtime, members).await?;
+    delayed.retain(|(device, reason, has_others)| {
+        positions.has_passed(device, *reason) || (!has_others && muted.contains(&member(device, *reason)))
+    });
+    Ok(delayed.into_iter().map(|(device, ..)| device.clone()).collect())
+}
+
+/// Makes one request, and counts and logs its outcome.
+async fn send(push: &Push, sent: Registration) -> Change {
+    let (provider, limits) = (sent.provider.name(), push.limits.get(&sent.provider));
+    let _permit = match limits {
+        Some(limits) => limits.requests.acquire().await.ok(),
+        None => None,
+    };
+    let (began, began_ms) = (Instant::now(), clock::wall_ms());
+    let (since_ms, attempts) = sent
+        .pending
+        .map_or((began_ms, 0), |wake| (wake.since_ms, wake.attempts));
+    let response = push
+        .providers
+        .send(provider, &sent.address, sent.registered_ms, attempts);
+    let response = response.await;
+    let metrics = &push.runtime.metrics;
+    metrics.push_wake(provider, response.label());
+    metrics.push_request(provider, began.elapsed());
+    let outcome = match response {
+        tim_push::Outcome::Sent => {
+            let delay_ms = u64::try_from(clock::wall_ms() - since_ms).unwrap_or(0);
+            metrics.push_delay(provider, Duration::from_millis(delay_ms));
+            Outcome::Completed
+        }
+        tim_push::Outcome::Gone => Outcome::Gone,
+        tim_push::Outcome::Retry { after, cause } => {
+            let report = Report::new(&causes::PUSH_FAILS, format!("{provider}: {cause}"));
+            if let Some(limits) = limits {
+                limits.failures.warn(&report);
+            }
+            Outcome::Retry(i64::try_from(after.as_millis()).unwrap_or(i64::MAX))
+        }
+        tim_push::Outcome::Rejected { cause } => {
+            let report = Report::new(&causes::PUSH_REJECTED, format!("{provider}: {cause}"));
+            if let Some(limits) = limits {
+                limits.rejections.warn(&report);
+            }
+            Outcome::Completed
+        }
+    };
+    Change::Attempted {
+        sent,
+        began_ms,
+        outcome,
+    }
+}
