@@ -47,14 +47,18 @@ class Site:
 
     def bench(self, program: Path, arguments: str) -> Figures:
         """Starts the node, runs one workload and stops the node. Exits if a message is lost, duplicated or reordered."""
+        with self.running(program) as pid:
+            return self.load(pid, arguments)
+
+    def load(self, pid: int, arguments: str) -> Figures:
+        """Runs one workload against the running node."""
         words = arguments.split()
         if "--duration" not in words:
             words += ["--duration", self.options.duration]
-        with self.running(program) as pid:
-            words += ["--url", f"ws://127.0.0.1:{self.ports['client']}/tim", "--server-pid", str(pid)]
-            env = os.environ | {"XDG_DATA_HOME": str(self.directory)}
-            figures: Figures = json.loads(run(self.options.tim, "bench", *words, "-o", "json", env=env))["figures"]
-            return figures
+        words += ["--url", f"ws://127.0.0.1:{self.ports['client']}/tim", "--server-pid", str(pid)]
+        env = os.environ | {"XDG_DATA_HOME": str(self.directory)}
+        figures: Figures = json.loads(run(self.options.tim, "bench", *words, "-o", "json", env=env))["figures"]
+        return figures
 
     @contextmanager
     def running(self, program: Path) -> Iterator[int]:
