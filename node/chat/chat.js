@@ -347,7 +347,7 @@ export class Chat {
     const { conversation, from, odType } = message;
     this.#loaded(conversation)?.add(message);
     this.#setTyping(conversation, from, false);
-    if (message.unreadable && this.#loaded(conversation)) this.checkKeys(conversation);
+    if (this.keys.isOutdatedBy(message)) this.checkKeys(conversation);
     if (from === this.me || odType !== CHAT_MESSAGE || this.summary(conversation).muted) return;
     this.on.message(`${this.author(from)}: ${excerpt(message)}`);
   }

@@ -2,7 +2,7 @@
 
 import { conversationId } from "./sdk/index.js";
 
-/** @import { Client, Conversation, ConversationSummary, EncryptionStatus, Identity } from "./sdk/index.js" */
+/** @import { Client, Conversation, ConversationSummary, EncryptionStatus, Identity, Message } from "./sdk/index.js" */
 
 export class Keys {
   /** Undefined until it is needed. @type {EncryptionStatus | undefined} */
@@ -28,6 +28,13 @@ export class Keys {
   /** @param {ConversationSummary} summary */
   isEncrypted({ conversation, encrypted }) {
     return encrypted || this.#encrypted.has(conversationId(conversation));
+  }
+
+  /** Whether a message is unreadable for a reason that is not known here yet. @param {Message} message */
+  isOutdatedBy({ from, unreadable }) {
+    if (unreadable?.reason === "deviceNotReady") return this.status === "ready";
+    const identity = this.identities.get(from);
+    return unreadable?.reason === "identityChanged" && identity !== undefined && identity.trust !== "changed";
   }
 
   async refresh() {

@@ -32,6 +32,7 @@ import { clock, dateAndTime, dayLabel, excerpt, fileSize, splitLinks } from "./f
 
 const REACTIONS = ["👍", "❤️", "😂", "😮", "😢", "🎉"];
 const NAMES_MAX = 10;
+const RETIRED = "From a removed device, an earlier identity or a former member";
 
 /**
  * @param {Host} host
@@ -70,8 +71,7 @@ export function messageView(host, item) {
     render(text, shown, () => splitLinks(shown).map(({ text, isLink }) => (isLink ? link(text) : text)));
     drawMeta(host, item, summary, meta);
     drawReactions(host, item, reactions);
-    const origin = item.encrypted?.retired ? "From a removed device, an earlier identity or a former member" : "";
-    setText(note, item.state === "failed" ? `Not sent. ${item.note}` : origin);
+    setText(note, item.state === "failed" ? `Not sent. ${item.note}` : "");
     more.hidden = item.state === "erased" || item.from === SYSTEM || (item.state === "sending" && !item.upload);
     more.ariaLabel = `Actions for message from ${name} at ${clock.format(item.timestamp)}`;
     // The arrow keys reach the others.
@@ -124,11 +124,12 @@ function drawMeta(
     else if (conversation.account === undefined && readers.length > 0) receipt = `Read by ${names(chat, readers)}`;
     else receipt = conversation.account !== from && (readers.length > 0 || peerReadMid >= mid) ? "Read" : "Sent";
   }
-  render(target, [timestamp, editedAt, receipt, Boolean(encrypted)], () => {
+  render(target, [timestamp, editedAt, receipt, encrypted], () => {
     const time = element("time", { title: dateAndTime.format(timestamp) }, clock.format(timestamp));
     const symbol = receipt.startsWith("Read") ? "read" : receipt.toLowerCase();
     const mark = receipt && element("span", { className: `receipt ${symbol}`, title: receipt }, icon(symbol, receipt));
-    return [editedAt ? "edited " : "", encrypted ? icon("lock", "Encrypted") : "", time, mark];
+    const retired = encrypted?.retired ? element("span", { title: RETIRED }, "old key") : "";
+    return [editedAt ? "edited " : "", retired, encrypted ? icon("lock", "Encrypted") : "", time, mark];
   });
 }
 

@@ -52,15 +52,20 @@ export async function startPush(client) {
   if ((await Notification.requestPermission()) !== "granted") {
     throw new Error("The browser blocks notifications. Allow them in its settings for this site.");
   }
+  // Another account's registration would keep waking this browser.
+  if (pushAccount.get()) await unsubscribe();
   await subscribe(client);
+}
+
+/** Removing the worker ends its subscription. */
+async function unsubscribe() {
+  pushAccount.set(undefined);
+  await (await navigator.serviceWorker.getRegistration(SCOPE))?.unregister();
 }
 
 /** While the client is offline, the server learns of it from the push service instead. @param {Client} client */
 export async function stopPush(client) {
   if (!hasPush(client)) return;
-  pushAccount.set(undefined);
-  const registration = await navigator.serviceWorker.getRegistration(SCOPE);
-  // This ends the subscription too.
-  await registration?.unregister();
+  await unsubscribe();
   if (client.state === "online") await client.unregisterPush();
 }
