@@ -47,6 +47,13 @@ test("a first visit shows two users, receipts and frames, also across a restart"
   await tab.shows(`${ALICE} .theirs .text`, "hello as well");
   expect(await storedPair()).toBe(pair);
 
+  await tab.click("#demo-encrypt button", "Encrypt");
+  await tab.shows("#demo-encrypt", "end-to-end encrypted");
+  await tab.enter(`${ALICE} textarea`, "only for us");
+  await tab.shows(`${BOB} .theirs .text`, "only for us");
+  expect(await tab.text("#frames")).toContain('"dataBinary"');
+  expect(await tab.text("#frames")).not.toContain("only for us");
+
   await tab.click("#to-login", "Log in");
   await register(tab, "carol");
   await logOut(tab);

@@ -28,8 +28,9 @@ test("changes that overtake a history page are applied to it", async () => {
   const thread = new Thread();
   const loaded = thread.load(undefined, page([2, 1]));
   thread.erase(1);
-  thread.edit(2, "newer", 20);
-  thread.edit(2, "older", 10);
+  thread.edit({ mid: 2, from: "alice", text: "newer", timestamp: 20 });
+  thread.edit({ mid: 2, from: "alice", text: "older", timestamp: 10 });
+  thread.edit({ mid: 2, from: "bob", text: "not the sender's", timestamp: 30 });
   await loaded;
   expect(texts(thread)).toEqual([undefined, "newer"]);
 });

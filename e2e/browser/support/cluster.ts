@@ -20,6 +20,8 @@ export interface ClusterOptions {
   secondDataCenter?: boolean;
   /** Stores attachments of up to 4 MiB in the cluster's directory. */
   attachments?: boolean;
+  /** Configures push notifications, with a receiver on loopback in place of the providers. */
+  push?: boolean;
 }
 
 /** Omitted settings are false or 0. */
@@ -34,6 +36,12 @@ interface Started {
   /** The client port. Both URLs end with a slash. */
   url: string;
   adminUrl: string;
+  /** The WebSocket URL of each node, without TLS or a proxy. */
+  socketUrls: string[];
+  /** The path of the `tim` binary. */
+  cli: string;
+  /** A Web Push endpoint at the receiver. */
+  pushEndpoint: string | null;
   tokens: Record<"read" | "operate" | "admin", string> | null;
 }
 
@@ -68,6 +76,8 @@ export async function startCluster(options: ClusterOptions) {
     /** Starts a split from `d0` to `d1`, with a manual cutover and a rollback window. */
     split: (split: { at: number; rowsPerSecond: number }) => call<null>({ split }),
     updateSplit: (settings: SplitSettings) => call<null>({ updateSplit: settings }),
+    /** Waits for a push notification, and returns its body. */
+    nextPush: () => call<string>("nextPush"),
     log: () => call<string>("log"),
     /** Returns the ID that a server with the default salt derives from a name. */
     accountId: (name: string) => call<string>({ accountId: name }),

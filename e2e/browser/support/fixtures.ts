@@ -4,8 +4,11 @@ import { Tab } from "./tab.ts";
 
 export { expect } from "@playwright/test";
 
-/** Opens a path below `base` (default: the client port) in a new browser profile. */
-export type Open = (path: string, options?: BrowserContextOptions & { base?: string }) => Promise<Tab>;
+/** Opens a path below `base` (default: the client port) in a new browser profile, or in that of another tab. */
+export type Open = (
+  path: string,
+  options?: BrowserContextOptions & { base?: string; sameProfileAs?: Tab },
+) => Promise<Tab>;
 
 interface Fixtures {
   /** Set with `test.use`. */
@@ -26,8 +29,9 @@ export const test = base.extend<Fixtures>({
   },
   open: async ({ browser, cluster }, use) => {
     const tabs: Tab[] = [];
-    await use(async (path, { base = cluster.url, ...options } = {}) => {
-      const tab = new Tab(await (await browser.newContext(options)).newPage(), base);
+    await use(async (path, { base = cluster.url, sameProfileAs, ...options } = {}) => {
+      const context = sameProfileAs?.page.context() ?? (await browser.newContext(options));
+      const tab = new Tab(await context.newPage(), base);
       tabs.push(tab);
       await tab.record();
       await tab.goto(path);

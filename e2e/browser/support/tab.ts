@@ -41,7 +41,7 @@ export class Tab {
   verify(): void {
     expect(this.problems.filter((text) => !this.expectedProblems.some((known) => known.test(text)))).toEqual([]);
     const socketBase = this.base.replace("http", "ws");
-    const allowed = [this.base, socketBase, ...this.expectedUrls];
+    const allowed = [this.base, socketBase, `blob:${this.base}`, ...this.expectedUrls];
     expect(this.requests.filter((url) => !allowed.some((prefix) => url.startsWith(prefix)))).toEqual([]);
     expect(this.requests.length).toBeGreaterThanOrEqual(this.requestsMin);
     if (this.expectsWebSocket) expect(this.requests).toContainEqual(expect.stringContaining(socketBase));

@@ -14,8 +14,10 @@ use crate::support::{Cluster, operator};
 use futures::{SinkExt as _, StreamExt as _};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::path::Path;
 use std::time::Duration;
 use tim_proto::control::v1::{StartRepartitionRequest, UpdateRepartitionRequest};
+use tim_test_support::push::PushReceiver;
 use tim_wire::IdScheme;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::codec::{Framed, LinesCodec};
@@ -37,6 +39,8 @@ struct Options {
     second_data_center: bool,
     /// Stores attachments of up to 4 MiB in the cluster's directory.
     attachments: bool,
+    /// Points the push providers at a receiver on loopback.
+    push: bool,
 }
 
 #[derive(Deserialize)]
@@ -52,6 +56,7 @@ enum Request {
     StartOlder(usize),
     Chat([usize; 2]),
     StopChat,
+    NextPush,
     Split { at: u32, rows_per_second: u64 },
     UpdateSplit(SplitSettings),
 }
@@ -113,6 +118,7 @@ async fn settle(cluster: &Cluster) {
 struct Background {
     pair: Option<Pair>,
     _older: Option<OlderNode>,
+    push: Option<PushReceiver>,
 }
 
 async fn respond(cluster: &mut Cluster, background: &mut Background, request: Request) -> Value {
@@ -120,6 +126,10 @@ async fn respond(cluster: &mut Cluster, background: &mut Background, request: Re
         Request::Log => return json!(cluster.log(0)),
         Request::AccountId(name) => return json!(IdScheme::default().account_id(&name, "")),
         Request::IsAccountId(text) => return json!(IdScheme::default().is_valid(&text)),
+        Request::NextPush => {
+            let push = background.push.as_ref().unwrap().next().await;
+            return json!(String::from_utf8_lossy(&push.body));
+        }
         Request::Kill => cluster.kill(0),
         Request::Start => {
             cluster.spawn(0);
@@ -147,9 +157,19 @@ async fn respond(cluster: &mut Cluster, background: &mut Background, request: Re
     Value::Null
 }
 
+fn socket_urls(cluster: &Cluster) -> Vec<String> {
+    let ports = cluster.nodes.iter().map(|node| node.client_port);
+    ports.map(|port| format!("ws://127.0.0.1:{port}/tim")).collect()
+}
+
 async fn serve(socket: TcpStream) -> Option<()> {
     let mut lines = Framed::new(socket, LinesCodec::new());
-    let options: Options = serde_json::from_str(&lines.next().await?.ok()?).unwrap();
+    let mut options: Options = serde_json::from_str(&lines.next().await?.ok()?).unwrap();
+    let mut background = Background::default();
+    if options.push {
+        let receiver = background.push.insert(PushReceiver::start().await.unwrap());
+        options.config += &receiver.config();
+    }
     let databases = options.databases.unwrap_or_else(|| vec!["d0".to_owned()]);
     let databases: Vec<&str> = databases.iter().map(String::as_str).collect();
     let mut cluster = Cluster::prepare(options.nodes.unwrap_or(1), &databases).steady();
@@ -188,8 +208,10 @@ async fn serve(socket: TcpStream) -> Option<()> {
         "url": format!("{scheme}://127.0.0.1:{port}{}", options.prefix.as_deref().unwrap_or("/")),
         "adminUrl": format!("http://127.0.0.1:{}/", cluster.nodes[0].admin_port),
         "tokens": tokens,
+        "socketUrls": socket_urls(cluster),
+        "cli": Path::new(env!("CARGO_BIN_EXE_tim-node")).with_file_name("tim"),
+        "pushEndpoint": background.push.as_ref().map(|receiver| receiver.endpoint("browser")),
     });
-    let mut background = Background::default();
     while lines.send(response.to_string()).await.is_ok()
         && let Some(Ok(line)) = lines.next().await
     {

@@ -1,0 +1,239 @@
+import { readFile, writeFile } from "node:fs/promises";
+import { expect, test } from "../support/fixtures.ts";
+import type { Tab } from "../support/tab.ts";
+import { tim } from "../support/terminal.ts";
+import {
+  actOn,
+  addressOf,
+  choose,
+  friends,
+  hasReceipt,
+  LOGIN,
+  logIn,
+  message,
+  openDetails,
+  pick,
+  press,
+  receives,
+  say,
+  startNew,
+  submit,
+  users,
+} from "./steps.ts";
+
+const config = "[sessions]\nlogin_interval_seconds = 0\nper_account_max = 4\n";
+const loadsModule = (tab: Tab) => tab.requests.some((url) => url.endsWith(".wasm"));
+
+/** Checks the view's accessibility, and saves a screenshot. */
+async function review(tab: Tab, name: string): Promise<void> {
+  expect(await tab.accessibilityViolations()).toEqual([]);
+  await tab.page.screenshot({ path: test.info().outputPath(`${name}.png`) });
+}
+
+/** Confirms the open dialog with a new recovery key, and returns the key. */
+async function saveRecoveryKey(tab: Tab, button = "Set up"): Promise<string> {
+  const key = await tab.text(".recovery");
+  await tab.page.getByLabel("I have saved it").check();
+  await pick(tab, button);
+  await expect(tab.at(".recovery")).toHaveCount(0);
+  return key;
+}
+
+/** Leaves the settings open. */
+async function setUp(tab: Tab): Promise<string> {
+  await press(tab, "Account and settings");
+  await pick(tab, "Set up encryption");
+  return saveRecoveryKey(tab);
+}
+
+async function download(tab: Tab, start: () => Promise<void>): Promise<string> {
+  const event = tab.page.waitForEvent("download");
+  await start();
+  return (await event).path();
+}
+
+test.describe("on three nodes", () => {
+  test.use({ clusterOptions: { nodes: 3, config } });
+
+  test("the page and the terminal chat encrypted, and tim imports the page's export", async ({ open, cluster }) => {
+    const [alice] = await users(open, ["alice"]);
+    const bob = tim(cluster, 2, "chat", "--as", "bob", "alice", "--encrypt");
+    try {
+      await alice.click("#requests button", "Accept");
+      await bob.shows("Waiting for alice to set up encryption");
+      expect(loadsModule(alice)).toBe(false);
+      const key = await setUp(alice);
+      const fingerprint = await alice.text("#my-fingerprint");
+      await pick(alice, "Close");
+      await bob.shows("Encrypted with alice");
+      bob.type("from the terminal");
+      await alice.click("#conversations a", "End-to-end encrypted");
+      await receives(alice, "from the terminal");
+      await say(alice, "from the browser");
+      await bob.shows("alice: from the browser");
+      await expect(alice.at(".meta > [aria-label=Encrypted]")).toHaveCount(2);
+
+      await openDetails(alice);
+      await press(alice, "Compare fingerprints");
+      bob.type("/verify");
+      await bob.shows(`your fingerprint: ${await alice.text(".their-fingerprint")}`);
+      await bob.shows(`alice's fingerprint: ${fingerprint}`);
+      await review(alice, "fingerprints");
+      await pick(alice, "They match");
+      await press(alice, "Close details");
+      await alice.shows("#lock-state", "Verified");
+      await bob.finish();
+
+      await press(alice, "Account and settings");
+      const path = await download(alice, () => pick(alice, "Export my data"));
+      await review(alice, "settings");
+      const records = (await readFile(path, "utf8")).split(/(?<=\n)/).map((line) => JSON.parse(line));
+      expect(records).toMatchObject([
+        { type: "header", name: "alice" },
+        { type: "profile" },
+        { type: "contact", relation: "friend", verified: true, encrypted: true },
+        { type: "message", text: "from the browser", encrypted: true },
+        { type: "message", text: "from the terminal", encrypted: true },
+        { type: "identity", fingerprint },
+        { type: "end", records: 6 },
+      ]);
+      const keyFile = test.info().outputPath("recovery");
+      await writeFile(keyFile, key);
+      const moved = tim(cluster, 1, "import", "--as", "carol", path, "--recovery-file", keyFile);
+      await moved.finish();
+      await moved.shows(fingerprint);
+    } finally {
+      bob.kill();
+    }
+  });
+});
+
+test.describe("between two browsers", () => {
+  test.use({ clusterOptions: { config, attachments: true } });
+
+  test("a chat stays readable across tabs and devices, and a changed identity stops it", async ({ open }) => {
+    const [alice, bob] = await friends(open);
+    await say(alice, "plain");
+    await openDetails(alice);
+    await press(alice, "Encrypt this chat");
+    await alice.shows(".recovery", /\w{8}-/);
+    await review(alice, "recovery-key");
+    const saved = await readFile(await download(alice, () => pick(alice, "Download")), "utf8");
+    const key = await saveRecoveryKey(alice);
+    expect(saved).toBe(`${key}\n`);
+    await pick(alice, "Encrypt");
+    await alice.shows("#toast", "has not set up encryption");
+    await setUp(bob);
+    await pick(bob, "Close");
+    await press(alice, "Encrypt this chat");
+    await pick(alice, "Encrypt");
+    await press(alice, "Close details");
+    for (const tab of [alice, bob]) await tab.shows("#lock-state", "Encrypted");
+
+    await say(alice, "secret");
+    await actOn(bob, "secret", "👍");
+    await expect(message(alice, "secret").locator(".reactions")).toHaveText("👍 1");
+    const picture = await alice.page.screenshot({ clip: { x: 0, y: 0, width: 64, height: 48 } });
+    await alice.at("[type=file]").setInputFiles([
+      { name: "corner.png", mimeType: "image/png", buffer: picture },
+      { name: "list.html", mimeType: "text/html", buffer: Buffer.from("milk") },
+    ]);
+    await expect(bob.at(".picture img")).toHaveJSProperty("naturalWidth", 64);
+    expect(await readFile(await download(bob, () => bob.click(".download", "list.html")), "utf8")).toBe("milk");
+    await review(bob, "conversation");
+
+    // A second tab takes the device over with its keys, and so does the first again.
+    const second = await open(LOGIN, { sameProfileAs: alice });
+    await logIn(second, "alice");
+    await choose(second, "bob");
+    await say(second, "from another tab");
+    await receives(bob, "from another tab");
+    await second.page.close();
+    await logIn(alice, "alice");
+    await choose(alice, "bob");
+    await alice.shows(".mine .text", "from another tab");
+
+    const phone = await open(LOGIN);
+    await logIn(phone, "alice");
+    await choose(phone, "bob");
+    await phone.shows(".unreadable .text", "Enter the recovery key");
+    await phone.hides(".composer");
+    await review(phone, "new-device");
+    await press(phone, "Enter recovery key");
+    await submit(phone, key.slice(1));
+    await phone.shows("dialog .error", "The recovery key is incomplete or mistyped");
+    await submit(phone, key);
+    await phone.shows(".mine .text", "secret");
+    await say(phone, "from the phone");
+    await receives(bob, "from the phone");
+
+    await press(alice, "Account and settings");
+    await alice.click("#devices button", "Remove");
+    await submit(alice, key);
+    await phone.shows("#login .error", "You were logged out");
+    await alice.shows("dialog h2", "Change your password");
+    await pick(alice, "Cancel");
+    await pick(alice, "Reset identity");
+    await pick(alice, "Continue");
+    await saveRecoveryKey(alice, "Reset");
+    await pick(alice, "Close");
+    await say(alice, "with new keys");
+    await bob.shows(".unreadable .text", "identity has changed");
+    await bob.shows(".restriction", "The fingerprint of alice has changed.");
+    await review(bob, "changed-identity");
+    await press(bob, "Review");
+    await pick(bob, "Accept the change");
+    await receives(bob, "with new keys");
+    await expect(message(bob, "from the phone").locator(".meta")).toContainText("old key");
+    await review(bob, "accepted-identity");
+  });
+
+  test("an invitation link verifies its sender, a room is encrypted, and an account is deleted", async ({ open }) => {
+    const [alice, bob] = await users(open);
+    for (const tab of [alice, bob]) await setUp(tab);
+    await expect(alice.at("#my-invitation")).toHaveAttribute("href", /&key=\w{40}$/);
+    const link = (await alice.at("#my-invitation").getAttribute("href")) ?? "";
+    for (const tab of [alice, bob]) await pick(tab, "Close");
+    await bob.goto(link.replace(/\w{8}$/, "00000000"));
+    await pick(bob, "Send request");
+    await bob.shows("dialog .error", "The fingerprint is not the one");
+    await pick(bob, "Cancel");
+    await bob.goto(link);
+    await pick(bob, "Send request");
+    await alice.click("#requests button", "Accept");
+
+    await startNew(alice, "Create a room");
+    await alice.page.getByLabel("End-to-end encrypted").check();
+    await submit(alice, "plans");
+    await alice.shows("#lock-state", "Encrypted");
+    await openDetails(alice);
+    await press(alice, "Add a member");
+    await submit(alice, await addressOf(bob));
+    await choose(bob, "plans");
+    await say(bob, "to the room");
+    await hasReceipt(bob, "to the room", /Sent|Read/);
+    await press(alice, "Close details");
+    await receives(alice, "to the room");
+    await openDetails(bob);
+    await press(bob, "Manage alice");
+    await pick(bob, "Compare fingerprints");
+    await bob.shows("dialog", "You have verified alice.");
+    await pick(bob, "Cancel");
+
+    await press(bob, "Account and settings");
+    await pick(bob, "Delete keys here");
+    await pick(bob, "Delete keys");
+    await bob.shows("#encryption-state", "This one needs your recovery key.");
+    await pick(bob, "Change password");
+    await bob.page.getByLabel("Current password").fill("secret");
+    await bob.enter("[autocomplete=new-password]", " new ");
+    await expect(bob.at("dialog [type=password]")).toHaveCount(0);
+    await pick(bob, "Delete account…");
+    await bob.enter("dialog [type=password]", "secret");
+    await bob.shows("dialog .error", "The password is wrong.");
+    await review(bob, "delete-account");
+    await bob.enter("dialog [type=password]", " new ");
+    await bob.shows("#toast", "Your account was deleted.");
+    await alice.shows("#peer-state", "1 member");
+  });
+});
