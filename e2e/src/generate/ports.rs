@@ -9,7 +9,7 @@ pub(super) fn render() -> String {
     let mut page = page_head(
         "Ports",
         "A node listens only on the ports below. It connects to its peers, its databases and DNS and, if \
-         configured, to other data centres, the attachment bucket, the OTLP endpoint, webhook endpoints, login callback, JWKS URL and external user database. \
+         configured, to other data centres, the attachment bucket, the OTLP endpoint, webhook endpoints, push providers, login callback, JWKS URL and external user database. \
          The operator connects to the Kubernetes API server and to each node's peer port.",
     );
     page.push_str("| port | protocol | used by | encryption |\n|---|---|---|---|\n");
