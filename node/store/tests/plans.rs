@@ -23,6 +23,10 @@ use tim_test_support::database;
 )]
 mod support;
 
+#[path = "plans/account_keys.rs"]
+mod account_keys;
+#[path = "plans/encryption.rs"]
+mod encryption;
 #[path = "plans/forgetting.rs"]
 mod forgetting;
 #[path = "plans/inbox.rs"]
@@ -31,6 +35,8 @@ mod inbox;
 mod messenger;
 #[path = "plans/outside.rs"]
 mod outside;
+#[path = "plans/push.rs"]
+mod push;
 #[path = "plans/replication.rs"]
 mod replication;
 #[path = "plans/rooms.rs"]
@@ -59,9 +65,10 @@ const MESSAGES_PER_ROUND: usize = 10;
 const LATER_MS: i64 = 4_000_000_000_000;
 /// Read whole on purpose: one row for each range of the database, one for each account that is just being deleted, and the
 /// 200 conversations of a page; what a limited count counts is no table.
-const SMALL: [&str; 6] = [
+const SMALL: [&str; 7] = [
     "f",
     "tim_fence",
+    "tim_storage_key",
     "tim_account_deletion",
     "page",
     "waiting",
@@ -99,14 +106,20 @@ async fn no_statement_of_the_hot_path_reads_a_whole_table() {
         let pairs = fill(&database).await;
         messenger::fill(&database, &pairs).await;
         outside::fill(&database, &pairs).await;
+        push::register(&database, &pairs).await;
+        account_keys::fill(&database, &pairs).await;
+        let encrypted = encryption::fill(&database).await;
         let mut filled = rooms::fill(&database).await;
         analyze(&fresh).await;
         database.explain_from_now_on();
         chat(&database, &pairs).await;
         messenger::read(&database, &pairs[PAIRS / 2]).await;
+        account_keys::remove_device(&database, &pairs[PAIRS / 2]).await;
+        encryption::start_session(&database, &encrypted[PAIRS / 2]).await;
         rooms::talk(&database, &mut filled[ROOM]).await;
         inbox::list(&database, &pairs[0].other, pairs[0].id).await;
         outside::hand_over(&database, &pairs[0]).await;
+        push::wake(&database, &pairs[0], filled[ROOM].conversation).await;
         outside::look_through(&database).await;
         forgetting::old_messages(&database).await;
         forgetting::an_account(&database, &pairs[PAIRS / 3], &filled[ROOM]).await;
@@ -235,7 +248,7 @@ async fn analyze(fresh: &Fresh) {
     match fresh.engine {
         Engine::Sqlite | Engine::Postgres => raw.run("ANALYZE").await,
         Engine::MariaDb => {
-            raw.run("ANALYZE TABLE tim_account, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed, tim_annotation, tim_member_state")
+            raw.run("ANALYZE TABLE tim_account, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed, tim_annotation, tim_member_state, tim_account_keys, tim_grant, tim_key_epoch")
                 .await;
         }
     }
@@ -330,11 +343,11 @@ const HEAD: &str = "# Statements and their plans
 <!-- Generated: TIM_WRITE_PLANS=1 cargo test -p tim-store --test plans -->
 
 The query plans of the statements used for login, chat, webhooks, retention, account deletion and replication, on each engine. The
-databases hold 600 accounts, 300 direct conversations with 14,100 entries, and 30 rooms of 61 members, with fresh statistics.
+databases hold 600 accounts, 300 direct conversations with 14,100 entries, 300 encrypted ones with 3,000 sessions, and 30 rooms of 61 members, with fresh statistics.
 For replication, they also hold 300 conversations with 7,080 events, each owed to seven peers.
 
 A test checks that no statement scans a whole table or reads a conversation from its start. The exceptions are `tim_fence`
-(one row per range), `tim_account_deletion` (one row per deletion in progress), and periodic scans of login tokens and blocked accounts.
+(one row per range), `tim_storage_key` (one row), `tim_account_deletion` (one row per deletion in progress), and periodic scans of login tokens and blocked accounts.
 
 Keys are passed as one JSON value that the engine unpacks (`k`), so a statement takes one round trip for any number of rows.
 INSERTs write up to 256 rows by key and are omitted.

@@ -30,6 +30,8 @@ mod concurrency;
 mod connections;
 #[path = "suite/crash.rs"]
 mod crash;
+#[path = "suite/encryption.rs"]
+mod encryption;
 #[path = "suite/erase.rs"]
 mod erase;
 #[path = "suite/failover.rs"]
@@ -56,6 +58,8 @@ mod online_migration;
 mod outbox;
 #[path = "suite/poolers.rs"]
 mod poolers;
+#[path = "suite/push.rs"]
+mod push;
 #[path = "suite/read.rs"]
 mod read;
 #[path = "suite/released.rs"]
@@ -68,6 +72,8 @@ mod replication;
 mod retention;
 #[path = "suite/room.rs"]
 mod room;
+#[path = "suite/rotation.rs"]
+mod rotation;
 #[path = "suite/secrets.rs"]
 mod secrets;
 #[path = "suite/snapshot.rs"]

@@ -17,23 +17,25 @@ use tim_core::placement::SLOT_COUNT;
 
 use crate::keys::RowKey;
 use crate::schema::{
-    ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ANNOTATION, CONVERSATION, EVENT, Kind,
-    MEMBER, MEMBER_STATE, MESSAGE, REPLICA, ROOM, ROOM_MEMBER, TRIMMED, Table,
+    ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, ANNOTATION, CONVERSATION,
+    EVENT, GRANT, KEY_EPOCH, Kind, MEMBER, MEMBER_STATE, MESSAGE, REPLICA, ROOM, ROOM_MEMBER, TRIMMED, Table,
 };
 use crate::statement::{Cell, Row};
 
 pub use checkpoint::{Checkpoint, CopyToken};
 
 /// The tables whose key begins with a conversation. The largest come first, because they shorten the page.
-static CONVERSATION_TABLES: [&Table; 10] = [
+static CONVERSATION_TABLES: [&Table; 12] = [
     &MESSAGE,
     &EVENT,
+    &GRANT,
     &ROOM_MEMBER,
     &MEMBER,
     &MEMBER_STATE,
     &ANNOTATION,
     &REPLICA,
     &ROOM,
+    &KEY_EPOCH,
     &TRIMMED,
     &CONVERSATION,
 ];
@@ -47,6 +49,8 @@ pub enum Stage {
     Blocks,
     /// Deletion tasks.
     Deletions,
+    /// Accounts' end-to-end encryption keys.
+    Keys,
     /// Accounts' lists. The sweep adds the entries that are created later.
     Lists,
     /// Conversations.
@@ -56,10 +60,11 @@ pub enum Stage {
 }
 
 impl Stage {
-    const ALL: [Self; 6] = [
+    const ALL: [Self; 7] = [
         Self::Accounts,
         Self::Blocks,
         Self::Deletions,
+        Self::Keys,
         Self::Lists,
         Self::Conversations,
         Self::Done,
@@ -71,6 +76,7 @@ impl Stage {
             Self::Accounts => Some(&ACCOUNT),
             Self::Blocks => Some(&ACCOUNT_BLOCK),
             Self::Deletions => Some(&ACCOUNT_DELETION),
+            Self::Keys => Some(&ACCOUNT_KEYS),
             Self::Lists => Some(&ACCOUNT_CONVERSATION),
             Self::Conversations | Self::Done => None,
         }
@@ -110,7 +116,7 @@ enum Part {
         began_at: i64,
         after: RowKey,
     },
-    /// The entries, events and annotations up to the head in `row`, which is the conversation's own row and is written last.
+    /// The entries, events, grants and annotations up to the head in `row`, which is the conversation's own row and is written last.
     Log { row: Row, trimmed: i64, after: i64 },
     /// The member states after this account. They are copied between the cursors and the state.
     MemberStates(RowKey),
@@ -238,7 +244,7 @@ fn key_of(cell: &Cell) -> RowKey {
 }
 
 /// Replaces each encrypted cell of a row by the result of `convert`.
-fn convert_sealed<E>(
+pub(crate) fn convert_sealed<E>(
     table: &'static Table,
     row: &mut Row,
     convert: impl Fn(crate::seal::Place<'_>, Cell) -> Result<Cell, E>,
@@ -277,7 +283,13 @@ mod tests {
         left_out.sort_unstable();
         assert_eq!(
             left_out,
-            ["tim_attachment", "tim_outbox", "tim_owed", "tim_token"]
+            [
+                "tim_attachment",
+                "tim_outbox",
+                "tim_owed",
+                "tim_push",
+                "tim_token"
+            ]
         );
     }
 

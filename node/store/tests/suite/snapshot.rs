@@ -56,6 +56,9 @@ impl Site {
         let map = PartitionMap::new(vec![range(0), range(SLOT_COUNT / 4 * u32::from(number))], 1).unwrap();
         database.prepare().await.unwrap();
         database.create_fences(&map).await.unwrap();
+        while database.key_state().unwrap().active < 2 {
+            database.rotate(2).await.unwrap();
+        }
         Self {
             fresh,
             store,
@@ -120,6 +123,22 @@ impl Site {
         append_one(&self.database, pair.batch(version, vec![edit(pair, mid, text)])).await;
     }
 
+    /// Enables encryption and stores sessions of three rows each.
+    async fn encrypt(&self, pair: &Pair, sessions: usize) {
+        let state = async || crate::support::state_of(&self.database, pair).await;
+        let of_one = |operation, body: &[u8]| submission(pair, &pair.one, &pair.other, operation, body);
+        let enable = vec![of_one(Operation::Encrypt, b"")];
+        append_one(&self.database, pair.batch(state().await.version.0, enable)).await;
+        let (state, names) = (state().await, [pair.one.as_str(), pair.other.as_str()]);
+        let grants = (0..sessions).map(|session| {
+            let body = crate::encryption::grants(names[0], &session.to_string(), "key", &names);
+            let mut grants = of_one(Operation::Grants, &body);
+            grants.key_epoch = Some(state.key_epoch);
+            grants
+        });
+        append_one(&self.database, pair.batch(state.version.0, grants.collect())).await;
+    }
+
     async fn mark_read(&self, conversation: ConversationId, accounts: &[AccountId], mid: Mid) {
         let change = |account| {
             (
@@ -171,7 +190,7 @@ impl Site {
     /// The number of rows and the sum of their versions, for each table that is copied.
     async fn totals(&self) -> Vec<(&'static str, String)> {
         let tables = "account account_block account_deletion account_conversation conversation member message \
-                      trimmed room room_member event replica annotation member_state";
+                      trimmed room room_member event replica annotation member_state grant key_epoch";
         let mut totals = Vec::new();
         for table in tables.split_whitespace() {
             let query =
@@ -296,6 +315,8 @@ async fn copy_equals_the_source_under_another_map_engine_and_key(engine: Engine)
         .await;
     heavy.befriend(&source.database).await;
     source.say(&heavy, 6, &vec![7; 1 << 20]).await;
+    // A piece of 1,024 rows ends inside a session.
+    source.encrypt(&heavy, 350).await;
     let request = |number| {
         let pair = Pair::new("alice", &format!("friend{number}"));
         pair.batch(

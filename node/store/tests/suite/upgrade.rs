@@ -3,10 +3,16 @@
 //! `upgrade/NNNN.sql` holds the rows of a database of schema NNNN, written down when that schema was new, and what the steps to it
 //! said then.
 
+#[path = "upgrade/account_keys.rs"]
+mod account_keys;
 #[path = "upgrade/levels.rs"]
 mod levels;
 #[path = "upgrade/messenger.rs"]
 mod messenger;
+#[path = "upgrade/privacy.rs"]
+mod privacy;
+#[path = "upgrade/push.rs"]
+mod push;
 #[path = "upgrade/replicated.rs"]
 mod replicated;
 
@@ -45,6 +51,9 @@ const SCHEMA_OF_REPLICATION: usize = 5;
 
 /// The first schema that knows annotations and member states.
 const SCHEMA_OF_MESSENGER: usize = 6;
+
+/// The first schema that knows end-to-end encryption and push.
+const SCHEMA_OF_PRIVACY: usize = 7;
 
 fn folder(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
@@ -147,11 +156,16 @@ async fn every_older_database_is_taken_over(engine: Engine) {
         if schema >= SCHEMA_OF_MESSENGER {
             messenger::is_as_filled(&fresh).await;
         }
+        if schema >= SCHEMA_OF_PRIVACY {
+            privacy::is_as_filled(&fresh).await;
+            push::is_as_filled(&fresh).await;
+            account_keys::is_as_filled(&fresh).await;
+        }
     }
 }
 
 /// Every table that may hold rows, the record of the migrations aside.
-const TABLES: [&str; 23] = [
+const TABLES: [&str; 27] = [
     "binding",
     "bootstrap",
     "fence",
@@ -175,6 +189,10 @@ const TABLES: [&str; 23] = [
     "annotation",
     "member_state",
     "attachment",
+    "grant",
+    "key_epoch",
+    "account_keys",
+    "push",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {
@@ -361,6 +379,11 @@ async fn fill_a_database_of_each_new_schema() {
         }
         if schema >= SCHEMA_OF_MESSENGER {
             messenger::fill(&fresh).await;
+        }
+        if schema >= SCHEMA_OF_PRIVACY {
+            privacy::fill(&fresh).await;
+            push::fill(&fresh).await;
+            account_keys::fill(&fresh).await;
         }
         let mut text = format!("{}\n", mark_of(steps));
         for table in TABLES.into_iter().filter(|table| is_made_by(steps, table)) {
