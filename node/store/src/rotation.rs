@@ -205,6 +205,18 @@ impl Database {
 }
 
 impl Transaction {
+    /// Fails unless a value with an unknown key is really corrupt. Scans take no fence, and may discard corrupt rows.
+    /// `keys_before` is the size of the ring when the transaction began.
+    pub(crate) async fn rule_out_missing_key(&self, keys_before: u32) -> Result<(), StoreError> {
+        if self.check_key_state().await?.required > keys_before {
+            return Err(StoreError::Contention {
+                database: self.database.name().clone(),
+                attempts: 1,
+            });
+        }
+        Ok(())
+    }
+
     /// Reads and adopts the state. Fails if this node lacks the required key.
     pub(crate) async fn check_key_state(&self) -> Result<KeyState, StoreError> {
         let database = &self.database;

@@ -72,6 +72,8 @@ pub(crate) struct Inner {
     pub(crate) key_state: RwLock<Option<KeyState>>,
     /// The active key generation as last seen. Each transaction reads it again.
     pub(crate) active_key: AtomicU32,
+    /// How often a value named a key that is not loaded.
+    pub(crate) unknown_keys: AtomicU64,
     statements: Arc<AtomicU64>,
     #[cfg(feature = "explain")]
     plans: crate::explain::Plans,
@@ -193,6 +195,7 @@ impl Store {
                 level: RwLock::default(),
                 key_state: RwLock::default(),
                 active_key: AtomicU32::new(1),
+                unknown_keys: AtomicU64::default(),
                 statements: Arc::default(),
                 #[cfg(feature = "explain")]
                 plans: crate::explain::Plans::default(),
@@ -322,6 +325,10 @@ impl Database {
                 property: "feature level",
                 value: level.into(),
             },
+            Unsealable::Key => {
+                self.inner.unknown_keys.fetch_add(1, Ordering::Relaxed);
+                self.corrupt(place.table, error.reason())
+            }
             _ => self.corrupt(place.table, error.reason()),
         })
     }

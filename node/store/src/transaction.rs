@@ -400,8 +400,13 @@ impl Database {
 
     async fn attempt<'a, T: Send>(&'a self, access: Access, work: &Work<'a, T>) -> Result<T, StoreError> {
         let transaction = self.begin(access).await?;
+        let unknown_keys = || self.inner.unknown_keys.load(Ordering::Relaxed);
+        let (unknown_before, keys_before) = (unknown_keys(), self.keys().seal.count());
         // On an error the transaction is dropped inside, which rolls it back before the connection is used again.
         let (transaction, value) = work(transaction).await?;
+        if unknown_keys() != unknown_before {
+            Box::pin(transaction.rule_out_missing_key(keys_before)).await?;
+        }
         match access {
             Access::Write => transaction.commit().await?,
             Access::Read => transaction.rollback().await,

@@ -25,6 +25,12 @@ fn encrypted_tables() -> impl Iterator<Item = &'static Table> {
     MOVING.into_iter().filter(|table| !table.is_small())
 }
 
+fn table_after(table: &Table) -> Option<&'static Table> {
+    encrypted_tables()
+        .skip_while(|other| other.code != table.code)
+        .nth(1)
+}
+
 /// Where the next batch begins.
 type Position = (&'static Table, Behind);
 
@@ -82,8 +88,12 @@ impl Transaction {
         Ok((row.try_get_by_index(0).map_err(error)?, position))
     }
 
-    async fn reencrypt_from(&self, (table, behind): Position) -> Result<RotationStep, StoreError> {
-        let read = self.read_piece(table, ALL_SLOTS, &behind).await?;
+    async fn reencrypt_from(&self, (mut table, behind): Position) -> Result<RotationStep, StoreError> {
+        let mut read = self.read_piece(table, ALL_SLOTS, &behind).await?;
+        while let Some(next) = table_after(table).filter(|_| read.rows.is_empty()) {
+            table = next;
+            read = self.read_piece(table, ALL_SLOTS, &Behind(None)).await?;
+        }
         let last = read.rows.last().filter(|_| !read.last);
         let last = last.map(|row| table.key_of(row).to_vec());
         let mut rows = read.rows;
@@ -133,8 +143,7 @@ impl Transaction {
 
     /// Records that the scan has passed the key `last`, or with `None` the whole table.
     async fn save_scan_position(&self, table: &'static Table, last: Option<Row>) -> Result<(), StoreError> {
-        let mut later = encrypted_tables().skip_while(|other| other.code != table.code);
-        let (code, slot, key) = match (last, later.nth(1)) {
+        let (code, slot, key) = match (last, table_after(table)) {
             (Some(last), _) => (table.code, last[0].as_number(), table.row_key(&last)),
             (None, Some(next)) => (next.code, 0, Vec::new()),
             (None, None) => {

@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use tim_store::keys::StorageKey;
 use tim_store::rotation::{KeyState, RotationStep};
-use tim_store::{Database, Store, StoreError};
+use tim_store::{Database, Recipient, Store, StoreError};
 
 use crate::repartition::{Split, check_filled, fill, pairs};
-use crate::support::{Engine, Fresh, KEY, Pair, Raw, append_one, database_name, on_every_engine, state_of};
+use crate::support::{
+    EPOCH, Engine, Fresh, KEY, NOW_NS, Pair, Raw, append_one, database_name, on_every_engine, state_of,
+};
 
 on_every_engine!(
     rotation_survives_a_restart_after_each_step_and_late_writers,
@@ -95,9 +97,14 @@ async fn rotation_survives_a_restart_after_each_step_and_late_writers(engine: En
     }
     // It encrypts with the first key before its transaction reads the fence.
     pair.send(&late_writer, version).await.unwrap();
+    let online = [(pair.one.clone(), EPOCH)];
+    let event = late_writer.put_presence_events(&online, true, &[Recipient::Webhook], NOW_NS);
+    event.await.unwrap();
     for error in [
         pair.send(&without_key, version + 1).await,
         without_key.probe().await,
+        // This scan takes no fence, and must not report the event as corrupt.
+        without_key.waiting_events(Recipient::Webhook, 1).await.map(drop),
     ] {
         assert!(
             matches!(error, Err(StoreError::StorageKeyMissing { generation: 2, .. })),
