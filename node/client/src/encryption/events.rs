@@ -81,7 +81,7 @@ impl Decrypter {
         loop {
             match self.buffering(encryption.decrypt_delivery(messages, live)).await {
                 Ok(()) => return true,
-                Err(error) => tracing::debug!(%error, "cannot fetch the keys of a delivery"),
+                Err(error) => tracing::warn!(%error, "cannot fetch the keys of a delivery"),
             }
             // Only this task holds the client if the application has dropped its handles.
             if self.is_closed || Arc::strong_count(&encryption.0) == 1 {

@@ -25,6 +25,8 @@ pub struct EncryptedSent {
     pub sent: Sent,
     /// The members of a room that cannot decrypt the message.
     pub excluded: Vec<Member>,
+    /// The size of the ciphertext in bytes.
+    pub ciphertext_bytes: usize,
     /// The size of the message's frame in bytes.
     pub frame_bytes: usize,
 }
@@ -110,6 +112,7 @@ impl Encryption {
                     return Ok(EncryptedSent {
                         sent,
                         excluded: encrypted.excluded,
+                        ciphertext_bytes: encrypted.data.len(),
                         frame_bytes,
                     });
                 }
