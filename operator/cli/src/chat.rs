@@ -7,17 +7,22 @@
 mod accounts;
 mod command;
 mod conversation;
+mod export;
+mod keys;
+mod opening;
 mod password;
 mod people;
 mod session;
 
 pub use accounts::Accounts;
+pub use export::{export, import};
 
-use crate::arguments::{ChatArguments, Global};
+use crate::arguments::{ChatArguments, Global, LoginArguments};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::servers::{self, LocalServer};
 use crate::terminal::Terminal;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::path::PathBuf;
 use tim_catalogue::command_line;
 use tim_client::Server;
@@ -47,6 +52,20 @@ impl Place {
             server.unwrap_or_default(),
         )
     }
+
+    /// The directory with an account's keys and archive for this server.
+    fn account_directory(&self, name: &str) -> PathBuf {
+        let (file, server) = self.accounts_file();
+        file.with_extension("d")
+            .join(file_name(&server))
+            .join(file_name(name))
+    }
+}
+
+/// Escapes a name, so that it is one component of a path.
+fn file_name(name: &str) -> String {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
+    utf8_percent_encode(name, ESCAPED).to_string()
 }
 
 /// Chats until the input ends.
@@ -54,18 +73,19 @@ impl Place {
 /// # Errors
 /// No server answers, or it refuses the account.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments) -> Outcome {
-    if arguments.account == arguments.peer {
+    let login = &arguments.login;
+    if login.account == arguments.peer {
         return Err(Failure::usage("--as and PEER must be different accounts"));
     }
-    let place = place(global, arguments).await?;
+    let place = place(global, login).await?;
     terminal.message(format!(
         "{} · you are {} · /help lists commands",
-        place.shown, arguments.account
+        place.shown, login.account
     ));
-    session::run(terminal, place, &arguments.account, &arguments.peer).await
+    Box::pin(session::run(terminal, place, arguments)).await
 }
 
-async fn place(global: &Global, arguments: &ChatArguments) -> Outcome<Place> {
+async fn place(global: &Global, arguments: &LoginArguments) -> Outcome<Place> {
     let authorities = arguments.ca.as_deref();
     let password = password::given(arguments.password_file.as_deref())?;
     if !arguments.url.is_empty() {

@@ -114,6 +114,11 @@ impl Accounts {
 }
 
 impl Account {
+    /// The generated password.
+    pub(super) fn password(&self) -> &str {
+        &self.password
+    }
+
     /// How it logs in.
     pub fn credentials(&self, name: &str) -> Credentials {
         Credentials::password(name, &self.password, DOMAIN)

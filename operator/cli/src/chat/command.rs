@@ -3,21 +3,32 @@
 /// Messages that `/history` shows without a number.
 const HISTORY_DEFAULT: u32 = 10;
 /// Most that it shows.
-const HISTORY_MAX: u32 = 100;
+pub(super) const HISTORY_MAX: u32 = 100;
+
+const ROOM_USAGE: &str = "/room new [--encrypt] TOPIC, join ID, add ACCOUNT, remove ACCOUNT, leave, or list";
 
 /// What `/help` says, a line each.
-pub(super) const HELP: [&str; 11] = [
-    "/back [NUMBER]      revoke one of your messages (default: the last one)",
-    "/burn NUMBER        erase a message on both sides",
-    "/history [COUNT]    show recent messages in this conversation (default: 10)",
-    "/friends            list your friends",
-    "/status TEXT        send your status to online friends, for example: /status at lunch",
-    "/room new TOPIC     create a public room and switch to it",
-    "/room join ID       join a room and switch to it; /room alone returns to the direct chat",
-    "/room add ACCOUNT   add an account to the current room",
-    "/room leave | list  leave the current room, or list your rooms",
-    "/quit               exit",
-    "//TEXT              send a message that starts with a slash",
+pub(super) const HELP: [&str; 20] = [
+    "/back [NUMBER]        revoke one of your messages (default: the last one)",
+    "/burn NUMBER          erase a message on both sides",
+    "/history [COUNT]      show recent messages in this conversation (default: 10)",
+    "/archive [ID]         list the imported conversations, or show one's last 100 messages",
+    "/friends              list your friends",
+    "/status TEXT          send your status to online friends, for example: /status at lunch",
+    "/room new TOPIC       create a public room and switch to it; with --encrypt TOPIC, an encrypted one",
+    "/room join ID         join a room and switch to it; /room alone returns to the direct chat",
+    "/room add ACCOUNT     add an account to the current room",
+    "/room remove ACCOUNT  remove an account from the current room",
+    "/room leave | list    leave the current room, or list your rooms",
+    "/verify [ACCOUNT]     show your fingerprint and the contact's",
+    "/verified [ACCOUNT]   record that you have compared the fingerprints",
+    "/accept [ACCOUNT]     accept a contact's changed identity",
+    "/devices              list the devices that can read your encrypted messages",
+    "/devices remove N     remove one; needs the recovery key",
+    "/password             change your password",
+    "/delete-account       delete your account and the messages that you sent",
+    "/quit                 exit",
+    "//TEXT                send a message that starts with a slash",
 ];
 
 /// A typed line.
@@ -31,6 +42,14 @@ pub(super) enum Line {
     Burn(i64),
     /// Show so many messages.
     History(u32),
+    /// List the imported conversations, or show one.
+    Archive(Option<String>),
+    /// Manage encryption keys.
+    Keys(KeysLine),
+    /// Change the password.
+    Password,
+    /// Delete the account.
+    DeleteAccount,
     /// List the friends.
     Friends,
     /// Rooms.
@@ -45,11 +64,30 @@ pub(super) enum Line {
     Wrong(String),
 }
 
+/// A command that needs encryption keys. Without an account it applies to the peer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum KeysLine {
+    /// Show the fingerprints.
+    Verify(Option<String>),
+    /// Mark the shown fingerprint as verified.
+    Verified(Option<String>),
+    /// Accept the shown fingerprint in place of the pinned one.
+    Accept(Option<String>),
+    /// List the devices.
+    Devices,
+    /// Remove the device with this number in the list.
+    RemoveDevice(i64),
+}
+
 /// What of rooms a line asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum RoomLine {
     /// Make one about this.
     New(String),
+    /// Create an encrypted room with this topic.
+    NewEncrypted(String),
+    /// Remove this account.
+    Remove(String),
     /// Join this one, and talk there.
     Join(String),
     /// Take this account in.
@@ -73,6 +111,7 @@ pub(super) fn read(line: &str) -> Line {
     let (verb, rest) = command
         .split_once(char::is_whitespace)
         .map_or((command, ""), |(verb, rest)| (verb, rest.trim()));
+    let argument = (!rest.is_empty()).then(|| rest.to_owned());
     match (verb, rest) {
         ("back", "") => Line::Back(None),
         ("back", number) => with_number(number, "/back 12", |number| Line::Back(Some(number))),
@@ -81,6 +120,19 @@ pub(super) fn read(line: &str) -> Line {
         ("history", count) => with_number(count, "/history 20", |count| {
             Line::History(u32::try_from(count).unwrap_or(HISTORY_MAX).min(HISTORY_MAX))
         }),
+        ("archive", _) => Line::Archive(argument),
+        ("verify", _) => Line::Keys(KeysLine::Verify(argument)),
+        ("verified", _) => Line::Keys(KeysLine::Verified(argument)),
+        ("accept", _) => Line::Keys(KeysLine::Accept(argument)),
+        ("devices", "") => Line::Keys(KeysLine::Devices),
+        ("devices", rest) => {
+            let number = rest.strip_prefix("remove").unwrap_or_default().trim();
+            with_number(number, "/devices remove 2", |number| {
+                Line::Keys(KeysLine::RemoveDevice(number))
+            })
+        }
+        ("password", "") => Line::Password,
+        ("delete-account", "") => Line::DeleteAccount,
         ("friends", "") => Line::Friends,
         ("room", rest) => room(rest),
         ("status", "") => Line::Wrong("/status requires text, for example: /status at lunch".to_owned()),
@@ -100,12 +152,25 @@ fn room(rest: &str) -> Line {
     let what = what.to_owned();
     match (verb, what.is_empty()) {
         ("", _) => Line::Room(RoomLine::Back),
-        ("new", false) => Line::Room(RoomLine::New(what)),
+        ("new", false) => new_room(&what),
+        ("remove", false) => Line::Room(RoomLine::Remove(what)),
         ("join", false) => Line::Room(RoomLine::Join(what)),
         ("add", false) => Line::Room(RoomLine::Add(what)),
         ("leave", true) => Line::Room(RoomLine::Leave),
         ("list", true) => Line::Room(RoomLine::List),
-        _ => Line::Wrong("/room new TOPIC, join ID, add ACCOUNT, leave, or list".to_owned()),
+        _ => Line::Wrong(ROOM_USAGE.to_owned()),
+    }
+}
+
+/// A mistyped option must not create a public room.
+fn new_room(rest: &str) -> Line {
+    let (options, words): (Vec<&str>, Vec<&str>) = rest
+        .split_whitespace()
+        .partition(|word| word.starts_with("--") && word.len() > 2);
+    match options[..] {
+        [] => Line::Room(RoomLine::New(rest.to_owned())),
+        ["--encrypt"] if !words.is_empty() => Line::Room(RoomLine::NewEncrypted(words.join(" "))),
+        _ => Line::Wrong(ROOM_USAGE.to_owned()),
     }
 }
 
@@ -142,7 +207,14 @@ mod tests {
         assert_eq!(read("/room join 5pTh"), Line::Room(RoomLine::Join("5pTh".into())));
         assert_eq!(read("/room"), Line::Room(RoomLine::Back));
         assert_eq!(read("/room list"), Line::Room(RoomLine::List));
+        for line in ["/room new --encrypt the plan", "/room new the plan --encrypt"] {
+            assert_eq!(read(line), Line::Room(RoomLine::NewEncrypted("the plan".into())));
+        }
+        assert_eq!(read("/devices remove 2"), Line::Keys(KeysLine::RemoveDevice(2)));
         for wrong in [
+            "/room new --encrypt",
+            "/room new --encrpyt plan",
+            "/devices 2",
             "/burn",
             "/burn x",
             "/back 0",

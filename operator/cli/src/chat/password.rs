@@ -46,12 +46,20 @@ pub(super) fn given(file: Option<&Path>) -> Outcome<Option<String>> {
 /// # Errors
 /// Nobody can be asked.
 pub(super) async fn ask(terminal: &Terminal, name: &str) -> Outcome<String> {
+    let password = prompt(terminal, &format!("Password for {name}:")).await?;
+    password.ok_or_else(|| {
+        let observed = format!("no password is available for \"{name}\" on this server");
+        Failure::new(&command_line::ACCOUNT_REFUSED, observed).remedy(REMEDY)
+    })
+}
+
+/// Reads a secret without showing it. Returns `None` if there is no terminal.
+pub(super) async fn prompt(terminal: &Terminal, question: &str) -> Outcome<Option<String>> {
     let hidden = Hidden::begin().filter(|_| terminal.can_ask());
     if hidden.is_none() {
-        let observed = format!("cannot register \"{name}\" on this server, and no password is available");
-        return Err(Failure::new(&command_line::ACCOUNT_REFUSED, observed).remedy(REMEDY));
+        return Ok(None);
     }
-    terminal.message(format!("Password for {name}:"));
+    terminal.message(question);
     // A thread of its own reads, so that Ctrl-C ends the command; what is typed is shown again then, too.
     let read = tokio::task::spawn_blocking(|| {
         let mut line = String::new();
@@ -59,14 +67,14 @@ pub(super) async fn ask(terminal: &Terminal, name: &str) -> Outcome<String> {
     });
     let line = read.await.map_err(|error| Failure::unexpected(&error))?;
     let line = line.map_err(|error| Failure::unexpected(&error))?;
-    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
+    Ok(Some(line.trim_end_matches(['\r', '\n']).to_owned()))
 }
 
 /// A terminal that does not show what is typed, until this is dropped.
-struct Hidden(Termios);
+pub(super) struct Hidden(Termios);
 
 impl Hidden {
-    fn begin() -> Option<Self> {
+    pub(super) fn begin() -> Option<Self> {
         let before = tcgetattr(stdin()).ok()?;
         let mut hidden = before.clone();
         hidden.local_flags.remove(LocalFlags::ECHO);

@@ -5,31 +5,45 @@
 //!                  ▲─────── arrived (events)
 //! ```
 
+mod account;
 mod arrived;
-mod opening;
+mod encrypted;
+mod history;
 mod typed;
 
 use super::conversation::{Conversation, Outbox};
+use super::keys::KeyFiles;
+use super::opening::{self, Password, Purpose};
 use super::people::People;
 use super::{Place, ended};
+use crate::arguments::ChatArguments;
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::servers;
 use crate::terminal::{Colour, Painted, Terminal, of_others};
+use account::Prompt;
+use encrypted::Keys;
+use futures::future::{BoxFuture, FutureExt as _};
 use std::collections::HashMap;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use tim_catalogue::command_line;
+use tim_catalogue::{command_line, protocol};
+use tim_client::encryption::{self, Member};
 use tim_client::messenger::Chat;
 use tim_client::wire::structs::operation;
 use tim_client::wire::{ErrorCode, TimMessage};
-use tim_client::{Client, Event, Events, Receipt, SendError, Sent};
+use tim_client::{Client, Event, Events, Sent};
 use tokio::io::{AsyncBufReadExt, BufReader};
+
+/// The echo of a line, and the members that cannot decrypt it.
+type SendResult = Result<(Sent, Vec<Member>), encryption::Error>;
+type InFlight = Option<(Instant, BoxFuture<'static, SendResult>)>;
 
 /// How often a friendship that is not mutual yet, or with somebody who is not there yet, is tried again.
 const FRIEND_INTERVAL: Duration = Duration::from_secs(2);
 /// After the input has ended, what was typed may take this long to be stored.
 const FINISH_MAX: Duration = Duration::from_secs(30);
-/// The time limit for storing read positions.
+/// The time limit for storing read positions, and for storing keys before the exit.
 const MARK_READ_MAX: Duration = Duration::from_secs(2);
 
 /// What the session knows.
@@ -49,7 +63,19 @@ struct Session<'a> {
     joining: Option<String>,
     accounts: Names,
     outbox: Outbox,
-    on_its_way: Option<(Instant, Receipt)>,
+    on_its_way: InFlight,
+    /// Set if this device uses end-to-end encryption.
+    keys: Option<Keys>,
+    key_files: KeyFiles,
+    /// The account's directory on this machine.
+    directory: PathBuf,
+    name: String,
+    password: Password,
+    /// The question that the next line answers.
+    prompt: Option<Prompt>,
+    is_changing_password: bool,
+    /// Set once the login is no longer valid.
+    is_logged_out: bool,
     /// Numbers of the last messages that were stored from here; each conversation counts its own.
     last_own: HashMap<Conversation, i64>,
     /// The newest `mid` shown in each conversation since the read positions were last stored.
@@ -88,8 +114,28 @@ impl Names {
 }
 
 /// Runs until the input ends or the connection does for good.
-pub(super) async fn run(terminal: &Terminal, place: Place, account: &str, peer: &str) -> Outcome {
-    let (client, events) = opening::open(terminal, &place, account).await?;
+pub(super) async fn run(terminal: &Terminal, place: Place, arguments: &ChatArguments) -> Outcome {
+    let (account, peer) = (arguments.login.account.as_str(), arguments.peer.as_str());
+    let key_files = KeyFiles::of(&place, &arguments.login);
+    let must_set_up = arguments.encrypt || key_files.are_named;
+    let purpose = if must_set_up || key_files.device.exists() {
+        Purpose::EncryptedChat(&key_files)
+    } else {
+        Purpose::Chat
+    };
+    let login = Box::pin(opening::open(terminal, &place, account, purpose)).await?;
+    let (client, events) = (login.client, login.events);
+    let mut keys = None;
+    if let Some((encryption, is_shared)) = login.encryption {
+        if arguments.reset_identity {
+            Box::pin(key_files.reset(terminal, &encryption, is_shared)).await?;
+        } else if must_set_up {
+            Box::pin(key_files.set_up(terminal, &encryption, is_shared)).await?;
+        } else if let Err(error) = encryption.device().await.sync().await {
+            terminal.message(of_others(&format!("Cannot load the encryption keys: {error}")));
+        }
+        keys = Some(Keys::new(encryption, arguments.encrypt));
+    }
     let people = People::seen_from(&place, account, client.node());
     let peer_node = people.id(peer);
     let accounts = Names(vec![
@@ -110,6 +156,14 @@ pub(super) async fn run(terminal: &Terminal, place: Place, account: &str, peer: 
         accounts,
         outbox: Outbox::default(),
         on_its_way: None,
+        keys,
+        key_files,
+        directory: place.account_directory(account),
+        name: account.to_owned(),
+        password: login.password,
+        prompt: None,
+        is_changing_password: false,
+        is_logged_out: false,
         last_own: HashMap::new(),
         shown: HashMap::new(),
         input_ended: None,
@@ -118,7 +172,7 @@ pub(super) async fn run(terminal: &Terminal, place: Place, account: &str, peer: 
         missing_said: false,
         lost: None,
     };
-    session.run(events).await
+    Box::pin(session.run(events)).await
 }
 
 impl Session<'_> {
@@ -126,35 +180,45 @@ impl Session<'_> {
         self.befriend().await;
         // What waited is asked for before anything is typed, so that it is read first.
         self.client.request_offline().await.ok();
+        self.start_encryption().await;
         let mut input = BufReader::new(tokio::io::stdin()).lines();
         let mut friend_timer = tokio::time::interval(FRIEND_INTERVAL);
         loop {
+            if self.is_logged_out {
+                self.client.close().await;
+                return Ok(Exit::Done);
+            }
             self.send_next().await;
             if let Some(exit) = self.is_over() {
                 self.mark_read().await;
+                self.store_keys().await;
                 self.client.close().await;
                 return exit;
             }
             let reading = self.input_ended.is_none();
             tokio::select! {
                 line = input.next_line(), if reading => match line {
+                    Ok(Some(line)) if self.prompt.is_some() => Box::pin(self.answer(&line)).await,
                     Ok(Some(line)) if line.trim().is_empty() => {}
                     Ok(Some(line)) => {
                         self.terminal.erase_typed(&line);
-                        self.typed(&line).await;
+                        Box::pin(self.typed(&line)).await;
                     }
                     // An input that cannot be read has ended.
                     Ok(None) | Err(_) => self.input_ended = Some(Instant::now()),
                 },
                 event = events.next() => match event {
                     Some(Event::Closed(reason)) => return ended(&reason),
-                    Some(event) => self.event(event).await,
+                    Some(event) => Box::pin(self.event(event)).await,
                     None => return Ok(Exit::Done),
                 },
-                outcome = outcome(&mut self.on_its_way) => self.outcome(outcome),
+                outcome = outcome(&mut self.on_its_way) => self.outcome(outcome).await,
                 _ = friend_timer.tick() => {
                     tokio::spawn(self.mark_read());
                     self.ask_again().await;
+                    if self.requires_encryption() {
+                        self.start_encryption().await;
+                    }
                 }
             }
         }
@@ -176,7 +240,8 @@ impl Session<'_> {
     /// Over once the input has ended, nothing typed is without an outcome, and what waited was shown.
     fn is_over(&self) -> Option<Outcome> {
         let since = self.input_ended?;
-        if self.outbox.len() == 0 && (self.offline_shown || since.elapsed() > FRIEND_INTERVAL) {
+        let is_idle = self.outbox.len() == 0 && !self.is_changing_password;
+        if is_idle && (self.offline_shown || since.elapsed() > FRIEND_INTERVAL) {
             return Some(Ok(Exit::Done));
         }
         if since.elapsed() < FINISH_MAX {
@@ -237,24 +302,40 @@ impl Session<'_> {
         let Some(line) = self.outbox.next() else {
             return;
         };
+        let (chat, started) = (self.chat(line.conversation), Instant::now());
+        if let Some(keys) = &self.keys {
+            self.on_its_way = Some((started, keys.send(chat, line.text)));
+            return;
+        }
         let message = TimMessage {
             data_string: Some(line.text),
-            ..match line.conversation {
-                Some(room) => TimMessage::to_room(room, operation::NORMAL),
-                None => TimMessage::direct(&self.peer_node, operation::NORMAL),
-            }
+            ..chat.message(operation::NORMAL)
         };
-        match self.client.submit(message).await {
-            Ok(receipt) => self.on_its_way = Some((Instant::now(), receipt)),
-            Err(error) => self.outcome((Instant::now(), Err(error))),
-        }
+        let receipt = self.client.submit(message).await;
+        let sent = async { Ok((receipt?.await?, Vec::new())) };
+        self.on_its_way = Some((started, sent.boxed()));
     }
 
-    fn outcome(&mut self, (sent, outcome): (Instant, Result<Sent, SendError>)) {
+    fn chat(&self, conversation: Conversation) -> Chat {
+        conversation.map_or_else(|| Chat::Peer(self.peer_node.clone()), Chat::Room)
+    }
+
+    /// Returns the ID of an account that the user has named.
+    fn resolve(&mut self, name: &str) -> String {
+        let node = match self.accounts.node(name) {
+            known if known != name => known.to_owned(),
+            _ => self.people.id(name),
+        };
+        if node != name {
+            self.accounts.learn(&node, name);
+        }
+        node
+    }
+
+    async fn outcome(&mut self, (sent, outcome): (Instant, SendResult)) {
         self.on_its_way = None;
-        let is_for_peer = self.outbox.is_for_peer();
         match outcome {
-            Ok(stored) => {
+            Ok((stored, excluded)) => {
                 let line = self.outbox.finished().unwrap_or_default();
                 let number = stored.mid.map_or_else(String::new, |mid| format!(" #{mid}"));
                 let state = format!("sent → stored{number} ({} ms)", sent.elapsed().as_millis());
@@ -263,19 +344,38 @@ impl Session<'_> {
                     of_others(&line.text),
                     Painted::new(state, Colour::Quiet)
                 ));
+                self.report_excluded(&line.conversation, excluded);
                 if let Some(mid) = stored.mid {
                     self.last_own.insert(line.conversation, mid);
                 }
             }
-            Err(SendError::Rejected(rejection))
-                if is_for_peer && rejection.code() == Some(ErrorCode::Account) =>
-            {
+            Err(error) => Box::pin(self.not_sent(&error)).await,
+        }
+    }
+
+    /// Keeps a line to the peer if it can be sent later, and otherwise reports it.
+    async fn not_sent(&mut self, error: &encryption::Error) {
+        let rejection = error.rejection();
+        let needs_keys = (rejection.as_ref())
+            .is_some_and(|rejection| rejection.info.starts_with(protocol::ENCRYPTION_REQUIRED.code));
+        let is_for_peer = self.outbox.is_for_peer();
+        if is_for_peer && self.waits_for_keys(error).await {
+            self.outbox.not_friends();
+            return;
+        }
+        match rejection.and_then(|rejection| rejection.code()) {
+            _ if needs_keys => {
+                let line = self.outbox.finished().unwrap_or_default();
+                self.note(&format!(
+                    "not sent: {} (this conversation is encrypted; restart tim chat with --encrypt)",
+                    line.text
+                ));
+            }
+            Some(ErrorCode::Account) if is_for_peer => {
                 self.outbox.not_friends();
                 self.peer_is_missing();
             }
-            Err(SendError::Rejected(rejection))
-                if is_for_peer && rejection.code() == Some(ErrorCode::PermissionDenied) =>
-            {
+            Some(ErrorCode::PermissionDenied) if is_for_peer => {
                 if self.outbox.not_friends() {
                     let peer = &self.peer;
                     self.note(&format!(
@@ -283,7 +383,7 @@ impl Session<'_> {
                     ));
                 }
             }
-            Err(error) => {
+            _ => {
                 let line = self.outbox.finished().unwrap_or_default();
                 self.note(&format!("not sent: {} ({error})", line.text));
             }
@@ -296,7 +396,7 @@ impl Session<'_> {
 }
 
 /// The outcome of the message on its way; pending for ever while there is none.
-async fn outcome(on_its_way: &mut Option<(Instant, Receipt)>) -> (Instant, Result<Sent, SendError>) {
+async fn outcome(on_its_way: &mut InFlight) -> (Instant, SendResult) {
     match on_its_way {
         Some((sent, receipt)) => {
             let sent = *sent;

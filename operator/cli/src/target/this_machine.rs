@@ -2,7 +2,7 @@
 //! the cluster that happens to be in this directory would be the worst answer.
 
 use super::means_kubernetes;
-use crate::arguments::{Global, Verb};
+use crate::arguments::{Global, LoginArguments, Verb};
 use crate::failure::{Failure, Outcome};
 use std::path::PathBuf;
 use tim_crds::labels::LABEL_INSTANCE;
@@ -48,6 +48,8 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
         let service = names::client_service(&or_placeholder(cluster));
         forwarded(&service, 5080, "ws://127.0.0.1:5080/tim")
     };
+    let without_url =
+        |name, login: &LoginArguments| login.url.is_empty().then(|| (name, to_clients(&login.cluster)));
     match verb {
         Verb::Up(up) => Some(("tim up", format!("{kubectl} apply{}", files(&up.files)))),
         Verb::Down(down) => {
@@ -77,7 +79,9 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
             let service = names::client_service(&or_placeholder(&url.cluster));
             Some(("tim url", format!("{kubectl} get service {service}")))
         }
-        Verb::Chat(chat) if chat.url.is_empty() => Some(("tim chat", to_clients(&chat.cluster))),
+        Verb::Chat(chat) => without_url("tim chat", &chat.login),
+        Verb::Export(export) => without_url("tim export", &export.login),
+        Verb::Import(import) => without_url("tim import", &import.login),
         Verb::Bench(bench) if bench.url.is_empty() => Some(("tim bench", to_clients(&bench.cluster))),
         Verb::Accounts(accounts) if accounts.url.is_none() && !accounts.dry_run => {
             let service = names::admin_service(&or_placeholder(&accounts.cluster));

@@ -44,9 +44,16 @@ impl Session<'_> {
                         lost.elapsed().as_secs_f64()
                     ));
                     self.outbox.try_again();
+                    // Requests of the lost connection get no acknowledgement.
+                    self.is_changing_password = false;
+                    if let Some(keys) = &mut self.keys {
+                        keys.new_rooms.clear();
+                    }
                 }
             }
-            Event::Ack(ack) => self.ack(&ack),
+            Event::Ack(ack) => Box::pin(self.ack(&ack)).await,
+            // The peer may have accepted the friend request or enabled encryption.
+            Event::Frame(_) => self.start_encryption().await,
             Event::Presence(presence) => self.presence(&presence),
             Event::Nodes(nodes) => self.friends(&nodes),
             _ => {}
@@ -60,8 +67,8 @@ impl Session<'_> {
         } else if let Some(update) = Update::of_message(message, self.client.node()) {
             self.update("you", update).await;
         } else if message.od_type != operation::BUSINESS {
-            self.terminal
-                .result(format!("you (other device): {}", of_others(&content(message))));
+            let text = of_others(&self.describe(message, content(message)));
+            self.terminal.result(format!("you (other device): {text}"));
         } else if let (Some(business::FRIEND), Some(friend)) = (message.bn_type, message.to_node()) {
             self.notice(business::FRIEND, friend).await;
         }
@@ -96,7 +103,11 @@ impl Session<'_> {
                 content: Some(edit), ..
             } => self.show(&edit, "   (edited)"),
             Update::Edited { chat, mid, .. } => {
-                if let Ok(Some(item)) = self.client.fetch_message(&chat, mid).await {
+                let item = match &self.keys {
+                    Some(keys) => Box::pin(keys.encryption.fetch_message(&chat, mid)).await.ok(),
+                    None => self.client.fetch_message(&chat, mid).await.ok(),
+                };
+                if let Some(item) = item.flatten() {
                     self.show(&item.message, "   (edited)");
                 }
             }
@@ -116,7 +127,7 @@ impl Session<'_> {
 
     pub(super) fn show(&self, message: &TimMessage, remark: &str) {
         let name = self.accounts.of(message.from_node().unwrap_or_default());
-        let text = content(message);
+        let text = self.describe(message, content(message));
         let number = message.mid.map_or_else(String::new, |mid| format!("#{mid} "));
         let room = message
             .room_node()
@@ -186,10 +197,18 @@ impl Session<'_> {
         }
     }
 
-    fn ack(&mut self, ack: &TimAck) {
+    async fn ack(&mut self, ack: &TimAck) {
         let operation = ack.t.and_then(|t| i32::try_from(t).ok());
+        let is_business = ack.tim_type == Command::Business.tim_type();
+        if self.is_changing_password && is_business && (operation == Some(business::MODIFY_AUTH) || !ack.ok) {
+            return self.password_changed(ack);
+        }
+        let encrypts_room = operation == Some(business::NEW_ROOM)
+            && (self.keys.as_mut()).is_some_and(|keys| keys.new_rooms.pop_front() == Some(true));
         if ack.ok {
             return match (operation, &ack.n) {
+                (Some(business::NEW_ROOM), Some(room)) if encrypts_room => self.encrypt_room(room).await,
+                (Some(business::KICK_ROOM), _) => self.note("member removed"),
                 (Some(business::NEW_ROOM), Some(room)) => self.talk_in(room),
                 (Some(business::LEAVE_ROOM), Some(room)) => {
                     self.room = self.room.take().filter(|talked_in| talked_in != room);

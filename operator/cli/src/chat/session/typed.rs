@@ -1,8 +1,10 @@
 //! What a typed line does.
 
 use super::Session;
+use super::encrypted::NO_KEYS;
 use crate::chat::command::{self, Line, RoomLine};
 use std::time::Instant;
+use tim_client::messenger::Chat;
 
 impl Session<'_> {
     /// Sends a text, or does what a command says.
@@ -25,9 +27,13 @@ impl Session<'_> {
                 ));
             }
             Line::Burn(number) => self.client.burn(&peer, number).await.map(|_| ()),
-            Line::History(count) => return self.history(count).await,
+            Line::History(count) => return Box::pin(self.history(count)).await,
+            Line::Archive(id) => return self.archive(id.as_deref()),
+            Line::Keys(line) => return Box::pin(self.keys_command(line)).await,
+            Line::Password => return self.ask_new_password(),
+            Line::DeleteAccount => return self.ask_deletion(),
             Line::Friends => self.client.request_roster().await,
-            Line::Room(line) => return self.rooms(line).await,
+            Line::Room(line) => return Box::pin(self.rooms(line)).await,
             Line::Status(text) => self.client.tell_status(None, &text).await,
             Line::Help => return command::HELP.iter().for_each(|line| self.note(line)),
             Line::Quit => {
@@ -44,18 +50,30 @@ impl Session<'_> {
 
     async fn rooms(&mut self, line: RoomLine) {
         let asked = match (line, self.room.clone()) {
-            (RoomLine::New(topic), _) => self.client.create_room(&topic, false).await,
+            (RoomLine::New(topic), _) if !self.requires_encryption() => {
+                if let Some(keys) = &mut self.keys {
+                    keys.new_rooms.push_back(false);
+                }
+                self.client.create_room(&topic, false).await
+            }
+            (RoomLine::New(topic) | RoomLine::NewEncrypted(topic), _) => {
+                let Some(keys) = &mut self.keys else {
+                    return self.note(NO_KEYS);
+                };
+                keys.new_rooms.push_back(true);
+                self.client.create_room(&topic, true).await
+            }
             (RoomLine::Join(room), _) => {
                 self.joining = Some(room.clone());
                 self.client.join_room(&room, "").await
             }
             (RoomLine::List, _) => self.client.request_rooms().await,
-            (RoomLine::Add(_) | RoomLine::Leave, None) => {
+            (RoomLine::Add(_) | RoomLine::Remove(_) | RoomLine::Leave, None) => {
                 return self.note("no room is selected; create one with /room new TOPIC");
             }
-            (RoomLine::Add(account), Some(room)) => {
-                let account = self.accounts.node(&account).to_owned();
-                self.client.pull_into_room(&room, &account).await
+            (RoomLine::Add(account), Some(room)) => return self.change_member(&room, &account, true).await,
+            (RoomLine::Remove(account), Some(room)) => {
+                return self.change_member(&room, &account, false).await;
             }
             (RoomLine::Leave, Some(room)) => self.client.leave_room(&room).await,
             (RoomLine::Back, _) => {
@@ -76,18 +94,26 @@ impl Session<'_> {
         self.room = Some(room.to_owned());
     }
 
-    async fn history(&self, count: u32) {
-        let found = match &self.room {
-            Some(room) => self.client.room_history(room, None, count).await,
-            None => self.client.history(&self.peer_node, None, count).await,
+    async fn change_member(&mut self, room: &str, name: &str, is_added: bool) {
+        let account = self.resolve(name);
+        let change = async {
+            let encryption = match &self.keys {
+                Some(keys) if keys.encryption.is_encrypted(&Chat::Room(room.to_owned())).await? => {
+                    Some(&keys.encryption)
+                }
+                _ => None,
+            };
+            match (encryption, is_added) {
+                (Some(encryption), true) => {
+                    encryption.add_members(room, std::slice::from_ref(&account)).await
+                }
+                (Some(encryption), false) => encryption.remove_member(room, &account).await,
+                (None, true) => Ok(self.client.pull_into_room(room, &account).await?),
+                (None, false) => Ok(self.client.kick_from_room(room, &account).await?),
+            }
         };
-        match found {
-            Ok(messages) if messages.is_empty() => self.note("no messages yet"),
-            Ok(messages) => messages
-                .iter()
-                .rev()
-                .for_each(|message| self.show(message, "   (history)")),
-            Err(error) => self.note(&format!("history: {error}")),
+        if let Err(error) = Box::pin(change).await {
+            self.note(&format!("{name}: {error}"));
         }
     }
 }

@@ -1,0 +1,69 @@
+//! The arguments of `tim chat`, `tim export` and `tim import`.
+
+use clap::Args;
+use std::path::PathBuf;
+
+/// A user's login.
+#[derive(Debug, Clone, Args)]
+pub struct LoginArguments {
+    /// Your account name
+    #[arg(long = "as", value_name = "NAME")]
+    pub account: String,
+    /// Server URL (default: the local cluster's nodes)
+    #[arg(long, value_name = "URL")]
+    pub url: Vec<String>,
+    /// CA certificates to trust for wss URLs (default: the system CAs, or the local cluster's own)
+    #[arg(long, value_name = "FILE")]
+    pub ca: Option<PathBuf>,
+    /// Read the password from the first line of FILE; use - for standard input
+    #[arg(long, value_name = "FILE")]
+    pub password_file: Option<PathBuf>,
+    /// File with the account's recovery key, which adds this device (default: NAME.recovery)
+    #[arg(long, value_name = "FILE")]
+    pub recovery_file: Option<PathBuf>,
+    /// File with this device's private keys (default: in .tim, or with --url in ~/.local/share/tim)
+    #[arg(long, value_name = "FILE")]
+    pub device_file: Option<PathBuf>,
+    /// Local cluster name; required if there is more than one
+    #[arg(long, value_name = "NAME")]
+    pub cluster: Option<String>,
+}
+
+/// `tim chat`.
+#[derive(Debug, Clone, Args)]
+pub struct ChatArguments {
+    /// Account to chat with
+    #[arg(value_name = "PEER")]
+    pub peer: String,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub login: LoginArguments,
+    /// Encrypt the conversation end to end, permanently, and never send plain text
+    #[arg(long)]
+    pub encrypt: bool,
+    /// Replace a lost recovery key; earlier encrypted messages become unreadable for you, and contacts are warned
+    #[arg(long, requires = "encrypt")]
+    pub reset_identity: bool,
+}
+
+/// `tim export`.
+#[derive(Debug, Clone, Args)]
+pub struct ExportArguments {
+    /// File to create
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub login: LoginArguments,
+}
+
+/// `tim import`.
+#[derive(Debug, Clone, Args)]
+pub struct ImportArguments {
+    /// File from tim export or the chat page
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub login: LoginArguments,
+}

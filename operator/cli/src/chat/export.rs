@@ -1,0 +1,11 @@
+//! `tim export` and `tim import`. Both need only the user's login, and hold one page of messages in memory.
+
+pub(super) mod archive;
+mod file;
+mod queries;
+mod record;
+mod restore;
+mod save;
+
+pub use restore::import;
+pub use save::export;

@@ -1,0 +1,215 @@
+//! Reads and writes export files, one record at a time.
+
+use super::record::{FORMAT, Header, Record, VERSION};
+use crate::failure::{Failure, Outcome};
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufRead, BufReader, BufWriter, Read as _, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use tim_catalogue::command_line;
+
+const LINE_BYTES_MAX: u64 = 64 << 20;
+
+/// A file that only its owner can read, and that appears under its name once it is complete.
+pub(super) struct Draft {
+    path: PathBuf,
+    temporary: PathBuf,
+    output: BufWriter<File>,
+    records: u64,
+}
+
+impl Draft {
+    pub(super) fn create(path: &Path) -> Outcome<Self> {
+        let temporary = path.with_added_extension(format!("{}.partial", std::process::id()));
+        let mut options = OpenOptions::new();
+        let file = options.write(true).create_new(true).mode(0o600).open(&temporary);
+        Ok(Self {
+            output: BufWriter::new(file.map_err(|error| unwritable(path, &error))?),
+            path: path.to_owned(),
+            temporary,
+            records: 0,
+        })
+    }
+
+    pub(super) fn write(&mut self, record: &Record) -> Outcome<()> {
+        self.records += 1;
+        serde_json::to_writer(&mut self.output, record)
+            .map_err(io::Error::from)
+            .and_then(|()| self.output.write_all(b"\n"))
+            .map_err(|error| unwritable(&self.path, &error))
+    }
+
+    /// Appends the `end` record and renames the file.
+    pub(super) fn finish(mut self) -> Outcome<()> {
+        let records = self.records;
+        self.write(&Record::End { records })?;
+        self.output
+            .flush()
+            .and_then(|()| self.output.get_ref().sync_all())
+            .and_then(|()| std::fs::rename(&self.temporary, &self.path))
+            .map_err(|error| unwritable(&self.path, &error))
+    }
+}
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        // After `finish` there is nothing to remove.
+        let _ = std::fs::remove_file(&self.temporary);
+    }
+}
+
+fn unwritable(path: &Path, error: &io::Error) -> Failure {
+    let observed = format!("cannot write {}: {error}", path.display());
+    Failure::new(&command_line::EXPORT_FAILED, observed)
+}
+
+/// Passes each record between the header and the end to `visit`, and returns the header.
+///
+/// # Errors
+/// The file is not a complete export. `visit` may have been called by then.
+pub(super) fn read(path: &Path, visit: impl FnMut(Record) -> Outcome<()>) -> Outcome<Header> {
+    let invalid = |cause: String| invalid(path, &cause);
+    let file = File::open(path).map_err(|error| invalid(error.to_string()))?;
+    read_from(BufReader::new(file), invalid, visit)
+}
+
+pub(super) fn invalid(path: &Path, cause: &str) -> Failure {
+    Failure::new(
+        &command_line::EXPORT_INVALID,
+        format!("{}: {cause}", path.display()),
+    )
+}
+
+fn read_from(
+    input: impl BufRead,
+    invalid: impl Fn(String) -> Failure,
+    mut visit: impl FnMut(Record) -> Outcome<()>,
+) -> Outcome<Header> {
+    let mut lines = Lines {
+        input,
+        line: Vec::new(),
+        number: 0,
+    };
+    let header = match lines.next() {
+        Ok(Some(Record::Header(header))) if header.format == FORMAT => header,
+        Ok(_) => return Err(invalid("the first line is not an export's header".to_owned())),
+        Err(cause) => return Err(invalid(format!("no export header: {cause}"))),
+    };
+    if header.version > VERSION {
+        let cause = format!(
+            "it has version {}, and this tim reads up to {VERSION}",
+            header.version
+        );
+        return Err(invalid(cause).remedy("upgrade tim"));
+    }
+    loop {
+        let before = lines.number;
+        let cause = match lines.next().map_err(&invalid)? {
+            None => format!("truncated after line {before}: the end record is missing"),
+            Some(Record::Header(_)) => format!("line {} is a second header", lines.number),
+            Some(Record::End { records }) if records != before => {
+                format!("the end record counts {records} records, but the file has {before}")
+            }
+            Some(Record::End { .. }) => match lines.next() {
+                Ok(None) => return Ok(header),
+                _ => format!("line {} follows the end record", before + 2),
+            },
+            Some(record) => {
+                visit(record)?;
+                continue;
+            }
+        };
+        return Err(invalid(cause));
+    }
+}
+
+struct Lines<R> {
+    input: R,
+    line: Vec<u8>,
+    number: u64,
+}
+
+impl<R: BufRead> Lines<R> {
+    fn next(&mut self) -> Result<Option<Record>, String> {
+        self.line.clear();
+        let mut limited = self.input.by_ref().take(LINE_BYTES_MAX + 1);
+        let read = limited.read_until(b'\n', &mut self.line);
+        let length = read.map_err(|error| error.to_string())? as u64;
+        if length == 0 {
+            return Ok(None);
+        }
+        self.number += 1;
+        let number = self.number;
+        if length > LINE_BYTES_MAX {
+            return Err(format!(
+                "line {number} is longer than {} MiB",
+                LINE_BYTES_MAX >> 20
+            ));
+        }
+        serde_json::from_slice(&self.line).map(Some).map_err(|error| {
+            if self.line.ends_with(b"\n") {
+                format!("line {number} is not a valid record ({error})")
+            } else {
+                format!("truncated in line {number}")
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The example of the format's reference page.
+    fn example() -> &'static str {
+        let page = include_str!("../../../../../docs/reference/export.md");
+        let block = page.split("```json\n").nth(1).unwrap();
+        block.split("```").next().unwrap()
+    }
+
+    fn records(text: &str) -> Result<Vec<Record>, String> {
+        let mut records = Vec::new();
+        let visit = |record| {
+            records.push(record);
+            Ok(())
+        };
+        let read = read_from(text.as_bytes(), |cause| invalid(Path::new("x"), &cause), visit);
+        read.map(|_| records).map_err(|failure| failure.to_string())
+    }
+
+    #[test]
+    fn documented_example_round_trips() {
+        let records = records(example()).unwrap();
+        assert_eq!(records.len(), 6);
+        for (record, line) in records.iter().zip(example().lines().skip(1)) {
+            let line: serde_json::Value = serde_json::from_str(line).unwrap();
+            assert_eq!(serde_json::to_value(record).unwrap(), line);
+        }
+    }
+
+    #[test]
+    fn every_truncation_is_refused() {
+        let text = example().trim_end();
+        let header_bytes = text.find('\n').unwrap();
+        for (length, _) in text.char_indices() {
+            let error = records(&text[..length]).unwrap_err();
+            assert!(length < header_bytes || error.contains("truncated"), "{error}");
+        }
+    }
+
+    #[test]
+    fn damaged_files_are_refused_with_the_cause() {
+        for (from, to, cause) in [
+            ("\"version\":1", "\"version\":2", "version 2"),
+            ("tim-export", "other", "not an export's header"),
+            ("\"records\":7", "\"records\":8", "counts 8 records"),
+            ("\"records\":7}\n", "\"records\":7}\n{}\n", "line 9 follows"),
+            ("\"mid\":9,", "", "line 6 is not a valid record"),
+        ] {
+            let error = records(&example().replace(from, to)).unwrap_err();
+            assert!(error.contains(cause), "{error}");
+        }
+        let newer = example().replace("\"type\":\"room\"", "\"type\":\"poll\"");
+        assert!(records(&newer).unwrap().contains(&Record::Unknown));
+    }
+}

@@ -1,0 +1,272 @@
+//! `tim export`.
+
+use super::file::Draft;
+use super::queries::{Queries, failed};
+use super::record::{self, Contact, FORMAT, Flags, Header, Message, Record, Room, VERSION};
+use crate::arguments::{ExportArguments, Global};
+use crate::chat::keys::{self, KeyFiles};
+use crate::chat::opening::{self, Purpose};
+use crate::chat::place;
+use crate::exit::Exit;
+use crate::failure::{Failure, Outcome};
+use crate::quantity::count;
+use crate::terminal::Terminal;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use std::collections::BTreeMap;
+use tim_client::Client;
+use tim_client::encryption::{DeviceStore, Encryption, Status, Trust};
+use tim_client::messenger::{Chat, ConversationList};
+use tim_client::wire::ErrorCode;
+use tim_client::wire::extension::contact;
+use tim_client::wire::structs::{business, node_kind};
+
+const PAGE_SIZE: u32 = 100;
+const MEMBER: &str = "member";
+
+/// Writes an account's data to a new file.
+///
+/// # Errors
+/// The file exists or cannot be written, or the login or a request fails. No file is left then.
+pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArguments) -> Outcome {
+    let (path, name) = (&arguments.file, &arguments.login.account);
+    if path.symlink_metadata().is_ok() {
+        let failure = Failure::usage(format!("{} already exists", path.display()));
+        return Err(failure.remedy("choose another name, or delete the file"));
+    }
+    let mut draft = Draft::create(path)?;
+    let place = place(global, &arguments.login).await?;
+    let login = Box::pin(opening::open(terminal, &place, name, Purpose::Export)).await?;
+    let client = login.client.clone();
+    let mut queries = Queries {
+        client: login.client,
+        events: login.events,
+    };
+    draft.write(&Record::Header(Header {
+        format: FORMAT.to_owned(),
+        version: VERSION,
+        account: client.node().to_owned(),
+        name: Some(name.clone()),
+        exported_at: jiff::Timestamp::now().as_millisecond(),
+    }))?;
+    let own = queries.details(node_kind::USER_INFO, vec![client.node().to_owned()]);
+    let mut profiles = own.await?.into_iter().filter_map(|nodes| nodes.usermap).flatten();
+    if let Some((_, profile)) = profiles.next() {
+        let profile = record::to_json(&profile);
+        draft.write(&Record::Profile { profile })?;
+    }
+    let (contacts, rooms) = Box::pin(conversations(&mut queries)).await?;
+    // Unread events would block the responses.
+    drop(queries);
+
+    let files = KeyFiles::of(&place, &arguments.login);
+    let (encryption, is_ready) = Box::pin(load_keys(terminal, &client, &files)).await?;
+    let mut exporter = Exporter {
+        encryption,
+        is_ready,
+        draft,
+        messages: 0,
+        unreadable: 0,
+    };
+    let summary = format!("contacts: {}, rooms: {}", contacts.len(), rooms.len());
+    Box::pin(exporter.write(contacts, rooms)).await?;
+    exporter.draft.finish()?;
+    client.close().await;
+    let messages = count(exporter.messages);
+    terminal.result(format!(
+        "Exported {messages} messages to {} ({summary}).",
+        path.display()
+    ));
+    if exporter.unreadable > 0 {
+        let remedy = if is_ready {
+            "The file gives the reason for each."
+        } else {
+            "This device has no keys: export again with --recovery-file."
+        };
+        let unreadable = count(exporter.unreadable);
+        terminal.message(format!("{unreadable} messages could not be decrypted. {remedy}"));
+    }
+    Ok(Exit::Done)
+}
+
+/// Uses this machine's device, and adds it if a recovery key is given. Returns whether it can decrypt.
+async fn load_keys(terminal: &Terminal, client: &Client, files: &KeyFiles) -> Outcome<(Encryption, bool)> {
+    let may_add = files.are_named || files.recovery.exists();
+    if !may_add && !files.device.exists() {
+        let encryption = Encryption::new(client.clone(), DeviceStore::in_memory());
+        return Ok((encryption.map_err(keys::failure)?, false));
+    }
+    let store = DeviceStore::open(&files.device).map_err(keys::failure)?;
+    let is_shared = store.is_shared();
+    let encryption = Encryption::new(client.clone(), store).map_err(keys::failure)?;
+    let status = encryption.device().await.sync().await.map_err(keys::failure)?;
+    let must_add = match status {
+        Status::NeedsRecoveryKey => may_add,
+        Status::Removed => files.are_named,
+        _ => false,
+    };
+    if must_add {
+        keys::require_exclusive(is_shared)?;
+        files.add_device(terminal, &encryption, status).await?;
+    }
+    Ok((encryption, must_add || status == Status::Ready))
+}
+
+/// Merges the conversation list, which holds the top 10,000, with the complete lists of friends, blocks and rooms.
+async fn conversations(queries: &mut Queries) -> Outcome<(Vec<Contact>, Vec<Room>)> {
+    let (mut contacts, mut rooms) = (
+        BTreeMap::<String, Contact>::new(),
+        BTreeMap::<String, Room>::new(),
+    );
+    let mut list = ConversationList::default();
+    queries
+        .client
+        .sync_conversations(&mut list)
+        .await
+        .map_err(failed)?;
+    for item in list.items() {
+        let flags = Flags {
+            encrypted: item.encrypted == Some(true),
+            pinned: item.pinned,
+            muted: item.muted,
+        };
+        if let Some(id) = &item.room {
+            let room = rooms.entry(id.clone()).or_default();
+            (room.relation, room.flags) = (MEMBER.to_owned(), flags);
+        } else if let Some(id) = &item.peer {
+            let relation = item.contact.as_deref().unwrap_or(contact::NONE);
+            let contact = contacts.entry(id.clone()).or_default();
+            (contact.relation, contact.flags) = (relation.to_owned(), flags);
+        }
+    }
+    for (rtype, relation) in [
+        (business::ROSTER, contact::FRIEND),
+        (business::BLOCK_ROSTER_LIST, contact::BLOCKED),
+    ] {
+        for id in queries.list(rtype).await? {
+            relation.clone_into(&mut contacts.entry(id).or_default().relation);
+        }
+    }
+    for (rtype, relation) in [
+        (business::USER_ROOMS, MEMBER),
+        (business::BLOCK_ROOM_LIST, contact::BLOCKED),
+    ] {
+        for id in queries.list(rtype).await? {
+            relation.clone_into(&mut rooms.entry(id).or_default().relation);
+        }
+    }
+    let mut contacts: Vec<Contact> = (contacts.into_iter())
+        .map(|(account, contact)| Contact { account, ..contact })
+        .collect();
+    let mut rooms: Vec<Room> = (rooms.into_iter())
+        .map(|(room, rest)| Room { room, ..rest })
+        .collect();
+    add_details(queries, &mut contacts, &mut rooms).await?;
+    Ok((contacts, rooms))
+}
+
+async fn add_details(queries: &mut Queries, contacts: &mut [Contact], rooms: &mut [Room]) -> Outcome<()> {
+    for page in contacts.chunks_mut(PAGE_SIZE as usize) {
+        let ids = page.iter().map(|contact| contact.account.clone()).collect();
+        let responses = queries.details(node_kind::USER_INFO, ids).await?.into_iter();
+        let mut profiles: BTreeMap<_, _> = responses.filter_map(|nodes| nodes.usermap).flatten().collect();
+        for contact in page {
+            contact.name = profiles.remove(&contact.account).and_then(|profile| profile.name);
+        }
+    }
+    for page in rooms.chunks_mut(PAGE_SIZE as usize) {
+        let ids = page.iter().map(|room| room.room.clone()).collect();
+        let responses = queries.details(node_kind::ROOM_INFO, ids).await?.into_iter();
+        let details: BTreeMap<_, _> = responses.filter_map(|nodes| nodes.roommap).flatten().collect();
+        for room in page {
+            room.details = details.get(&room.room).map(record::to_json);
+        }
+    }
+    Ok(())
+}
+
+struct Exporter {
+    encryption: Encryption,
+    /// Whether the device has the account's keys.
+    is_ready: bool,
+    draft: Draft,
+    messages: u64,
+    unreadable: u64,
+}
+
+impl Exporter {
+    async fn write(&mut self, contacts: Vec<Contact>, rooms: Vec<Room>) -> Outcome<()> {
+        let mut chats = Vec::new();
+        for mut contact in contacts {
+            if self.is_ready
+                && (contact.flags.encrypted
+                    || [contact::FRIEND, contact::BLOCKED].contains(&contact.relation.as_str()))
+            {
+                self.add_fingerprint(&mut contact).await?;
+            }
+            chats.push(Chat::Peer(contact.account.clone()));
+            self.draft.write(&Record::Contact(contact))?;
+        }
+        for room in rooms {
+            chats.extend((room.relation == MEMBER).then(|| Chat::Room(room.room.clone())));
+            self.draft.write(&Record::Room(room))?;
+        }
+        for chat in &chats {
+            self.write_messages(chat).await?;
+        }
+        self.write_identity().await
+    }
+
+    /// Leaves out a fingerprint that has changed or whose record is invalid.
+    async fn add_fingerprint(&self, contact: &mut Contact) -> Outcome<()> {
+        match Box::pin(self.encryption.device().await.contact(&contact.account)).await {
+            Ok(Some(known)) if known.trust != Trust::Changed => {
+                contact.verified = known.trust == Trust::Verified;
+                contact.fingerprint = Some(known.fingerprint);
+            }
+            Err(error) if error.is_transient() => return Err(failed(error)),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Comes last, so that the vault holds the identities that the export has pinned.
+    async fn write_identity(&mut self) -> Outcome<()> {
+        let mut device = self.encryption.device().await;
+        let exported = Box::pin(device.export_identity()).await.map_err(failed)?;
+        let Some(exported) = exported else {
+            return Ok(());
+        };
+        let fingerprint = device.fingerprint().filter(|_| self.is_ready);
+        let data = BASE64_STANDARD.encode(exported);
+        self.draft.write(&Record::Identity { fingerprint, data })
+    }
+
+    async fn write_messages(&mut self, chat: &Chat) -> Outcome<()> {
+        let mut before = None;
+        loop {
+            let page = match Box::pin(self.encryption.history_page(chat, before, PAGE_SIZE)).await {
+                Ok(page) => page,
+                Err(error) => {
+                    let code = error.rejection().and_then(|rejection| rejection.code());
+                    let has_left = matches!(chat, Chat::Room(_)) && code == Some(ErrorCode::PermissionDenied);
+                    return if has_left { Ok(()) } else { Err(failed(error)) };
+                }
+            };
+            let lowest = page.messages.iter().filter_map(|item| item.message.mid).min();
+            for item in page.messages {
+                let message = Message::of(chat, item);
+                self.messages += 1;
+                self.unreadable += u64::from(message.unreadable.is_some());
+                self.draft.write(&Record::Message(Box::new(message)))?;
+            }
+            if !page.more {
+                return Ok(());
+            }
+            if lowest.is_none() || before.is_some_and(|before| lowest >= Some(before)) {
+                return Err(failed("the server's history does not advance"));
+            }
+            before = lowest;
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Finds an account's password and logs in.
+
+use super::accounts::{Accounts, DOMAIN};
+use super::keys::{self, KeyFiles};
+use super::{Place, password};
+use crate::failure::{Failure, Outcome};
+use crate::terminal::Terminal;
+use tim_catalogue::{command_line, protocol};
+use tim_client::encryption::{DeviceStore, Encryption, Error};
+use tim_client::messenger::MessengerOptions;
+use tim_client::wire::{Encoding, ErrorCode};
+use tim_client::{
+    AccountError, Client, Confirm, ConnectError, Credentials, Events, Options, Rejection, Server, register,
+};
+
+/// What a login is for.
+#[derive(Clone, Copy)]
+pub(super) enum Purpose<'a> {
+    Chat,
+    /// Logs in as the device in these files, and decrypts the events.
+    EncryptedChat(&'a KeyFiles),
+    /// Confirms no delivery, and never registers the account.
+    Export,
+    /// Confirms no delivery.
+    Import,
+}
+
+#[derive(Clone)]
+pub(super) struct Password {
+    pub(super) text: String,
+    /// The user has never seen it.
+    pub(super) is_generated: bool,
+}
+
+pub(super) struct Login {
+    pub(super) client: Client,
+    pub(super) events: Events,
+    /// With whether another process has the device file open.
+    pub(super) encryption: Option<(Encryption, bool)>,
+    pub(super) password: Password,
+}
+
+struct Attempt<'a> {
+    server: &'a Server,
+    name: &'a str,
+    purpose: Purpose<'a>,
+}
+
+/// Logs in: with the password that was given, or with the one that this program has made with the account, now or before.
+/// For an account that somebody else has made its owner is asked.
+pub(super) async fn open(
+    terminal: &Terminal,
+    place: &Place,
+    name: &str,
+    purpose: Purpose<'_>,
+) -> Outcome<Login> {
+    let server = &place.server;
+    let attempt = Attempt {
+        server,
+        name,
+        purpose,
+    };
+    if let Some(password) = &place.password {
+        return attempt.with_password(password).await;
+    }
+    if let Some(login) = attempt.with_own_account(place).await? {
+        return Ok(login);
+    }
+    attempt.with_password(&password::ask(terminal, name).await?).await
+}
+
+impl Attempt<'_> {
+    fn may_register(&self) -> bool {
+        !matches!(self.purpose, Purpose::Export)
+    }
+
+    /// As an account that this program has made; nothing where the name is somebody else's.
+    async fn with_own_account(&self, place: &Place) -> Outcome<Option<Login>> {
+        let (file, server) = place.accounts_file();
+        let mut accounts = Accounts::open(&file, &server)?;
+        if let Some(account) = accounts.get(self.name) {
+            match self.connect(account.password(), true).await {
+                // Its data are new, or the name is somebody else's since.
+                Err(Error::Connect(ConnectError::LoginRefused(rejection))) if is_unknown(&rejection) => {}
+                outcome => return outcome.map(Some).map_err(|error| self.failure(&error)),
+            }
+        }
+        if !self.may_register() {
+            return Ok(None);
+        }
+        let Some(account) = accounts.register(self.server, self.name).await? else {
+            return Ok(None);
+        };
+        let login = self.connect(account.password(), true).await;
+        login.map(Some).map_err(|error| self.failure(&error))
+    }
+
+    /// With a password that its owner knows; a name that nobody has is registered with it.
+    async fn with_password(&self, password: &str) -> Outcome<Login> {
+        let name = self.name;
+        let refused = match self.connect(password, false).await {
+            Err(Error::Connect(ConnectError::LoginRefused(rejection)))
+                if is_unknown(&rejection) && self.may_register() =>
+            {
+                rejection
+            }
+            outcome => return outcome.map_err(|error| self.failure(&error)),
+        };
+        let credentials = Credentials::password(name, password, DOMAIN);
+        match register(self.server, &credentials, Encoding::Thrift).await {
+            Ok(_) => {
+                let login = self.connect(password, false).await;
+                login.map_err(|error| self.failure(&error))
+            }
+            Err(AccountError::Refused(_)) => {
+                let observed = format!("\"{name}\" is registered with a different password ({refused})");
+                Err(Failure::new(&command_line::ACCOUNT_REFUSED, observed)
+                    .remedy("check the password, or choose another name with --as"))
+            }
+            Err(error) => Err(Failure::new(&command_line::SERVER_UNREACHABLE, error.to_string())),
+        }
+    }
+
+    fn failure(&self, error: &Error) -> Failure {
+        match error {
+            Error::Connect(ConnectError::LoginRefused(rejection)) => {
+                let observed = format!("\"{}\": {rejection}", self.name);
+                Failure::new(&command_line::ACCOUNT_REFUSED, observed)
+            }
+            Error::Connect(other) => Failure::new(&command_line::SERVER_UNREACHABLE, other.to_string()),
+            other => keys::failure(other),
+        }
+    }
+
+    async fn connect(&self, password: &str, is_generated: bool) -> Result<Login, Error> {
+        let credentials = Credentials::password(self.name, password, DOMAIN);
+        let mut options = Options::new(self.server.clone(), credentials);
+        options.resource = "tim chat".into();
+        if matches!(self.purpose, Purpose::Export | Purpose::Import) {
+            options.confirm = Confirm::ByApplication;
+        }
+        let messenger = MessengerOptions::default().failover();
+        let (client, events, encryption) = if let Purpose::EncryptedChat(files) = self.purpose {
+            let store = DeviceStore::open(&files.device)?;
+            let is_shared = store.is_shared();
+            let (encryption, events) = Box::pin(Encryption::connect(options, messenger, store)).await?;
+            (encryption.client().clone(), events, Some((encryption, is_shared)))
+        } else {
+            let (client, events) = Box::pin(Client::connect_messenger(options, messenger)).await?;
+            (client, events, None)
+        };
+        let text = password.to_owned();
+        Ok(Login {
+            client,
+            events,
+            encryption,
+            password: Password { text, is_generated },
+        })
+    }
+}
+
+/// Whether name and password do not belong together there. An account that is blocked is known.
+fn is_unknown(rejection: &Rejection) -> bool {
+    let code = matches!(
+        rejection.code(),
+        Some(ErrorCode::PermissionDenied | ErrorCode::Account | ErrorCode::NoPass)
+    );
+    code && !rejection.info.starts_with(protocol::ACCOUNT_BLOCKED.code)
+}

@@ -1,0 +1,324 @@
+//! End-to-end encryption in a chat: enabling it, sending, and the commands for fingerprints and devices.
+
+use super::account::Question;
+use super::{MARK_READ_MAX, SendResult, Session};
+use crate::chat::command::KeysLine;
+use crate::chat::conversation::Conversation;
+use futures::future::{BoxFuture, FutureExt as _};
+use std::collections::{HashMap, VecDeque};
+use tim_client::SendError;
+use tim_client::encryption::{
+    Access, Content, Encryption, Error, Member, Protection, RecoveryKey, Trust, e2ee,
+};
+use tim_client::messenger::Chat;
+use tim_client::wire::structs::operation;
+use tim_client::wire::{ErrorCode, TimMessage};
+
+pub(super) const NO_KEYS: &str = "this device has no encryption keys; restart tim chat with --encrypt";
+
+/// The session's encryption state.
+pub(super) struct Keys {
+    pub(super) encryption: Encryption,
+    /// Nothing is sent in plain text.
+    is_required: bool,
+    /// The conversation with the peer is encrypted, and that was reported.
+    is_started: bool,
+    /// Why lines to the peer wait, as last reported.
+    obstacle: String,
+    /// The fingerprints that were shown, by account. Only those can be verified or accepted.
+    shown: HashMap<String, String>,
+    /// The device IDs that were listed last, in order.
+    devices: Vec<String>,
+    /// The members that were last reported as unable to decrypt.
+    excluded: HashMap<Conversation, Vec<String>>,
+    /// Whether to encrypt each requested room that has no acknowledgement yet.
+    pub(super) new_rooms: VecDeque<bool>,
+}
+
+impl Keys {
+    pub(super) fn new(encryption: Encryption, is_required: bool) -> Self {
+        Self {
+            encryption,
+            is_required,
+            is_started: false,
+            obstacle: String::new(),
+            shown: HashMap::new(),
+            devices: Vec::new(),
+            excluded: HashMap::new(),
+            new_rooms: VecDeque::new(),
+        }
+    }
+
+    /// Sends in a task of its own, which releases the device's lock even while the session waits for it.
+    pub(super) fn send(&self, chat: Chat, text: String) -> BoxFuture<'static, SendResult> {
+        let (encryption, is_required) = (self.encryption.clone(), self.is_required);
+        let must_enable = is_required && !self.is_started && matches!(chat, Chat::Peer(_));
+        let task = tokio::spawn(async move {
+            if must_enable {
+                encryption.enable(&chat).await?;
+            }
+            if is_required || encryption.is_encrypted(&chat).await? {
+                let outcome = encryption.send(&chat, Content::text(&text)).await?;
+                return Ok((outcome.sent, outcome.excluded));
+            }
+            let message = TimMessage {
+                data_string: Some(text),
+                ..chat.message(operation::NORMAL)
+            };
+            Ok((encryption.client().send_message(message).await?, Vec::new()))
+        });
+        task.map(|result| result.unwrap_or_else(|_| Err(SendError::Closed.into())))
+            .boxed()
+    }
+}
+
+impl Session<'_> {
+    pub(super) fn requires_encryption(&self) -> bool {
+        self.keys.as_ref().is_some_and(|keys| keys.is_required)
+    }
+
+    /// Enables encryption with the peer if it is required, and reports once that the conversation is encrypted.
+    pub(super) async fn start_encryption(&mut self) {
+        let Some(keys) = &self.keys else {
+            return;
+        };
+        if keys.is_started || !self.client.is_connected() {
+            return;
+        }
+        let (encryption, chat) = (&keys.encryption, self.chat(None));
+        let start = async {
+            if keys.is_required {
+                encryption.enable(&chat).await?;
+            } else if !encryption.is_encrypted(&chat).await? {
+                return Ok(None);
+            }
+            Ok::<_, Error>(encryption.device().await.contact(&self.peer_node).await?)
+        };
+        let state = match Box::pin(start)
+            .await
+            .map(|contact| contact.map(|contact| contact.trust))
+        {
+            Ok(None) => return,
+            Ok(Some(Trust::Verified)) => "verified.",
+            Ok(Some(Trust::Unverified)) => "not verified. /verify shows the fingerprints.",
+            Ok(Some(Trust::Changed)) => return Box::pin(self.report_changed_identity()).await,
+            Err(_) if !self.requires_encryption() => return,
+            Err(error) => {
+                if !Box::pin(self.waits_for_keys(&error)).await {
+                    self.report_obstacle(match error.rejection().and_then(|rejection| rejection.code()) {
+                        Some(ErrorCode::Account) => self.waiting_for_peer(),
+                        Some(ErrorCode::PermissionDenied) => {
+                            format!("Waiting for {} to accept your friend request.", self.peer)
+                        }
+                        _ => format!("Cannot enable encryption: {error}"),
+                    });
+                }
+                return;
+            }
+        };
+        self.note(&format!("Encrypted with {}, {state}", self.peer));
+        if let Some(keys) = &mut self.keys {
+            keys.is_started = true;
+            keys.obstacle.clear();
+        }
+        self.outbox.try_again();
+    }
+
+    /// Reports an error that the peer or the user can resolve, and returns whether it is one.
+    pub(super) async fn waits_for_keys(&mut self, error: &Error) -> bool {
+        match error {
+            Error::Keys(e2ee::Error::PeerNotSetUp(_)) => self.report_obstacle(self.waiting_for_peer()),
+            Error::Keys(e2ee::Error::IdentityChanged(_)) => Box::pin(self.report_changed_identity()).await,
+            _ => return false,
+        }
+        true
+    }
+
+    fn waiting_for_peer(&self) -> String {
+        format!(
+            "Waiting for {} to set up encryption. Nothing is sent until then.",
+            self.peer
+        )
+    }
+
+    async fn report_changed_identity(&mut self) {
+        let Some(keys) = &mut self.keys else {
+            return;
+        };
+        let contact = keys.encryption.device().await.contact(&self.peer_node).await;
+        let Ok(Some(contact)) = contact else {
+            return;
+        };
+        let text = format!(
+            "The identity of {} has changed to {}. Nothing is sent until you check it with them and type /accept.",
+            self.peer, contact.fingerprint
+        );
+        keys.shown.insert(self.peer_node.clone(), contact.fingerprint);
+        self.report_obstacle(text);
+    }
+
+    fn report_obstacle(&mut self, text: String) {
+        if let Some(keys) = self.keys.as_mut().filter(|keys| keys.obstacle != text) {
+            keys.obstacle.clone_from(&text);
+            self.note(&text);
+        }
+    }
+
+    /// Reports the members that could not decrypt a message, whenever they differ from the last time.
+    pub(super) fn report_excluded(&mut self, conversation: &Conversation, members: Vec<Member>) {
+        let describe = |member: Member| {
+            let name = self.accounts.of(&member.account);
+            let cause = match member.access {
+                Access::IdentityChanged => "its identity has changed; see /verify",
+                Access::NoKeys => "it has no keys",
+                _ => "the founder has not admitted it",
+            };
+            format!("{name} cannot read your messages: {cause}")
+        };
+        let lines: Vec<String> = members.into_iter().map(describe).collect();
+        let Some(keys) = &mut self.keys else {
+            return;
+        };
+        if keys.excluded.insert(conversation.clone(), lines.clone()).as_ref() != Some(&lines) {
+            lines.iter().for_each(|line| self.note(line));
+        }
+    }
+
+    /// Adds a warning to the text of a message that is not protected as usual.
+    pub(super) fn describe(&self, message: &TimMessage, text: String) -> String {
+        if self.keys.is_none() {
+            return text;
+        }
+        match Protection::of(message) {
+            Protection::Unreadable { reason } => format!("(unreadable: {reason})"),
+            Protection::Plain => format!("(not encrypted) {text}"),
+            Protection::Retired => {
+                format!("(from a removed device, earlier identity or former member) {text}")
+            }
+            _ => text,
+        }
+    }
+
+    pub(super) async fn encrypt_room(&mut self, room: &str) {
+        let Some(keys) = &self.keys else {
+            return;
+        };
+        if let Err(error) = Box::pin(keys.encryption.enable(&Chat::Room(room.to_owned()))).await {
+            self.client.cancel_room(room).await.ok();
+            return self.note(&format!("cannot create an encrypted room: {error}"));
+        }
+        self.note(&format!(
+            "now chatting in room {room} (encrypted); add members with /room add ACCOUNT"
+        ));
+        self.room = Some(room.to_owned());
+    }
+
+    /// Uploads the identities that this session has pinned. The next session does it if this fails.
+    pub(super) async fn store_keys(&self) {
+        if let Some(keys) = &self.keys {
+            let sync = async { keys.encryption.device().await.sync().await };
+            tokio::time::timeout(MARK_READ_MAX, Box::pin(sync)).await.ok();
+        }
+    }
+
+    pub(super) async fn keys_command(&mut self, line: KeysLine) {
+        let Some(mut keys) = self.keys.take() else {
+            return self.note(NO_KEYS);
+        };
+        let result = match line {
+            KeysLine::Verify(name) => self.show_fingerprints(&mut keys, name).await,
+            KeysLine::Verified(name) => self.trust(&mut keys, name, true).await,
+            KeysLine::Accept(name) => self.trust(&mut keys, name, false).await,
+            KeysLine::Devices => self.list_devices(&mut keys).await,
+            KeysLine::RemoveDevice(number) => {
+                let index = usize::try_from(number - 1).ok();
+                let id = index.and_then(|index| keys.devices.get(index)).cloned();
+                self.keys = Some(keys);
+                return match (id, self.key_files.recovery_key()) {
+                    (None, _) => self.note("no such device; /devices lists their numbers"),
+                    (Some(id), Ok(Some(key))) => self.remove_device(&key, &id).await,
+                    (Some(id), _) => self.ask(Question::RecoveryKey(id), "Recovery key:"),
+                };
+            }
+        };
+        self.keys = Some(keys);
+        if let Err(error) = result {
+            self.note(&error.to_string());
+        }
+    }
+
+    async fn show_fingerprints(&mut self, keys: &mut Keys, name: Option<String>) -> Result<(), e2ee::Error> {
+        let name = name.unwrap_or_else(|| self.peer.clone());
+        let account = self.resolve(&name);
+        let mut device = keys.encryption.device().await;
+        let contact = Box::pin(device.contact(&account)).await?;
+        self.note(&format!(
+            "your fingerprint: {}",
+            device.fingerprint().unwrap_or_default()
+        ));
+        let Some(contact) = contact else {
+            self.note(&format!("{name} has not set up encryption"));
+            return Ok(());
+        };
+        self.note(&format!("{name}'s fingerprint: {}", contact.fingerprint));
+        self.note(&match contact.trust {
+            Trust::Verified => format!("{name} is verified"),
+            Trust::Unverified => format!("compare both in person or on a call, then type /verified {name}"),
+            Trust::Changed => format!("it has changed; check it with {name}, then type /accept {name}"),
+        });
+        keys.shown.insert(account, contact.fingerprint);
+        Ok(())
+    }
+
+    async fn trust(
+        &mut self,
+        keys: &mut Keys,
+        name: Option<String>,
+        is_verified: bool,
+    ) -> Result<(), e2ee::Error> {
+        let name = name.unwrap_or_else(|| self.peer.clone());
+        let account = self.resolve(&name);
+        let Some(fingerprint) = keys.shown.get(&account) else {
+            return self.show_fingerprints(keys, Some(name)).await;
+        };
+        let mut device = keys.encryption.device().await;
+        if is_verified {
+            Box::pin(device.verify(&account, fingerprint)).await?;
+            self.note(&format!("{name} is verified"));
+        } else {
+            Box::pin(device.accept(&account, fingerprint)).await?;
+            self.note(&format!("accepted the identity of {name}"));
+        }
+        self.outbox.try_again();
+        Ok(())
+    }
+
+    async fn list_devices(&self, keys: &mut Keys) -> Result<(), e2ee::Error> {
+        let devices = Box::pin(keys.encryption.device().await.devices()).await?;
+        for (number, device) in (1..).zip(&devices) {
+            let added = i64::try_from(device.added_ms).map(jiff::Timestamp::from_millisecond);
+            let added = added.ok().and_then(Result::ok).unwrap_or_default();
+            let current = if device.current { " (this device)" } else { "" };
+            self.note(&format!(
+                "{number}. {}, added {}{current}",
+                device.name,
+                added.strftime("%F %R UTC")
+            ));
+        }
+        keys.devices = devices.into_iter().map(|device| device.id).collect();
+        Ok(())
+    }
+
+    pub(super) async fn remove_device(&self, key: &RecoveryKey, id: &str) {
+        let Some(keys) = &self.keys else {
+            return;
+        };
+        let mut device = keys.encryption.device().await;
+        match Box::pin(device.remove_device(key, id)).await {
+            Ok(()) => self.note(
+                "device removed: it cannot read new messages. If it knows your password, change that now with /password",
+            ),
+            Err(error) => self.note(&format!("cannot remove the device: {error}")),
+        }
+    }
+}

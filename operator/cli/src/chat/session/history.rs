@@ -1,0 +1,69 @@
+//! Shows earlier messages, from the server and from the imported archive.
+
+use super::Session;
+use crate::chat::command::HISTORY_MAX;
+use crate::chat::export::archive::{self, Archived};
+use crate::terminal::{Colour, Painted, of_others};
+use tim_client::encryption::Error;
+use tim_client::wire::TimMessage;
+
+impl Session<'_> {
+    /// Fills up with archived messages if the server has fewer than `count`.
+    pub(super) async fn history(&self, count: u32) {
+        let messages = match self.server_history(count).await {
+            Ok(messages) => messages,
+            Err(error) => return self.note(&format!("history: {error}")),
+        };
+        let names = match &self.room {
+            Some(room) => [room.as_str(); 2],
+            None => [self.peer_node.as_str(), self.peer.as_str()],
+        };
+        let missing = (count as usize).saturating_sub(messages.len());
+        if self.show_archived(&names, missing, &messages) == 0 && messages.is_empty() {
+            self.note("no messages yet");
+        }
+        for message in messages.iter().rev() {
+            self.show(message, "   (history)");
+        }
+    }
+
+    async fn server_history(&self, count: u32) -> Result<Vec<TimMessage>, Error> {
+        Ok(match (&self.keys, &self.room) {
+            (Some(keys), room) => {
+                let chat = self.chat(room.clone());
+                let page = Box::pin(keys.encryption.history_page(&chat, None, count)).await?;
+                page.messages.into_iter().map(|item| item.message).collect()
+            }
+            (None, Some(room)) => self.client.room_history(room, None, count).await?,
+            (None, None) => self.client.history(&self.peer_node, None, count).await?,
+        })
+    }
+
+    pub(super) fn archive(&self, id: Option<&str>) {
+        if let Some(id) = id {
+            if self.show_archived(&[id], HISTORY_MAX as usize, &[]) == 0 {
+                self.note("no such archived conversation; /archive lists them");
+            }
+            return;
+        }
+        match archive::conversations(&self.directory) {
+            Ok(lines) if lines.is_empty() => self.note("the archive is empty; tim import fills it"),
+            Ok(lines) => lines.iter().for_each(|line| self.note(line)),
+            Err(failure) => self.note(&failure.to_string()),
+        }
+    }
+
+    /// Returns how many messages it showed.
+    fn show_archived(&self, names: &[&str], count: usize, except: &[TimMessage]) -> usize {
+        let messages = archive::latest(&self.directory, names, count, except).unwrap_or_else(|failure| {
+            self.note(&failure.to_string());
+            Vec::new()
+        });
+        for Archived { sender, text } in &messages {
+            let remark = Painted::new("   (archive)", Colour::Quiet);
+            let line = of_others(&format!("{sender}: {text}"));
+            self.terminal.result(format!("{line}{remark}"));
+        }
+        messages.len()
+    }
+}
