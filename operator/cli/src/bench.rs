@@ -1,7 +1,7 @@
 //! `tim bench`: measures any server that speaks tim, and checks that nothing is lost, doubled or reordered.
 //!
 //! ```text
-//!   accounts ──▶ load (direct, relay, rooms, idle, reconnect, logins, storm) ──▶ measured + checker ──▶ report, exit code
+//!   accounts ──▶ load (direct, relay, rooms, idle, reconnect, logins, storm, encrypted) ──▶ measured + checker ──▶ report, exit code
 //! ```
 //!
 //! Figures without zero loss, zero duplicates and kept order are no figures: the checker decides the exit code.
@@ -10,6 +10,7 @@ mod accounts;
 mod arriving;
 mod checker;
 mod direct;
+mod encrypted;
 mod idle;
 mod logins;
 mod measured;
@@ -94,6 +95,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArgument
         BenchLoad::Reconnect => reconnect::run(&bench, &server).await,
         BenchLoad::Logins => logins::run(&bench, &server).await,
         BenchLoad::Storm => storm::run(&bench, &server).await,
+        BenchLoad::Encrypted => Box::pin(encrypted::run(&bench, &server)).await,
     };
     progress.abort();
     let figures = Figures {
@@ -150,6 +152,10 @@ fn describe(arguments: &BenchArguments) -> String {
             arguments.sessions
         ),
         BenchLoad::Logins => format!("logins: {} accounts, {pace}, {seconds} s", arguments.sessions),
+        BenchLoad::Encrypted => format!(
+            "encrypted: {} messages, then a room of {} members",
+            arguments.messages, arguments.members
+        ),
         BenchLoad::Storm => {
             let pairs = arguments.pairs;
             format!("storm: {pairs} pairs, {pace}, {seconds} s baseline, then {seconds} s with sign-ups")

@@ -22,6 +22,8 @@ pub enum BenchLoad {
     Logins,
     /// One-to-one messages, first alone and then during a flood of registrations and logins
     Storm,
+    /// Encrypted messages, their history on a new device, and the first message to an encrypted room
+    Encrypted,
 }
 
 /// `tim bench`.
@@ -39,6 +41,9 @@ pub struct BenchArguments {
     /// Number of rooms, each with one sender
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub rooms: u32,
+    /// Number of messages for the encrypted workload, which sends one at a time and ignores --duration
+    #[arg(long, default_value_t = 20_000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub messages: u32,
     /// Online members per room
     #[arg(long, default_value_t = 50, value_name = "N", value_parser = clap::value_parser!(u32).range(2..=60_000))]
     pub members: u32,

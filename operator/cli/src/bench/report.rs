@@ -95,8 +95,27 @@ pub struct Figures {
     /// Sign-up results and their effect on message latency (storm).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub storm: Option<Storm>,
+    /// End-to-end encryption results (encrypted).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<EncryptionFigures>,
     /// Unauthenticated connections open at the end of the run.
     pub strangers: u64,
+}
+
+/// End-to-end encryption results.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EncryptionFigures {
+    /// Size of the largest ciphertext, in bytes.
+    pub ciphertext_bytes: u64,
+    /// Size of the largest message frame sent, in bytes.
+    pub frame_bytes: u64,
+    /// Time to fetch and decrypt a page of 30 messages on a device without cached keys.
+    pub history_page: Option<Percentiles>,
+    /// The most requests that one such page took.
+    pub history_page_requests: u64,
+    /// Time to store a new session's grants for all members of a room, and its first message.
+    pub first_room_message: Option<Percentiles>,
 }
 
 /// Failover results for the sessions of a stopped node.

@@ -154,7 +154,7 @@ async fn fill_by(bench: &Bench<'_>, by: &mut LoggedIn, room: &str, ids: &[String
 }
 
 /// The answer to a request about rooms.
-async fn answer(founder: &mut LoggedIn, request: i32, what: &str) -> Outcome<TimAck> {
+pub(super) async fn answer(founder: &mut LoggedIn, request: i32, what: &str) -> Outcome<TimAck> {
     let waiting = async {
         while let Some(event) = founder.events.next().await {
             match event {

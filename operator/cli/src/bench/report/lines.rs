@@ -30,6 +30,18 @@ impl BenchDocument {
         if let Some(reconnects) = &figures.reconnects {
             lines.extend(reconnect_lines(reconnects));
         }
+        if let Some(encryption) = &figures.encryption {
+            lines.extend(encryption.history_page.map(|page| times("history", &page)));
+            lines.extend(
+                encryption
+                    .first_room_message
+                    .map(|first| times("new key", &first)),
+            );
+            lines.push(format!(
+                "cost      {} bytes of ciphertext in a frame of {}, {} requests per history page",
+                encryption.ciphertext_bytes, encryption.frame_bytes, encryption.history_page_requests
+            ));
+        }
         lines.push(self.checked());
         if let Some(server) = &figures.server {
             lines.push(self.server(server));
