@@ -14,7 +14,7 @@ use tim_client::{Client, Credentials, Options, Server};
 /// What she chose on the chat page.
 const CAROLS_PASSWORD: &str = "correct horse";
 
-fn one_node(place: &Place) -> String {
+pub(super) fn one_node(place: &Place) -> String {
     let up = place.run(&["up", "chat.yaml", "--detach", "--replicas", "1"]);
     assert_eq!(up.status.code(), Some(0), "{}", place.logs());
     let urls = place.run(&["url", "--output", "name"]);

@@ -1,0 +1,386 @@
+//! End-to-end encryption between real `tim-client` devices.
+
+#![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
+
+use crate::support::administered::Administered;
+use crate::support::databases::Databases;
+use crate::support::raw::DOMAIN;
+use crate::support::receiver::Receiver;
+use crate::support::{Cluster, PATIENCE};
+use serde_json::Value;
+use std::sync::{Arc, Mutex};
+use tim_client::encryption::{Content, DeviceStore, Encryption, Error, Protection, RecoveryKey, Status};
+use tim_client::messenger::{Chat, MessengerOptions, TransferError, Update};
+use tim_client::{CloseReason, Credentials, Event, Events, Options};
+use tim_core::id::{AccountId, Seq};
+use tim_core::placement;
+use tim_store::EntriesAfter;
+use tim_wire::extension::message;
+use tim_wire::structs::{business, operation};
+use tim_wire::{Encoding, TimMessage};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+
+/// Part of all encrypted content.
+const MARKER: &str = "xyzzy-secret";
+/// Sent before encryption is enabled, to show that the search for the marker works.
+const PLAIN: &str = "plugh-plain";
+const SESSIONS: &str = "[sessions]\nper_account_max = 10\nlogin_interval_seconds = 0\n";
+
+struct Device {
+    encryption: Encryption,
+    events: Events,
+}
+
+impl Device {
+    /// `device` is the account's name, a dash and any suffix. The suffix `json` selects that encoding.
+    async fn connect(cluster: &Cluster, ports: &[u16], device: &str) -> Self {
+        let urls: Vec<String> = ports
+            .iter()
+            .map(|port| format!("ws://127.0.0.1:{port}/tim"))
+            .collect();
+        let name = device.split('-').next().unwrap();
+        let credentials = Credentials::password(name, "secret", DOMAIN);
+        let mut options = Options::new(urls.join(",").parse().unwrap(), credentials);
+        options.limits.request_timeout = PATIENCE;
+        if device.ends_with("-json") {
+            options.encoding = Encoding::Json;
+        }
+        let store = DeviceStore::open(&cluster.directory.path().join(device)).unwrap();
+        assert!(!store.is_shared());
+        let connecting = Encryption::connect(options, MessengerOptions::default(), store);
+        let (encryption, events) = Box::pin(connecting).await.unwrap();
+        Self { encryption, events }
+    }
+
+    /// Creates the identity, or joins it.
+    async fn set_up(cluster: &Cluster, ports: &[u16], device: &str, key: &RecoveryKey) -> Self {
+        let connected = Box::pin(Self::connect(cluster, ports, device)).await;
+        let created = Box::pin(connected.encryption.device().await.create(key, device)).await;
+        created.unwrap();
+        connected.encryption.client().request_offline().await.unwrap();
+        connected
+    }
+
+    fn id(&self) -> String {
+        self.encryption.client().node().to_owned()
+    }
+
+    fn chat(&self) -> Chat {
+        Chat::Peer(self.id())
+    }
+
+    async fn send(&self, chat: &Chat, text: &str) -> i64 {
+        let outcome = self.encryption.send(chat, Content::text(text)).await.unwrap();
+        assert_eq!(outcome.excluded, []);
+        outcome.sent.mid.unwrap()
+    }
+
+    async fn event<T>(&mut self, mut select: impl FnMut(Event) -> Option<T>) -> T {
+        loop {
+            let event = tokio::time::timeout(PATIENCE, self.events.next()).await;
+            if let Some(selected) = select(event.unwrap().unwrap()) {
+                return selected;
+            }
+        }
+    }
+
+    /// Returns the next `count` messages, edits or reactions.
+    async fn receive(&mut self, count: usize) -> Vec<TimMessage> {
+        let mut messages = Vec::new();
+        self.event(|event| {
+            match event {
+                Event::Echo(message) => messages.push(message),
+                other => messages.extend_from_slice(other.messages()),
+            }
+            messages.retain(|message| message.od_type != operation::BUSINESS);
+            (messages.len() >= count).then_some(())
+        })
+        .await;
+        messages
+    }
+
+    async fn expect(&mut self, text: &str) -> TimMessage {
+        let message = self.receive(1).await.remove(0);
+        assert!(
+            Protection::of(&message).is_decrypted(),
+            "{:?}",
+            Protection::of(&message)
+        );
+        assert_eq!(message.data_string.as_deref(), Some(text));
+        message
+    }
+
+    async fn acknowledged(&mut self, operation: i32) -> String {
+        let ack = self.event(|event| match event {
+            Event::Ack(ack) if ack.t == Some(operation.into()) => Some(ack),
+            _ => None,
+        });
+        let ack = ack.await;
+        assert!(ack.ok, "{ack:?}");
+        ack.n.unwrap()
+    }
+
+    async fn fetch(&self, chat: &Chat, mid: i64) -> TimMessage {
+        let item = Box::pin(self.encryption.fetch_message(chat, mid)).await;
+        item.unwrap().unwrap().message
+    }
+
+    async fn cannot_read(&self, chat: &Chat, mid: i64) {
+        let message = self.fetch(chat, mid).await;
+        assert!(matches!(Protection::of(&message), Protection::Unreadable { .. }));
+        assert_eq!(message.data_string, None);
+    }
+}
+
+/// Forwards connections to a node, and records what it sends: every echo, delivery, response and download.
+async fn record(target: u16, recording: Arc<Mutex<Vec<u8>>>) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let node = TcpStream::connect(("127.0.0.1", target)).await.unwrap();
+            let ((mut from_client, mut to_client), (mut from_node, mut to_node)) =
+                (client.into_split(), node.into_split());
+            tokio::spawn(async move { tokio::io::copy(&mut from_client, &mut to_node).await });
+            let recording = Arc::clone(&recording);
+            tokio::spawn(async move {
+                let mut buffer = vec![0; 1 << 16];
+                while let Ok(length @ 1..) = from_node.read(&mut buffer).await {
+                    recording.lock().unwrap().extend_from_slice(&buffer[..length]);
+                    to_client.write_all(&buffer[..length]).await.ok();
+                }
+            });
+        }
+    });
+    port
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn devices_exchange_content_that_the_server_never_sees() {
+    let hook = Receiver::start().await;
+    let cluster = Cluster::prepare(3, &["d0", "d1"]).steady().with_attachments("");
+    let secret = cluster.directory.path().join("webhook.secret");
+    std::fs::write(&secret, "only the two of us know").unwrap();
+    let config = format!(
+        "{SESSIONS}[webhooks]\nurl = \"http://127.0.0.1:{}/hook\"\nsecret_file = {secret:?}\ninclude_content = true\n\
+         events = [\"message.sent\", \"message.edited\", \"message.reacted\"]",
+        hook.port
+    );
+    let admin = Administered::start_on(cluster, &config).await;
+    let cluster = &admin.cluster;
+    cluster.friends("alice", "bob").await;
+    let (frames, mut ports) = (Arc::default(), Vec::new());
+    for node in &cluster.nodes {
+        ports.push(record(node.client_port, Arc::clone(&frames)).await);
+    }
+    let (alice_key, bob_key) = (RecoveryKey::generate(), RecoveryKey::generate());
+    let mut alice = Device::set_up(cluster, &ports[..1], "alice-laptop", &alice_key).await;
+    let mut bob = Device::set_up(cluster, &ports[1..], "bob-json", &bob_key).await;
+    alice
+        .encryption
+        .client()
+        .send_text(&bob.id(), PLAIN)
+        .await
+        .unwrap();
+    assert_eq!(Protection::of(&bob.receive(1).await[0]), Protection::Plain);
+    alice.encryption.enable(&bob.chat()).await.unwrap();
+
+    Box::pin(edits_reactions_and_files(&mut alice, &mut bob)).await;
+    Box::pin(devices(cluster, &ports, &mut alice, &mut bob, &bob_key)).await;
+    Box::pin(rooms(&mut alice, &mut bob)).await;
+
+    let path = format!("/accounts/{}/history/{}?limit=100", alice.id(), bob.id());
+    let (_, history) = admin.call(0, &admin.admin, ("GET", &path), Value::Null).await;
+    let webhooks = |hook: &Receiver| Value::from(hook.events()).to_string();
+    let is_complete =
+        |hook: &Receiver| ["message.edited", "message.reacted"].map(|kind| webhooks(hook).contains(kind));
+    hook.until("all kinds of events", |hook| is_complete(hook) == [true; 2])
+        .await;
+    let entries = entries(cluster, &alice.id(), &bob.id()).await;
+    let frames = frames.lock().unwrap().clone();
+    let places = [
+        ("frames", String::from_utf8_lossy(&frames).into_owned()),
+        ("admin history", history.to_string()),
+        ("webhooks", webhooks(&hook)),
+        ("decrypted database", entries),
+    ];
+    for (place, text) in places {
+        assert!(text.contains(PLAIN) && !text.contains(MARKER), "{place}");
+    }
+    assert!((0..3).all(|node| !cluster.log(node).contains(MARKER)));
+}
+
+/// Returns the bodies of a conversation's entries, opened with the storage key.
+async fn entries(cluster: &Cluster, one: &str, other: &str) -> String {
+    let (one, other) = (AccountId::new(one).unwrap(), AccountId::new(other).unwrap());
+    let conversation = placement::direct_conversation(&one, &other);
+    let (database, epoch) = Databases::of(cluster).await.at(&conversation.0);
+    let query = EntriesAfter {
+        conversation,
+        epoch,
+        after: Seq(0),
+        limit: 500,
+        max_bytes: usize::MAX,
+    };
+    let entries = database.entries_after(query).await.unwrap();
+    entries
+        .iter()
+        .map(|entry| String::from_utf8_lossy(&entry.body))
+        .collect()
+}
+
+async fn edits_reactions_and_files(alice: &mut Device, bob: &mut Device) {
+    let (to_alice, to_bob) = (alice.chat(), bob.chat());
+    let content = MARKER.repeat(20_000).into_bytes();
+    let upload = |size| {
+        Box::pin(
+            alice
+                .encryption
+                .upload(&to_bob, MARKER, "text/plain", size, &content[..]),
+        )
+    };
+    let too_short = upload(content.len() as u64 + 1).await;
+    assert!(
+        matches!(too_short, Err(Error::Transfer(TransferError::Io(_)))),
+        "{too_short:?}"
+    );
+    let file = upload(content.len() as u64).await.unwrap();
+    alice
+        .encryption
+        .send_attachment(&to_bob, &file, MARKER)
+        .await
+        .unwrap();
+    let mid = bob.expect(MARKER).await.mid.unwrap();
+
+    let edited = format!("{MARKER} edited");
+    let original = alice.fetch(&to_bob, mid).await;
+    alice.encryption.edit(&to_bob, &original, &edited).await.unwrap();
+    let update = Update::of_message(&bob.expect(&edited).await, &bob.id());
+    assert!(matches!(update, Some(Update::Edited { content: Some(_), .. })));
+    bob.encryption.react(&to_alice, mid, MARKER).await.unwrap();
+    assert_eq!(alice.expect(MARKER).await.od_type, message::REACTION);
+
+    let item = Box::pin(bob.encryption.fetch_message(&to_alice, mid)).await;
+    let item = item.unwrap().unwrap();
+    assert_eq!(item.message.data_string, Some(edited));
+    assert_eq!(item.reactions.unwrap()[0].text, MARKER);
+    assert_eq!(
+        item.message.extend.as_ref().unwrap()[message::ATTACHMENT_NAME],
+        MARKER
+    );
+    let mut downloaded = Vec::new();
+    let download = bob.encryption.download(&to_alice, &item.message, &mut downloaded);
+    Box::pin(download).await.unwrap();
+    assert!(downloaded == content);
+}
+
+async fn devices(cluster: &Cluster, ports: &[u16], alice: &mut Device, bob: &mut Device, key: &RecoveryKey) {
+    let (to_alice, to_bob) = (alice.chat(), bob.chat());
+    let mut mids = Vec::new();
+    for number in 0..10 {
+        mids.push(alice.send(&to_bob, &format!("{MARKER} {number}")).await);
+    }
+    bob.receive(10).await;
+    let mut phone = Box::pin(Device::connect(cluster, &ports[2..], "bob-phone")).await;
+    Box::pin(phone.encryption.device().await.add_device(key, "phone"))
+        .await
+        .unwrap();
+    let requests = phone.encryption.request_count();
+    let middle = phone.fetch(&to_alice, mids[5]).await;
+    assert_eq!(middle.data_string, Some(format!("{MARKER} 5")));
+    assert_eq!(phone.encryption.request_count() - requests, 2);
+
+    let mut tablet = Device::set_up(cluster, ports, "bob-tablet", key).await;
+    phone.encryption.client().request_offline().await.unwrap();
+    alice.send(&to_bob, "to all three").await;
+    for device in [&mut *bob, &mut phone, &mut tablet] {
+        while device.receive(1).await.pop().unwrap().data_string.unwrap() != "to all three" {}
+    }
+    phone.send(&to_alice, "from the phone").await;
+    for device in [&mut *alice, &mut *bob, &mut tablet] {
+        device.expect("from the phone").await;
+    }
+
+    let mut owner = bob.encryption.device().await;
+    let listed = Box::pin(owner.devices()).await.unwrap();
+    Box::pin(owner.remove_device(key, &listed[1].id)).await.unwrap();
+    drop(owner);
+    phone
+        .event(|event| (event == Event::Closed(CloseReason::ForcedLogout)).then_some(()))
+        .await;
+    assert!(phone.events.next().await.is_none());
+    drop(phone);
+    let mid = alice.send(&to_bob, "after the removal").await;
+    bob.expect("after the removal").await;
+    tablet.expect("after the removal").await;
+    // The thief has the password and the key file.
+    let stolen = Box::pin(Device::connect(cluster, ports, "bob-phone")).await;
+    stolen.cannot_read(&to_alice, mid).await;
+    let status = Box::pin(stolen.encryption.device().await.sync()).await;
+    assert_eq!(status.unwrap(), Status::Removed);
+}
+
+async fn rooms(alice: &mut Device, bob: &mut Device) {
+    alice
+        .encryption
+        .client()
+        .create_room("plans", true)
+        .await
+        .unwrap();
+    let room = alice.acknowledged(business::NEW_ROOM).await;
+    let chat = Chat::Room(room.clone());
+    alice.encryption.enable(&chat).await.unwrap();
+    let mut unreadable = Vec::new();
+    for round in ["first", "second"] {
+        unreadable.push(alice.send(&chat, MARKER).await);
+        Box::pin(alice.encryption.add_members(&room, &[bob.id()]))
+            .await
+            .unwrap();
+        alice.acknowledged(business::PULL_ROOM).await;
+        alice.send(&chat, round).await;
+        bob.expect(round).await;
+        bob.send(&chat, MARKER).await;
+        alice.expect(MARKER).await;
+        for mid in &unreadable {
+            bob.cannot_read(&chat, *mid).await;
+        }
+        Box::pin(alice.encryption.remove_member(&room, &bob.id()))
+            .await
+            .unwrap();
+        alice.acknowledged(business::KICK_ROOM).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn messages_arrive_once_and_in_order_across_a_rekey_and_a_killed_node() {
+    let mut cluster = Cluster::prepare(2, &["d0"]);
+    SESSIONS.clone_into(&mut cluster.extra);
+    cluster.run_all().await;
+    cluster.friends("alice", "bob").await;
+    let ports: Vec<u16> = cluster.nodes.iter().map(|node| node.client_port).collect();
+    let bob_key = RecoveryKey::generate();
+    let alice = Device::set_up(&cluster, &ports, "alice-laptop", &RecoveryKey::generate()).await;
+    let mut bob = Device::set_up(&cluster, &ports[1..], "bob-laptop", &bob_key).await;
+    let chat = bob.chat();
+    alice.encryption.enable(&chat).await.unwrap();
+    let texts: Vec<String> = (0..30).map(|number| number.to_string()).collect();
+    let sending = futures::future::join_all(texts.iter().map(|text| alice.send(&chat, text)));
+    let receiving = async {
+        let mut received = bob.receive(3).await;
+        cluster.kill(0);
+        Box::pin(bob.encryption.device().await.reset(&bob_key, "laptop"))
+            .await
+            .unwrap();
+        received.extend(bob.receive(texts.len() - received.len()).await);
+        received
+    };
+    let (mids, received) = tokio::join!(sending, Box::pin(receiving));
+    let received = received
+        .into_iter()
+        .map(|message| (message.mid.unwrap(), message.data_string.unwrap()));
+    assert_eq!(
+        received.collect::<Vec<_>>(),
+        mids.into_iter().zip(texts).collect::<Vec<_>>()
+    );
+}
