@@ -15,26 +15,16 @@ TEXT = "x" * 56
 
 
 def targets(options: argparse.Namespace, cluster: Cluster) -> None:
-    figures = cluster.bench(
-        f"encrypted --messages {options.messages} --members {options.members}"
-    )
+    figures = cluster.bench(f"encrypted --messages {options.messages} --members {options.members}")
     result = figures["encryption"]
     page, room = result["historyPage"], result["firstRoomMessage"]
     row("Ciphertext of a 64-byte text, bytes", f"{result['ciphertextBytes']}", "450")
     row("Its whole Thrift frame, bytes", f"{result['frameBytes']}")
     title = f"Page of 30 from {options.messages:,} messages on a new device"
-    row(
-        f"{title}, p50 / p99, ms",
-        f"{page['p50Milliseconds']:.1f} / {page['p99Milliseconds']:.1f}",
-        "p99 100",
-    )
+    row(f"{title}, p50 / p99, ms", f"{page['p50Milliseconds']:.1f} / {page['p99Milliseconds']:.1f}", "p99 100")
     row("Requests per page, at most", f"{result['historyPageRequests']}", "2")
     times = f"{room['p50Milliseconds']:,.0f} / {room['maxMilliseconds']:,.0f}"
-    row(
-        f"First message to {options.members:,} members, median / maximum of {room['count']}, ms",
-        times,
-        "2,000",
-    )
+    row(f"First message to {options.members:,} members, median / maximum of {room['count']}, ms", times, "2,000")
 
 
 def command(cluster: Cluster, arguments: str) -> list[str]:
@@ -45,14 +35,7 @@ def chat(cluster: Cluster, name: str, peer: str, messages: int) -> None:
     """Sends encrypted messages with `tim chat`."""
     arguments = command(cluster, f"chat --as {name} {peer} --encrypt")
     pipe, quiet = subprocess.PIPE, subprocess.DEVNULL
-    with subprocess.Popen(
-        arguments,
-        cwd=cluster.directory,
-        stdin=pipe,
-        stdout=pipe,
-        stderr=quiet,
-        text=True,
-    ) as tim:
+    with subprocess.Popen(arguments, cwd=cluster.directory, stdin=pipe, stdout=pipe, stderr=quiet, text=True) as tim:
         assert tim.stdin and tim.stdout
         for number in range(messages):
             print(f"{number:07} {TEXT}", file=tim.stdin, flush=True)
@@ -66,9 +49,7 @@ def measure(cluster: Cluster, arguments: str, expected: str) -> str:
     """Returns the command's duration and peak resident memory."""
     started = time.monotonic()
     pipe = subprocess.PIPE
-    with subprocess.Popen(
-        command(cluster, arguments), cwd=cluster.directory, stdout=pipe, text=True
-    ) as tim:
+    with subprocess.Popen(command(cluster, arguments), cwd=cluster.directory, stdout=pipe, text=True) as tim:
         assert tim.stdout
         output = tim.stdout.read()
         _, status, usage = os.wait4(tim.pid, 0)
@@ -89,16 +70,8 @@ def export(options: argparse.Namespace, cluster: Cluster) -> None:
         with (cluster.directory / name).open() as lines:
             if sum(TEXT in line for line in lines) != count:
                 sys.exit(f"{name} lacks decrypted messages")
-        row(
-            f"Export of {count:,} encrypted messages, time and peak memory",
-            result,
-            "bounded",
-        )
-        row(
-            "Its import",
-            measure(cluster, f"import --as bob {name}", expected),
-            "bounded",
-        )
+        row(f"Export of {count:,} encrypted messages, time and peak memory", result, "bounded")
+        row("Its import", measure(cluster, f"import --as bob {name}", expected), "bounded")
 
 
 def encryption(options: argparse.Namespace, root: Path) -> None:
@@ -107,11 +80,7 @@ def encryption(options: argparse.Namespace, root: Path) -> None:
     with fresh_cluster(options, root, options.database) as cluster:
         manifest = cluster.directory / "bench.yaml"
         cluster.down()
-        manifest.write_text(
-            manifest.read_text().replace(
-                "limits: {", "limits: {encrypted_room_members_max: 1000, "
-            )
-        )
+        manifest.write_text(manifest.read_text().replace("limits: {", "limits: {encrypted_room_members_max: 1000, "))
         cluster.up()
         if "targets" in options.workloads:
             targets(options, cluster)
