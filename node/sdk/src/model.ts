@@ -28,6 +28,7 @@ export interface Attachment {
 export interface Member {
   account: string;
   access: "granted" | "notAdmitted" | "identityChanged" | "noKeys";
+  founder: boolean;
 }
 
 /** Neither field is set for plain content. */

@@ -10,7 +10,7 @@ export class Device {
     /**
      * Restores the device from `state`, or creates one with the ID `device_id`.
      */
-    constructor(host: any, account: string, device_id: string, state?: Uint8Array | number[] | null);
+    constructor(host: any, account: string, device_id: string, state?: Uint8Array | null);
     /**
      * Calls the method that `operation` names. Await each call before making the next.
      */
@@ -34,7 +34,7 @@ export class FileDecryptor {
     /**
      * Returns the next bytes of the file. Use them only once `finish` has succeeded.
      */
-    push(bytes: Uint8Array | number[]): Uint8Array;
+    push(bytes: Uint8Array): Uint8Array;
 }
 
 /**
@@ -58,7 +58,7 @@ export class FileEncryptor {
     /**
      * Returns the next bytes of the upload.
      */
-    push(bytes: Uint8Array | number[]): Uint8Array;
+    push(bytes: Uint8Array): Uint8Array;
 }
 
 /**
@@ -89,15 +89,15 @@ export interface InitOutput {
     readonly fileencryptor_new: () => number;
     readonly fileencryptor_push: (a: number, b: number, c: number) => [number, number];
     readonly generateRecoveryKey: () => [number, number];
-    readonly wasm_bindgen__convert__closures_____invoke__h1ea2afceab46636b: (a: number, b: number, c: any) => [number, number];
-    readonly wasm_bindgen__convert__closures_____invoke__h8f604a772b273ea6: (a: number, b: number, c: any, d: any) => void;
+    readonly wasm_bindgen__closure__destroy__h95d68ac3c5914b1a: (a: number, b: number) => void;
+    readonly wasm_bindgen__convert__closures_____invoke__h7c498fcbbe818076: (a: number, b: number, c: any, d: any) => void;
+    readonly wasm_bindgen__convert__closures_____invoke__h7ff9bb1f0aaacd25: (a: number, b: number, c: any) => void;
     readonly __wbindgen_malloc: (a: number, b: number) => number;
     readonly __wbindgen_realloc: (a: number, b: number, c: number, d: number) => number;
-    readonly __wbindgen_free: (a: number, b: number, c: number) => void;
     readonly __wbindgen_exn_store: (a: number) => void;
     readonly __externref_table_alloc: () => number;
     readonly __wbindgen_externrefs: WebAssembly.Table;
-    readonly __wbindgen_destroy_closure: (a: number, b: number) => void;
+    readonly __wbindgen_free: (a: number, b: number, c: number) => void;
     readonly __externref_table_dealloc: (a: number) => void;
     readonly __wbindgen_start: () => void;
 }
