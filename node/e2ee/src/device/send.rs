@@ -69,7 +69,8 @@ impl<H: Host> Device<H> {
                 self.sign_list(signer, room, None).await?;
             }
         }
-        self.save().await
+        // The account's other devices must know its rooms, to sign their lists again if this device is removed.
+        self.sync().await.map(drop)
     }
 
     /// Whether a conversation is encrypted. Asks the server unless it is known to be.
