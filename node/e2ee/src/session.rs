@@ -172,7 +172,7 @@ pub(crate) struct Inbound {
     pub matches_record: bool,
     /// The highest versions that the session's messages have named.
     pub versions: Versions,
-    /// The newest message that was received before this session was loaded.
+    /// The highest index and `mid` that were received before this session was loaded.
     pub restored: Option<Position>,
     /// The `mid` of each Megolm index.
     pub seen: BTreeMap<u32, i64>,

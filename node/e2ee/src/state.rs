@@ -26,7 +26,7 @@ pub struct State {
     pub(crate) pending_master: Option<Key>,
     /// Whether member lists may still bear the signature of a removed device.
     pub(crate) must_sign_lists: bool,
-    /// The newest live message of the most recently used sessions, to detect replays after a restart.
+    /// The highest live index and `mid` of the most recently used sessions, to detect replays after a restart.
     positions: Vec<Position>,
 }
 
@@ -79,16 +79,16 @@ impl State {
             .copied()
     }
 
-    pub(crate) fn advance(&mut self, position: Position) {
-        if self
-            .position(position.session)
-            .is_none_or(|known| known.index < position.index)
-        {
-            self.positions.retain(|known| known.session != position.session);
-            self.positions.push(position);
-            self.positions
-                .drain(..self.positions.len().saturating_sub(POSITIONS_MAX));
+    /// Raises index and `mid` separately, because a message that timed out can be stored after its successor.
+    pub(crate) fn advance(&mut self, mut position: Position) {
+        if let Some(known) = self.position(position.session) {
+            position.index = position.index.max(known.index);
+            position.mid = position.mid.max(known.mid);
         }
+        self.positions.retain(|known| known.session != position.session);
+        self.positions.push(position);
+        self.positions
+            .drain(..self.positions.len().saturating_sub(POSITIONS_MAX));
     }
 }
 

@@ -281,6 +281,21 @@ fn replayed_ciphertext_is_refused_also_after_a_restart() {
 }
 
 #[test]
+fn message_that_is_stored_after_its_successor_is_no_replay() {
+    let (_, mut alice, mut bob) = pair();
+    let late = Incoming {
+        mid: 3,
+        ..alice.send(&peer("BOB"), "late")
+    };
+    bob.receive(&peer("ALICE"), &alice.send(&peer("BOB"), "next"))
+        .unwrap();
+    assert_eq!(bob.receive(&peer("ALICE"), &late), Ok("late".into()));
+    run(bob.device.sync()).unwrap();
+    bob.restart();
+    assert_eq!(bob.look_up(&peer("ALICE"), &late), Ok("late".into()));
+}
+
+#[test]
 fn moved_ciphertext_is_refused() {
     let (server, mut alice, mut bob, carol) = trio();
     let message = alice.send(&room(), "yes");
