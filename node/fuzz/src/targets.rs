@@ -5,6 +5,7 @@ mod admin_socket;
 mod big_data;
 mod client_frame;
 mod control_group;
+mod encryption;
 mod envelope;
 mod extension;
 mod forwarded;
@@ -34,6 +35,7 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("big_data", big_data::check),
     ("client_frame", client_frame::check),
     ("control_group", control_group::check),
+    ("encryption", encryption::check),
     ("envelope", envelope::check),
     ("extension", extension::check),
     ("forwarded", forwarded::check),
