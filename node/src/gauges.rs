@@ -70,12 +70,29 @@ pub(crate) fn register(node: &Arc<Node>) {
     );
     repartition(node);
     formats(node);
+    storage_key(node);
     observe_u64(&names::PROCESS_MEMORY_USAGE, of(|_| plain(resident_bytes())));
     seconds(node, &names::PROCESS_UPTIME, |node| {
         node.started.elapsed().as_secs_f64()
     });
     seconds(node, &names::UNDELIVERED_AGE, |node| {
         node.metrics.unconfirmed.age_seconds(clock::now())
+    });
+}
+
+fn storage_key(node: &Arc<Node>) {
+    let weak = Arc::downgrade(node);
+    observe_u64(&names::STORAGE_KEY_GENERATION, move || {
+        Weak::upgrade(&weak).map_or_else(Vec::new, |node| plain(node.databases.store().key_count().into()))
+    });
+    let weak = Arc::downgrade(node);
+    observe_u64(&names::STORAGE_KEY_COMPLETED, move || {
+        let states = Weak::upgrade(&weak).map(|node| crate::storage_key::states(&node.databases));
+        let readings = states.into_iter().flatten().filter_map(|(name, state)| {
+            let attributes = vec![attribute(&names::DATABASE_NAME, name.as_str().to_owned())];
+            Some((state?.completed.into(), attributes))
+        });
+        readings.collect()
     });
 }
 

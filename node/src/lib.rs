@@ -21,6 +21,7 @@ mod reload;
 mod repartition;
 mod start;
 mod status;
+mod storage_key;
 mod watchers;
 
 pub use command_line::main;

@@ -35,6 +35,7 @@ pub(crate) struct Node {
     pub(crate) border: Option<Arc<BorderLink>>,
     pub(crate) drain: DrainControl,
     pub(crate) repartition: crate::repartition::Recorder,
+    pub(crate) rotation: Arc<crate::storage_key::Rotation>,
     /// When gossip under a foreign key last arrived; 0 if never.
     pub(crate) foreign_key_at_ms: AtomicU64,
 }

@@ -166,7 +166,10 @@ impl From<Error> for Problem {
                 format!("{}: {}", object.what, object.remedy),
             ),
             (.., None) => Self::new(StatusCode::BAD_REQUEST, &causes::INVALID_REQUEST, code.info()),
-            (Error::FeatureLevelTooLow(_), _, Some(cause)) => {
+            (Error::PushAddressRefused(_), _, Some(cause)) => {
+                Self::new(StatusCode::BAD_REQUEST, cause, error.to_string()).with_wire(code)
+            }
+            (Error::FeatureLevelTooLow(_) | Error::PushNotConfigured(_), _, Some(cause)) => {
                 Self::new(StatusCode::CONFLICT, cause, error.to_string()).with_wire(code)
             }
             (Error::RateLimited { .. }, _, Some(cause)) => {

@@ -291,6 +291,42 @@ pub static DATABASE_NOT_REMOVABLE: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// End-to-end encryption could not be set up or used.
+pub static ENCRYPTION_FAILED: Cause = Cause {
+    code: "TIM-L126",
+    name: "encryption_failed",
+    reason: "EncryptionFailed",
+    what: "End-to-end encryption is not available on this device.",
+    why: "The recovery key is missing or wrong, the key file is unusable, or the server refused a request for keys.",
+    meaning: "No message was sent.",
+    remedy: "pass the account's recovery key with --recovery-file, or fix the reported cause",
+    severity: Severity::Stays,
+};
+
+/// tim export or tim import did not finish.
+pub static EXPORT_FAILED: Cause = Cause {
+    code: "TIM-L127",
+    name: "export_failed",
+    reason: "ExportFailed",
+    what: "The export or import did not finish.",
+    why: "A request to the server failed, or a file could not be written.",
+    meaning: "An export leaves no file. An import may have restored part of the data.",
+    remedy: "fix the cause and run the command again; an import is safe to repeat",
+    severity: Severity::Stays,
+};
+
+/// The input of tim import is not a complete export.
+pub static EXPORT_INVALID: Cause = Cause {
+    code: "TIM-L128",
+    name: "export_invalid",
+    reason: "ExportInvalid",
+    what: "The file is not a complete export.",
+    why: "It is unreadable, truncated or edited, or a newer version wrote it.",
+    meaning: "Nothing was imported.",
+    remedy: "copy the file again, or create a new one with tim export",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &NOT_A_CLUSTER_DIRECTORY,
@@ -317,4 +353,7 @@ pub(crate) static ALL: &[&Cause] = &[
     &IMPORT_STOPPED,
     &LAYOUT_IS_DECLARATIVE,
     &DATABASE_NOT_REMOVABLE,
+    &ENCRYPTION_FAILED,
+    &EXPORT_FAILED,
+    &EXPORT_INVALID,
 ];

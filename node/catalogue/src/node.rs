@@ -554,6 +554,30 @@ pub static ACCOUNT_RECORD_MALFORMED: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// A push provider is unavailable.
+pub static PUSH_FAILS: Cause = Cause {
+    code: "TIM-N173",
+    name: "push_fails",
+    reason: "PushFails",
+    what: "A push notification could not be sent.",
+    why: "The provider is unreachable, timed out, or returned a transient error.",
+    meaning: "The notification is retried for up to 24 hours. Messaging continues.",
+    remedy: "check the provider's status, and that nodes can resolve and connect to it",
+    severity: Severity::Retried,
+};
+
+/// A push provider has rejected a notification.
+pub static PUSH_REJECTED: Cause = Cause {
+    code: "TIM-N174",
+    name: "push_rejected",
+    reason: "PushRejected",
+    what: "A push notification was rejected.",
+    why: "The credentials, topic or environment in [push] do not match the app, or a client has registered an invalid address.",
+    meaning: "The notification is not retried, and the registration is kept. Messaging continues.",
+    remedy: "if tim.push.notifications shows that most are rejected, check the credentials and url of the provider in [push]",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &ADDRESS_IN_USE,
@@ -602,4 +626,6 @@ pub(crate) static ALL: &[&Cause] = &[
     &REGISTRAR_UNAVAILABLE,
     &ACCOUNT_CREATED_TWICE,
     &ACCOUNT_RECORD_MALFORMED,
+    &PUSH_FAILS,
+    &PUSH_REJECTED,
 ];

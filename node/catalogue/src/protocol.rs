@@ -194,6 +194,78 @@ pub static UPLOAD_INCOMPLETE: Cause = Cause {
     severity: Severity::Retried,
 };
 
+/// A plain message was sent to an encrypted conversation.
+pub static ENCRYPTION_REQUIRED: Cause = Cause {
+    code: "TIM-P117",
+    name: "encryption_required",
+    reason: "EncryptionRequired",
+    what: "The conversation accepts only encrypted messages.",
+    why: "End-to-end encryption is enabled for the conversation, and the message, edit or reaction names no key epoch.",
+    meaning: "Nothing is stored. Encryption cannot be turned off.",
+    remedy: "use a client that supports end-to-end encryption",
+    severity: Severity::Stays,
+};
+
+/// A message was encrypted for an earlier set of readers.
+pub static STALE_KEY_EPOCH: Cause = Cause {
+    code: "TIM-P118",
+    name: "stale_key_epoch",
+    reason: "StaleKeyEpoch",
+    what: "The conversation's key epoch has changed.",
+    why: "A member joined or left, a device was removed, or the founder signed a new member list.",
+    meaning: "Nothing is stored. The SDKs encrypt the message again and resend it.",
+    remedy: "request conversationKeys, start a new session and encrypt the message again",
+    severity: Severity::Retried,
+};
+
+/// A compare-and-swap of an account's keys failed.
+pub static KEYS_CHANGED: Cause = Cause {
+    code: "TIM-P119",
+    name: "keys_changed",
+    reason: "KeysChanged",
+    what: "The account's keys have changed.",
+    why: "Another device has replaced the record or the vault since the token was issued, or putKeys had no token although keys exist.",
+    meaning: "Nothing is stored. The SDKs read the keys and repeat the change.",
+    remedy: "request keys, apply the change to the result and send putKeys with the new token",
+    severity: Severity::Retried,
+};
+
+/// An account has no key record.
+pub static ENCRYPTION_NOT_SET_UP: Cause = Cause {
+    code: "TIM-P120",
+    name: "encryption_not_set_up",
+    reason: "EncryptionNotSetUp",
+    what: "An account has not set up end-to-end encryption.",
+    why: "Encrypting a direct conversation needs the key records of both accounts, and a room that of its founder.",
+    meaning: "The conversation stays unencrypted.",
+    remedy: "set up encryption on one of that account's devices, then try again",
+    severity: Severity::Stays,
+};
+
+/// The cluster has no credentials for a push provider.
+pub static PUSH_NOT_CONFIGURED: Cause = Cause {
+    code: "TIM-P121",
+    name: "push_not_configured",
+    reason: "PushNotConfigured",
+    what: "The push provider is not configured.",
+    why: "The configuration has no credentials for it in [push.web], [push.apns] or [push.fcm].",
+    meaning: "The device is not registered. It receives its messages when it connects.",
+    remedy: "use one of the providers that the info operation returns, or ask an administrator to configure this one",
+    severity: Severity::Stays,
+};
+
+/// A push endpoint or token is malformed or not allowed.
+pub static PUSH_ADDRESS_REFUSED: Cause = Cause {
+    code: "TIM-P122",
+    name: "push_address_refused",
+    reason: "PushAddressRefused",
+    what: "The push address is refused.",
+    why: "The token is malformed, or the Web Push endpoint is not an https URL on port 443 of a domain in push.web.hosts.",
+    meaning: "The device keeps its previous registration, if it has one.",
+    remedy: "send the endpoint or token exactly as the browser or operating system returned it, or add the domain to push.web.hosts",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &NOT_SUPPORTED,
@@ -212,4 +284,10 @@ pub(crate) static ALL: &[&Cause] = &[
     &ATTACHMENT_QUOTA,
     &ATTACHMENT_PATH_INVALID,
     &UPLOAD_INCOMPLETE,
+    &ENCRYPTION_REQUIRED,
+    &STALE_KEY_EPOCH,
+    &KEYS_CHANGED,
+    &ENCRYPTION_NOT_SET_UP,
+    &PUSH_NOT_CONFIGURED,
+    &PUSH_ADDRESS_REFUSED,
 ];

@@ -23,6 +23,7 @@
 //!
 //! The same machines run in the node and, with virtual time, in `tim-simulator`.
 
+pub mod account_keys;
 pub mod authorisation;
 pub mod backlog;
 pub mod backoff;
@@ -45,6 +46,7 @@ pub mod map;
 pub mod mutation;
 pub mod placement;
 pub mod presence;
+pub mod push;
 pub mod rate;
 pub mod repartition;
 pub mod session;

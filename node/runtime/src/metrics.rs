@@ -32,6 +32,9 @@ pub struct Metrics {
     client_events: Counter,
     webhook_events: Counter,
     webhook_duration: Histogram,
+    push_wakes: Counter,
+    push_duration: Histogram,
+    push_delay: Histogram,
     pub frames_pushed: Counter,
     pub frames_delivered: Counter,
     pub home_conflicts: Counter,
@@ -69,6 +72,9 @@ impl Default for Metrics {
             client_events: counter(&names::CLIENT_EVENTS),
             webhook_events: counter(&names::WEBHOOK_EVENTS),
             webhook_duration: histogram(&names::WEBHOOK_DURATION),
+            push_wakes: counter(&names::PUSH_NOTIFICATIONS),
+            push_duration: histogram(&names::PUSH_DURATION),
+            push_delay: histogram(&names::PUSH_DELAY),
             frames_pushed: counter(&names::STREAM_FRAMES_PUSHED),
             frames_delivered: counter(&names::STREAM_FRAMES_DELIVERED),
             home_conflicts: counter(&names::HOME_CONFLICTS),
@@ -178,6 +184,25 @@ impl Metrics {
     pub fn webhook_request(&self, took: Duration, outcome: &'static str) {
         self.webhook_duration
             .record(took.as_secs_f64(), &[attribute(&names::WEBHOOK_OUTCOME, outcome)]);
+    }
+
+    /// Counts an attempt to wake a device.
+    pub fn push_wake(&self, provider: &'static str, outcome: &'static str) {
+        let provider = attribute(&names::PUSH_PROVIDER, provider);
+        self.push_wakes
+            .add(1, &[provider, attribute(&names::PUSH_OUTCOME, outcome)]);
+    }
+
+    /// Records the latency of a request to a push provider.
+    pub fn push_request(&self, provider: &'static str, took: Duration) {
+        self.push_duration
+            .record(took.as_secs_f64(), &[attribute(&names::PUSH_PROVIDER, provider)]);
+    }
+
+    /// Records the time from a message to its accepted push notification.
+    pub fn push_delay(&self, provider: &'static str, delay: Duration) {
+        self.push_delay
+            .record(delay.as_secs_f64(), &[attribute(&names::PUSH_PROVIDER, provider)]);
     }
 
     /// A message was refused with a wire code.

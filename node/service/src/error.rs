@@ -56,6 +56,15 @@ pub enum Error {
     RegistrationDisabled,
     #[error("accounts cannot be registered or changed because accounts.users is \"anyone\"")]
     NoLocalAccounts,
+    #[error("users cannot delete their own accounts (accounts.self_deletion)")]
+    SelfDeletionDisabled,
+    #[error("the password or token is not that of the account")]
+    DeletionNotConfirmed,
+    #[error("the account's keys have changed; request keys again and repeat the change")]
+    KeysChanged,
+    /// With the account that has no key record: "the caller" or "the peer".
+    #[error("{0} has not set up encryption; it must store its keys with putKeys first")]
+    EncryptionNotSetUp(&'static str),
     #[error("this operation needs feature level {}, which the cluster has not activated", .0.0)]
     FeatureLevelTooLow(FeatureLevel),
     #[error("the account is blocked until {} (Unix seconds)", .until_ms / 1_000)]
@@ -69,6 +78,10 @@ pub enum Error {
     RateLimited { limit: Limit, wait_ms: u64 },
     #[error("{} is {}, and the account has just logged in; try again in {wait_ms} ms", .limit.key, .limit.value)]
     TooManyDevices { limit: Limit, wait_ms: u64 },
+    #[error("the push provider {0} is not configured; the op \"info\" lists those that are")]
+    PushNotConfigured(&'static str),
+    #[error("the push address is refused: {0}")]
+    PushAddressRefused(String),
     /// Holds only the cause, because the full report names hosts and database users.
     #[error("{}", .0.what)]
     Database(&'static Cause),
@@ -110,6 +123,10 @@ impl Error {
             Self::Invalid(_) | Self::InvalidId(_) | Self::RoomNotNamed => &protocol::INVALID_FIELD,
             Self::FeatureLevelTooLow(_) => &protocol::FEATURE_LEVEL_TOO_LOW,
             Self::Attachment(error) => error.cause(),
+            Self::KeysChanged => &protocol::KEYS_CHANGED,
+            Self::EncryptionNotSetUp(_) => &protocol::ENCRYPTION_NOT_SET_UP,
+            Self::PushNotConfigured(_) => &protocol::PUSH_NOT_CONFIGURED,
+            Self::PushAddressRefused(_) => &protocol::PUSH_ADDRESS_REFUSED,
             Self::Banned { .. } => &protocol::ACCOUNT_BLOCKED,
             Self::TooLarge { .. } => &storage::TOO_LARGE,
             Self::RateLimited { .. } => &protocol::TOO_FAST,

@@ -26,6 +26,7 @@ mod pending_events;
 pub mod presence;
 mod principal;
 pub mod profiles;
+pub mod push;
 pub mod retention;
 mod rooms;
 mod roster;

@@ -5,6 +5,7 @@ use crate::attachments::Attachments;
 use crate::audience::Audiences;
 use crate::online_news::OnlineNews;
 use crate::pending_events::PendingEvents;
+use crate::push::Push;
 use std::sync::Arc;
 use tim_node_runtime::Runtime;
 
@@ -15,16 +16,18 @@ pub struct Service {
     pub accounts: Arc<Accounts>,
     pub attachments: Arc<Attachments>,
     pub online_news: Arc<OnlineNews>,
+    pub push: Arc<Push>,
     pub(crate) audiences: Audiences,
     pub(crate) events: PendingEvents,
 }
 
 impl Service {
-    pub fn new(runtime: Arc<Runtime>, accounts: Accounts) -> Self {
+    pub fn new(runtime: Arc<Runtime>, accounts: Accounts, push: Push) -> Self {
         Self {
             accounts: Arc::new(accounts),
             attachments: Arc::new(Attachments::new(Arc::clone(&runtime))),
             online_news: Arc::new(OnlineNews::new(Arc::clone(&runtime))),
+            push: Arc::new(push),
             runtime,
             audiences: Audiences::default(),
             events: PendingEvents::default(),

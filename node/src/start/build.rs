@@ -6,13 +6,14 @@ use super::tasks::{Running, run_tasks};
 use crate::drain;
 use crate::node::Node;
 use crate::repartition;
+use crate::storage_key::Rotation;
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::{Duration, Instant};
-use tim_catalogue::Report;
+use tim_catalogue::{Report, configuration};
 use tim_cluster::control::{ControlGroup, ControlSettings};
 use tim_cluster::keyring::KeyRing;
 use tim_cluster::links::{Handshaker, Links};
@@ -33,9 +34,10 @@ use tim_node_runtime::session::{LocalAccounts, SessionTable};
 use tim_node_runtime::supervisor::Supervisor;
 use tim_node_runtime::{Addresses, Handles, Runtime, engine, redis_presence, streams};
 use tim_node_service::accounts::Accounts;
+use tim_node_service::push::Push;
 use tim_node_service::webhooks::Webhooks;
 use tim_node_service::{Service, comings, webhooks};
-use tim_store::{StorageKeys, Store, StoreConfig};
+use tim_store::{Announce, StorageKeys, Store, StoreConfig};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::watch;
 
@@ -93,7 +95,8 @@ pub(super) async fn build(
     let addresses = sockets.addresses(advertise);
     let gossip = gossip(&config, &name, advertise, sockets.gossip, ring, databases.store());
     let data_centers = DataCenters::new(&config.data_center).map(Arc::new);
-    let handshaker = handshaker(&config, &gossip, data_centers.clone());
+    let rotation = Arc::<Rotation>::default();
+    let handshaker = handshaker(&config, &gossip, data_centers.clone(), Arc::clone(&rotation));
     let (membership, events) = membership::start(gossip);
     let members = own_generation(&handshaker, membership.members(), &name);
     let links = Links::new(trust.clone(), handshaker.clone(), members.clone());
@@ -126,6 +129,7 @@ pub(super) async fn build(
         trust,
         control,
         drain,
+        rotation,
     });
     let running = Running {
         inputs,
@@ -177,10 +181,12 @@ fn runtime(
     (runtime, inputs, stream_inputs)
 }
 
-/// Fails if the statements for an external user database are invalid.
+/// Fails if the statements for an external user database, or a push provider's credentials, are invalid.
 async fn service(runtime: &Arc<Runtime>, accounts: Accounts) -> anyhow::Result<Arc<Service>> {
     accounts.users.check().await?;
-    Ok(Arc::new(Service::new(Arc::clone(runtime), accounts)))
+    let push = Push::new(Arc::clone(runtime))
+        .map_err(|error| Report::new(&configuration::UNREADABLE_FILE, error.to_string()))?;
+    Ok(Arc::new(Service::new(Arc::clone(runtime), accounts, push)))
 }
 
 /// Notes what this life of the node is told from earlier ones by; gives the members back.
@@ -203,15 +209,24 @@ fn store(config: &NodeConfig, keys: StorageKeys) -> Store {
     let cluster = config.node.cluster_id.clone();
     Store::with_accounts(
         StoreConfig { cluster, keys },
-        webhooks::announce(&config.webhooks),
+        Announce {
+            push_room_members_max: config.push.is_enabled().then_some(config.push.room_members_max),
+            ..webhooks::announce(&config.webhooks)
+        },
         &id_scheme(config).rule(),
     )
 }
 
-fn handshaker(config: &NodeConfig, gossip: &Gossip, data_centers: Option<Arc<DataCenters>>) -> Handshaker {
+fn handshaker(
+    config: &NodeConfig,
+    gossip: &Gossip,
+    data_centers: Option<Arc<DataCenters>>,
+    rotation: Arc<Rotation>,
+) -> Handshaker {
     Handshaker::new(&gossip.cluster_id, gossip.name.clone(), Arc::clone(&gossip.keys))
         .with_features(gossip.features.clone(), config.upgrade.hold_feature_level)
-        .with_data_center(move |reply| {
+        .with_description(move |reply| {
+            reply.storage_key = rotation.newest_key().0;
             let Some(topology) = data_centers.as_deref().map(DataCenters::topology) else {
                 return;
             };

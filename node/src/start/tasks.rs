@@ -5,7 +5,7 @@ use crate::feature_level::{self, LevelCoordinator};
 use crate::node::Node;
 use crate::peer_services::{self, Services};
 use crate::repartition::{self, Driver};
-use crate::{gauges, migrations, node_control, watchers};
+use crate::{gauges, migrations, node_control, storage_key, watchers};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::command_line::UNEXPECTED;
@@ -17,8 +17,10 @@ use tim_node_runtime::datacenters::Phase;
 use tim_node_runtime::redis_presence::{self, RedisPresence};
 use tim_node_runtime::supervisor::Supervisor;
 use tim_node_runtime::{databases, engine, engine_task, streams};
-use tim_node_service::accounts::{blocks, deletion, device_limits, remembered, revocation, token_sessions};
-use tim_node_service::{attachments, comings, online_news, outbox, retention, webhooks};
+use tim_node_service::accounts::{
+    blocks, deletion, device_limits, rekey, remembered, revocation, token_sessions,
+};
+use tim_node_service::{attachments, comings, online_news, outbox, push, retention, webhooks};
 use tokio::net::TcpListener;
 
 /// How long calls of peers may take once the node ends.
@@ -83,6 +85,8 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
     supervisor.run("tokens", watchers::sweep(Arc::clone(node)));
     run_service_tasks(node, running.coming_inputs, supervisor);
     supervisor.run("migrations", migrations::run(Arc::clone(&node.runtime)));
+    let key_file = storage_key::follow(Arc::clone(&node.runtime), Arc::clone(&node.rotation));
+    supervisor.run("storage key file", key_file);
     run_leader_tasks(node, running.links, supervisor);
     let events = watchers::membership_events(Arc::clone(node), running.handshaker.clone(), running.events);
     supervisor.run("membership", events);
@@ -176,6 +180,13 @@ fn run_leader_tasks(node: &Node, links: Links, supervisor: &mut Supervisor) {
         recorder: node.repartition.clone(),
     };
     supervisor.run("repartition", repartition::drive(driver));
+    let rotation = storage_key::Coordinator {
+        runtime: Arc::clone(&node.runtime),
+        rotation: Arc::clone(&node.rotation),
+        links: links.clone(),
+        control: node.control.status(),
+    };
+    supervisor.run("storage key rotation", Box::pin(rotation.run()));
     let coordinator = LevelCoordinator {
         name: node.name.clone(),
         support: feature_level::support(&node.config),
@@ -204,6 +215,7 @@ fn run_service_tasks(node: &Arc<Node>, inputs: comings::Inputs, supervisor: &mut
     supervisor.run("client events", events);
     let consumers = webhooks::consumers(&node.runtime, &node.webhooks);
     supervisor.run("outbox", outbox::run(Arc::clone(&node.runtime), consumers));
+    supervisor.run("push", push::run(Arc::clone(&node.service.push)));
     supervisor.run(
         "online news",
         online_news::follow(Arc::clone(&node.service.online_news)),
@@ -220,5 +232,7 @@ fn run_service_tasks(node: &Arc<Node>, inputs: comings::Inputs, supervisor: &mut
         "deletions",
         in_phase(node, Phase::replicates, deletion::run(accounts())),
     );
+    let rekeys = rekey::resume(Arc::clone(&node.runtime));
+    supervisor.run("key epochs", in_phase(node, Phase::replicates, rekeys));
     supervisor.run("remembered passwords", remembered::run(accounts()));
 }

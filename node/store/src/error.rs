@@ -170,7 +170,9 @@ pub enum StoreError {
         database: DatabaseName,
     },
     /// The database was rotated to a key that this node's ring lacks. Nothing changed; retry once the ring has it.
-    #[error("database {database} requires storage key {generation}, which is not on line {generation} of this node's key file")]
+    #[error(
+        "database {database} requires storage key {generation}, which is not on line {generation} of this node's key file"
+    )]
     StorageKeyMissing {
         /// The database's name.
         database: DatabaseName,

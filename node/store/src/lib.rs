@@ -58,7 +58,9 @@ pub mod store;
 pub mod token;
 mod transaction;
 
-pub use account::{Account, AccountDigest, AccountRow, Created, DeviceChange, Merged, PutKeys, SecurityStamp};
+pub use account::{
+    Account, AccountDigest, AccountRow, Created, DeviceChange, Merged, PutKeys, SecurityStamp,
+};
 pub use admit::Admitted;
 pub use annotation::Annotated;
 pub use append::batch_result;

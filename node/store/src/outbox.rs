@@ -43,6 +43,8 @@ pub struct Announce {
     pub content: bool,
     /// The changes to messages that do.
     pub changes: MessageChanges,
+    /// Set if messages wake devices: the most members of a room whose messages do.
+    pub push_room_members_max: Option<u32>,
 }
 
 /// Which changes to messages leave an event.

@@ -125,3 +125,12 @@ mod messenger {
     mod lists;
     mod messages;
 }
+
+mod privacy {
+    //! End-to-end encryption, push notifications, export and key rotation.
+    mod client;
+    mod keys;
+    mod libolm;
+    mod push;
+    mod rotation;
+}

@@ -28,6 +28,8 @@ mod messages;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod moderation;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod push;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod rooms;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod rosters;
@@ -77,6 +79,9 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         sessions::list,
         devices::list,
         devices::remove,
+        push::list,
+        push::register,
+        push::unregister,
         messages::tell,
         messages::send_as,
         virtual_rooms::create,
@@ -188,6 +193,11 @@ pub(super) fn router(state: AdminState) -> Router<AdminState> {
         .route("/sessions", get(sessions::list))
         .route("/accounts/{account}/devices", get(devices::list))
         .route("/accounts/{account}/devices/{device}", delete(devices::remove))
+        .route("/accounts/{account}/push", get(push::list))
+        .route(
+            "/accounts/{account}/push/{device}",
+            put(push::register).delete(push::unregister),
+        )
         .route("/system-messages", post(messages::tell))
         .route("/connections/{connection}/messages", post(messages::send_as))
         .route("/virtual-rooms", post(virtual_rooms::create))

@@ -55,6 +55,16 @@ impl Error {
                 "accounts cannot be registered or changed because accounts.users is \"anyone\"",
                 "log in with any name, without a password",
             ),
+            Self::SelfDeletionDisabled => rule(
+                "self_deletion_disabled",
+                "users cannot delete their own accounts (accounts.self_deletion)",
+                "ask an administrator to delete the account",
+            ),
+            Self::DeletionNotConfirmed => rule(
+                "deletion_not_confirmed",
+                "the password or token is not that of the account",
+                "repeat the request with the account's password, or with a valid JSON Web Token",
+            ),
             Self::NoSuchAccount => object(
                 "no_such_account",
                 "no account has this ID",
@@ -147,7 +157,7 @@ fn of_conversation(refusal: Refusal) -> Explanation {
         ),
         Refusal::RoomFull => rule(
             "room_full",
-            "the room is full (limits.room_members_max)",
+            "the room is full (limits.room_members_max, or limits.encrypted_room_members_max if it is encrypted)",
             "retry after a member leaves",
         ),
         Refusal::BannedFromPrivate => rule(
@@ -179,6 +189,43 @@ fn of_conversation(refusal: Refusal) -> Explanation {
             "too_many_annotations",
             "the message has reached its limit of 100 edits or of reactions from 1000 accounts",
             "send a new message instead",
+        ),
+        Refusal::EncryptionRequired => Explanation {
+            cause: &protocol::ENCRYPTION_REQUIRED,
+            name: "encryption_required",
+            what: "the conversation accepts only encrypted messages",
+            remedy: "use a client that supports end-to-end encryption",
+        },
+        Refusal::StaleKeyEpoch => Explanation {
+            cause: &protocol::STALE_KEY_EPOCH,
+            name: "stale_key_epoch",
+            what: "the conversation's key epoch has changed",
+            remedy: "request conversationKeys, start a new session and encrypt the message again",
+        },
+        Refusal::AlreadyEncrypted => rule(
+            "already_encrypted",
+            "the conversation is already encrypted",
+            "request conversationKeys to get its key epoch",
+        ),
+        Refusal::NotEncrypted => rule(
+            "not_encrypted",
+            "the conversation is not encrypted",
+            "enable encryption first with the encrypt operation",
+        ),
+        Refusal::NotEncryptable => rule(
+            "not_encryptable",
+            "only a private room without other members or messages can be encrypted",
+            "create a private room and encrypt it before adding members",
+        ),
+        Refusal::FounderOnly => rule(
+            "founder_only",
+            "only the founder can encrypt a room, add members to it or sign its member list, and it cannot be handed over",
+            "ask the founder, or create a new encrypted room",
+        ),
+        Refusal::InvalidKeys => rule(
+            "invalid_keys",
+            "the key material is empty or too large, or a box is for an account outside the conversation",
+            "send 1 to 256 boxes, only for the members from conversationKeys",
         ),
         // Only the border gateway gets these, and it handles them itself.
         Refusal::MissingDependency | Refusal::AlreadyReplicated => rule(

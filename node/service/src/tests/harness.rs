@@ -45,7 +45,8 @@ pub(super) async fn start(mut config: NodeConfig) -> (Arc<Service>, TempDir) {
     database.create_fences(&databases.map()).await.unwrap();
 
     let accounts = Accounts::new(&runtime, password_tags).unwrap();
-    let service = Arc::new(Service::new(Arc::clone(&runtime), accounts));
+    let push = crate::push::Push::new(Arc::clone(&runtime)).unwrap();
+    let service = Arc::new(Service::new(Arc::clone(&runtime), accounts, push));
     let parts = engine_task::Parts {
         name: runtime.name.clone(),
         view: runtime.view.load_full(),

@@ -135,6 +135,7 @@ pub fn announce(config: &tim_config::Webhooks) -> Announce {
             reactions: wants(WebhookEvent::MessageReacted),
             deletions: wants(WebhookEvent::MessageDeleted),
         },
+        ..Announce::default()
     }
 }
 

@@ -1,5 +1,7 @@
 //! Reading a range's rows in key order, a bounded piece at a time.
 
+use std::collections::BTreeMap;
+
 use sea_orm::Value;
 use tim_core::id::Slot;
 
@@ -130,15 +132,47 @@ impl Transaction {
         table: &'static Table,
         keys: &[Row],
     ) -> Result<Vec<Row>, StoreError> {
+        self.read_by_key(table, keys, "").await
+    }
+
+    async fn read_by_key(
+        &self,
+        table: &'static Table,
+        keys: &[Row],
+        lock: &str,
+    ) -> Result<Vec<Row>, StoreError> {
         let columns: Vec<String> = table
             .columns
             .iter()
             .map(|column| format!("t.{}", column.name))
             .collect();
-        let text = self.select_by_key(table, &columns.join(", "));
+        let text = self.select_by_key(table, &columns.join(", ")) + lock;
         let values = vec![key_parameter(keys)];
         let rows = self.rows(summary("SELECT", table.name), &text, values).await?;
         self.database.decode_rows(table, &rows)
+    }
+
+    /// Locks rows in key order, and returns those that exist by their primary keys.
+    pub(crate) async fn lock_in_order(
+        &self,
+        table: &'static Table,
+        mut keys: Vec<Row>,
+    ) -> Result<BTreeMap<Row, Row>, StoreError> {
+        if keys.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        // MySQL locks in the order of the key rows.
+        keys.sort_unstable();
+        keys.dedup();
+        let lock = match self.engine() {
+            Engine::Postgres => {
+                let order = table.key_list().replace(", ", ", t.");
+                format!(" ORDER BY t.{order} FOR UPDATE OF t")
+            }
+            Engine::Sqlite | Engine::MySql => self.row_lock().to_owned(),
+        };
+        let rows = self.read_by_key(table, &keys, &lock).await?.into_iter();
+        Ok(rows.map(|row| (table.key_of(&row).to_vec(), row)).collect())
     }
 
     /// Returns the encrypted bytes in the rows with the given primary keys.
@@ -196,12 +230,12 @@ impl Table {
     }
 
     /// Returns the primary key of a row.
-    pub(super) fn key_of<'a>(&self, row: &'a [Cell]) -> &'a [Cell] {
+    pub(crate) fn key_of<'a>(&self, row: &'a [Cell]) -> &'a [Cell] {
         &row[..self.key_columns]
     }
 
     /// Returns the primary key that a slot and a [`Table::row_key`] stand for, or `None` if the key is malformed.
-    pub(super) fn parse_key(&self, slot: i64, row_key: &[u8]) -> Option<Row> {
+    pub(crate) fn parse_key(&self, slot: i64, row_key: &[u8]) -> Option<Row> {
         let mut key = vec![Cell::Number(slot)];
         key.extend(self.parse_row_key(row_key)?);
         Some(key)

@@ -240,6 +240,20 @@ pub static WEBHOOK_OUTCOME: Attribute = Attribute {
     stability: Stability::Development,
 };
 
+/// `tim.push.provider`
+pub static PUSH_PROVIDER: Attribute = Attribute {
+    name: "tim.push.provider",
+    description: "`web`, `apns` or `fcm`",
+    stability: Stability::Development,
+};
+
+/// `tim.push.outcome`
+pub static PUSH_OUTCOME: Attribute = Attribute {
+    name: "tim.push.outcome",
+    description: "`sent`, `retry`, `gone` (the registration is deleted), `rejected` (not retried), `cancelled` (no longer needed), `abandoned` (older than 24 h)",
+    stability: Stability::Development,
+};
+
 /// `tim.certificate.purpose`
 pub static CERTIFICATE_PURPOSE: Attribute = Attribute {
     name: "tim.certificate.purpose",
@@ -422,6 +436,8 @@ pub static ATTRIBUTES: &[&Attribute] = &[
     &EVENT_KIND,
     &EVENT_OUTCOME,
     &WEBHOOK_OUTCOME,
+    &PUSH_PROVIDER,
+    &PUSH_OUTCOME,
     &CERTIFICATE_PURPOSE,
     &SESSION_ID,
     &CLUSTER_NAME,

@@ -283,6 +283,36 @@ pub static WEBHOOK_LAG: Metric = Metric {
     stability: Stability::Development,
 };
 
+/// `tim.push.notifications`
+pub static PUSH_NOTIFICATIONS: Metric = Metric {
+    name: "tim.push.notifications",
+    unit: "{notification}",
+    kind: MetricKind::Counter,
+    description: "attempts to wake a device, by outcome",
+    attributes: &[&PUSH_PROVIDER, &PUSH_OUTCOME],
+    stability: Stability::Development,
+};
+
+/// `tim.push.duration`
+pub static PUSH_DURATION: Metric = Metric {
+    name: "tim.push.duration",
+    unit: "s",
+    kind: MetricKind::Histogram,
+    description: "latency of requests to push providers",
+    attributes: &[&PUSH_PROVIDER],
+    stability: Stability::Development,
+};
+
+/// `tim.push.delay`
+pub static PUSH_DELAY: Metric = Metric {
+    name: "tim.push.delay",
+    unit: "s",
+    kind: MetricKind::Histogram,
+    description: "time from a message's commit until a provider accepts its notification, including retries and `push.interval_seconds`",
+    attributes: &[&PUSH_PROVIDER],
+    stability: Stability::Development,
+};
+
 /// `tim.session.ended`
 pub static SESSION_ENDED: Metric = Metric {
     name: "tim.session.ended",
@@ -633,6 +663,36 @@ pub static MIGRATION_ROWS: Metric = Metric {
     stability: Stability::Development,
 };
 
+/// `tim.storage.key.generation`
+pub static STORAGE_KEY_GENERATION: Metric = Metric {
+    name: "tim.storage.key.generation",
+    unit: "{generation}",
+    kind: MetricKind::Gauge,
+    description: "number of storage keys that this node has loaded",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
+/// `tim.storage.key.completed_generation`
+pub static STORAGE_KEY_COMPLETED: Metric = Metric {
+    name: "tim.storage.key.completed_generation",
+    unit: "{generation}",
+    kind: MetricKind::Gauge,
+    description: "oldest storage key that a row may have; below tim.storage.key.generation during a rotation",
+    attributes: &[&DATABASE_NAME],
+    stability: Stability::Development,
+};
+
+/// `tim.storage.key.reencrypted_rows`
+pub static STORAGE_KEY_ROWS: Metric = Metric {
+    name: "tim.storage.key.reencrypted_rows",
+    unit: "{row}",
+    kind: MetricKind::Counter,
+    description: "rows that this node re-encrypted with a new storage key",
+    attributes: &[&DATABASE_NAME],
+    stability: Stability::Development,
+};
+
 /// `tim.storage.commit.duration`
 pub static STORAGE_COMMIT_DURATION: Metric = Metric {
     name: "tim.storage.commit.duration",
@@ -883,6 +943,9 @@ pub static METRICS: &[&Metric] = &[
     &WEBHOOK_EVENTS,
     &WEBHOOK_DURATION,
     &WEBHOOK_LAG,
+    &PUSH_NOTIFICATIONS,
+    &PUSH_DURATION,
+    &PUSH_DELAY,
     &SESSION_ENDED,
     &MESSAGE_ACK_DURATION,
     &MESSAGE_DELIVERY_DURATION,
@@ -918,6 +981,9 @@ pub static METRICS: &[&Metric] = &[
     &RETENTION_ENDED,
     &MIGRATION_PENDING,
     &MIGRATION_ROWS,
+    &STORAGE_KEY_GENERATION,
+    &STORAGE_KEY_COMPLETED,
+    &STORAGE_KEY_ROWS,
     &STORAGE_COMMIT_DURATION,
     &STORAGE_COMMIT_BATCH_SIZE,
     &DATABASE_REACHABLE,

@@ -149,7 +149,7 @@ impl Transaction {
     }
 
     /// Returns the held fence of a slot, if it accepts writes.
-    pub(super) fn writable_fence(&self, slot: Slot) -> Option<&Fence> {
+    pub(crate) fn writable_fence(&self, slot: Slot) -> Option<&Fence> {
         let fence = self.fences.iter().find(|fence| fence.covers(slot));
         fence.filter(|fence| fence.admits(slot, fence.epoch, Access::Write).is_ok())
     }

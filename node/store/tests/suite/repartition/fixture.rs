@@ -10,7 +10,9 @@ use tim_core::conversation::{
 use tim_core::id::{Epoch, Seq, Slot, Term};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
 use tim_core::placement::{self, SLOT_COUNT};
+use tim_core::push::{Provider, Registration};
 use tim_core::repartition::{Direction, Done, Kind, OperationId, Plan, Step};
+use tim_store::push::DeviceId;
 use tim_store::{
     Account, Block, CursorAdvance, Database, EntriesAfter, Fence, FenceState, ListEntry, Listed,
     ListedConversation, Recipient, Store, StoreError,
@@ -23,7 +25,7 @@ use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, database_name, node_wit
 pub(crate) const HALF: Slot = Slot(SLOT_COUNT / 2);
 
 /// The tables whose rows move.
-pub(super) const MOVED_TABLES: [&str; 18] = [
+pub(super) const MOVED_TABLES: [&str; 20] = [
     "account",
     "token",
     "account_conversation",
@@ -42,6 +44,8 @@ pub(super) const MOVED_TABLES: [&str; 18] = [
     "annotation",
     "member_state",
     "attachment",
+    "account_keys",
+    "push",
 ];
 
 /// Two databases, of which d1 is empty, and the plan to move the upper half of d0 there.
@@ -228,14 +232,14 @@ fn place(store: &Store, map: &PartitionMap, id: &[u8]) -> (Database, Epoch) {
     (store.database(&range.database).unwrap(), range.epoch)
 }
 
-pub(super) fn pairs(count: usize) -> Vec<Pair> {
+pub(crate) fn pairs(count: usize) -> Vec<Pair> {
     (0..count)
         .map(|number| Pair::new(&format!("one-{number}"), &format!("other-{number}")))
         .collect()
 }
 
 /// Accounts, tokens, lists, cursors and messages, for every table to have rows on both sides of the cut.
-pub(super) async fn fill(store: &Store, pairs: &[Pair]) {
+pub(crate) async fn fill(store: &Store, pairs: &[Pair]) {
     let database = store.database(&database_name("d0")).unwrap();
     for (number, pair) in pairs.iter().enumerate() {
         pair.befriend(&database).await;
@@ -249,6 +253,15 @@ pub(super) async fn fill(store: &Store, pairs: &[Pair]) {
             revoked_ms: 0,
         };
         database.create_account(EPOCH, &made).await.unwrap();
+        let device = DeviceId {
+            account: made.id.clone(),
+            class: tim_core::id::DeviceClass(1),
+        };
+        let registration = Registration::new(Provider::Apns, "00ff".to_owned(), NOW_NS);
+        database
+            .register_push(EPOCH, &device, &registration)
+            .await
+            .unwrap();
         database
             .put_token(
                 EPOCH,
@@ -298,7 +311,7 @@ pub(super) async fn fill(store: &Store, pairs: &[Pair]) {
 }
 
 /// Checks the rows of [`fill`] after the split.
-pub(super) async fn check_filled(store: &Store, pairs: &[Pair]) {
+pub(crate) async fn check_filled(store: &Store, pairs: &[Pair]) {
     check_filled_in(store, &split_map(), pairs).await;
 }
 
