@@ -12,9 +12,12 @@ from pathlib import Path
 
 from benchmarks.databases import DATABASES
 from benchmarks.datacenters import datacenters
+from benchmarks.encryption import encryption
 from benchmarks.messenger import messenger
 from benchmarks.node import fresh_site
+from benchmarks.push import push
 from benchmarks.repartition import repartition
+from benchmarks.rotation import rotation
 from benchmarks.support import Figures, free_port, rate, run, spread
 
 MANIFEST = "{apiVersion: timcluster.io/v1alpha1, kind: TimCluster, metadata: {name: bench}, spec: {replicas: 1}}"
@@ -145,6 +148,12 @@ def parse() -> argparse.Namespace:
     part.add_argument("--rows-per-second", type=positive, default=5_000, help="limit of the throttled copy")
     part.add_argument("--runs", type=positive, default=3, help="of each throughput measurement")
     part.add_argument("--cutovers", type=positive, default=30, help="samples of the write pause")
+    part = parts.add_parser("rotation", parents=[common], help="rotate the storage key under load")
+    part.set_defaults(part=rotation)
+    part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
+    part.add_argument("--messages", type=positive, default=200_000, help="stored before the first rotation")
+    part.add_argument("--conversations", type=positive, default=256, help="that hold the stored messages")
+    part.add_argument("--runs", type=positive, default=3, help="of each throughput measurement")
     part = parts.add_parser("datacenters", parents=[common], help="replicate between two data centres")
     part.set_defaults(part=datacenters)
     part.add_argument("--messages", nargs="+", type=positive, default=[100_000, 1_000_000], help="sizes of the backlog")
@@ -161,6 +170,21 @@ def parse() -> argparse.Namespace:
     part.add_argument("--megabytes", type=positive, default=100, help="size of the file")
     s3 = ("ENDPOINT", "BUCKET", "ACCESS_KEY_ID_FILE", "SECRET_ACCESS_KEY_FILE")
     part.add_argument("--s3", nargs=4, metavar=s3, help="also transfer the file through this existing bucket")
+    part = parts.add_parser("push", parents=[one_node], help="wake offline devices, and send with push on")
+    part.set_defaults(part=push)
+    part.add_argument("--workloads", nargs="+", choices=["wake", "send"], default=["wake", "send"])
+    part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
+    part.add_argument("--devices", type=positive, default=10_000, help="that get one message each")
+    part.add_argument("--rate", type=positive, default=1_100, help="messages/s to those devices")
+    part.add_argument("--response-millis", type=positive, default=50, help="latency of the push service")
+    part.add_argument("--runs", type=positive, default=3, help="of each throughput measurement")
+    part = parts.add_parser("encryption", parents=[cli], help="send, read and export encrypted messages")
+    part.set_defaults(part=encryption)
+    part.add_argument("--workloads", nargs="+", choices=["targets", "export"], default=["targets", "export"])
+    part.add_argument("--database", choices=DATABASES, default="sqlite")
+    part.add_argument("--messages", type=positive, default=20_000, help="in the history that a new device reads")
+    part.add_argument("--members", type=positive, default=1_000, help="of the encrypted room, 2 to 1,000")
+    part.add_argument("--exported", nargs="+", type=positive, default=[10_000, 100_000], help="messages per export")
     return parser.parse_args()
 
 

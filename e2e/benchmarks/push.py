@@ -10,7 +10,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
@@ -121,7 +121,7 @@ def wake_latency(options: argparse.Namespace, site: Site, receiver: Receiver) ->
     row(f"{title}: wakes", f"{achieved:,.0f}/s", "1,000/s")
 
 
-def register_online(site: Site, token: str, count: int, receiver: Receiver | None) -> None:
+def register_online(site: Site, token: str, bench: Future[Figures], count: int, receiver: Receiver | None) -> None:
     """Waits for the accounts of a running `tim bench`, and registers their devices unless push is off."""
     online: dict[str, int] = {}
 
@@ -143,7 +143,10 @@ def register_online(site: Site, token: str, count: int, receiver: Receiver | Non
                 online[item["account"]] = next(iter(item["deviceClasses"].values()))[0]
         return len(online) >= count
 
-    until("the accounts of tim bench", are_online)
+    while not are_online():
+        if wait([bench], timeout=0.5).done:
+            bench.result()
+            sys.exit(f"only {len(online)} of the {count} accounts of tim bench were seen online")
     if not receiver:
         return
     for account, termtyp in online.items():
@@ -163,7 +166,7 @@ def send_rate(options: argparse.Namespace, root: Path, engine: str, load: str, r
     with fresh_site(options, root, engine, config) as site:
         with serving(options, site) as pid, ThreadPoolExecutor(1) as pool:
             first = pool.submit(site.load, pid, f"{arguments} --rate 100 --duration 3s")
-            register_online(site, token, 2 * pairs, receiver)
+            register_online(site, token, first, 2 * pairs, receiver)
             first.result()
         with serving(options, site) as pid:
             return rate(site.load(pid, arguments))

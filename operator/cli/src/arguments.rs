@@ -1,19 +1,21 @@
 //! The command line as clap reads it. Help begins with examples; options that every verb has are in [`Global`].
 
 mod bench;
+mod chat;
 mod repartition;
 mod verbs;
 
 pub use bench::{BenchArguments, BenchLoad};
+pub use chat::{ChatArguments, ExportArguments, ImportArguments, LoginArguments};
 pub use repartition::{
     ConfirmedArguments, ControlArguments, CutoverChoice, DatabaseAction, DatabaseArguments, DeleteArguments,
     MergeArguments, MoveArguments, RepartitionAction, RepartitionArguments, RepartitionStatusArguments,
     Selection, SplitArguments, StartOptions, ThrottleArguments,
 };
 pub use verbs::{
-    AccountsAction, AccountsArguments, ChatArguments, ClientLanguage, CompletionArguments, DownArguments,
-    ExplainArguments, HelpArguments, LogsArguments, ManArguments, RecoverArguments, ScaleArguments,
-    SecretArguments, SecretType, StatusArguments, UpArguments, UrlArguments, Verb, WaitFor,
+    AccountsAction, AccountsArguments, ClientLanguage, CompletionArguments, DownArguments, ExplainArguments,
+    HelpArguments, LogsArguments, ManArguments, RecoverArguments, RotateArguments, RotateType,
+    ScaleArguments, SecretArguments, SecretType, StatusArguments, UpArguments, UrlArguments, Verb, WaitFor,
 };
 
 use crate::output::OutputFormat;
@@ -31,7 +33,7 @@ Examples
   tim scale chat --replicas 5    add nodes (or edit the manifest, which tim up watches)
   tim split chat --at 262144     split a partition online
 
-status, scale, split, move, merge, repartition, recover and secret also work on Kubernetes:
+status, scale, split, move, merge, repartition, recover, rotate and secret also work on Kubernetes:
 kubectl tim status chat -n chat, or tim --context prod status chat.
 Exit codes: tim help exit-codes. Error codes: tim explain TIM-N104.";
 

@@ -159,8 +159,14 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
             let target = target::choose(global, plugin).await?;
             verbs::recover::run(terminal, target.as_ref(), global.timeout, &recover).await
         }
+        Verb::Rotate(rotate) => {
+            let target = target::choose(global, plugin).await?;
+            verbs::rotate::run(terminal, target.as_ref(), global.timeout, &rotate).await
+        }
         Verb::Secret(secret) => verbs::secret::run(terminal, global, plugin, &secret).await,
         Verb::Chat(chat) => Box::pin(chat::run(terminal, global, &chat)).await,
+        Verb::Export(export) => Box::pin(chat::export(terminal, global, &export)).await,
+        Verb::Import(import) => Box::pin(chat::import(terminal, global, &import)).await,
         Verb::Url(url) => verbs::url::run(terminal, global, &url).await,
         Verb::Accounts(accounts) => Box::pin(verbs::accounts::run(terminal, global, &accounts)).await,
         Verb::Bench(bench) => Box::pin(bench::run(terminal, global, &bench)).await,

@@ -10,6 +10,7 @@ pub mod logs;
 pub mod man;
 pub mod recover;
 pub mod repartition;
+pub mod rotate;
 pub mod scale;
 pub mod secret;
 pub mod status;

@@ -1,6 +1,7 @@
 //! The verbs and what each takes.
 
 use super::bench::BenchArguments;
+use super::chat::{ChatArguments, ExportArguments, ImportArguments};
 use super::repartition::{
     DatabaseArguments, MergeArguments, MoveArguments, RepartitionArguments, SplitArguments,
 };
@@ -101,6 +102,13 @@ Examples
   kubectl tim recover chat -n chat     recover a cluster on Kubernetes
 Clients stay connected. The partition map and a running repartition are kept.")]
     Recover(RecoverArguments),
+    /// Add a new storage key and re-encrypt the databases with it, online
+    #[command(before_help = "\
+Examples
+  tim rotate storage-key --wait                           rotate, and wait until every row has the new key
+  kubectl tim rotate storage-key --cluster chat -n chat   rotate on Kubernetes
+Back up the key file afterwards. It keeps the earlier keys, so it also opens older database backups.")]
+    Rotate(RotateArguments),
     /// Print the Secret that several data centres share
     #[command(before_help = "\
 Examples
@@ -113,11 +121,25 @@ Apply the same output at every site. It contains the key that decrypts the datab
 Examples
   tim chat --as alice bob              register alice if needed, add bob as a friend and chat
   tim chat --as bob alice              reply from a second terminal (or use a browser)
+  tim chat --as alice bob --encrypt    use end-to-end encryption; bob needs it too
   tim chat --as alice bob --url ws://127.0.0.1:5080/tim
   tim chat --as alice bob --url wss://chat.example:5080/tim --ca ca.crt
 Each line is sent as a message; Ctrl-D exits. If the account was created elsewhere, such as
 on the chat page, tim prompts for its password. Scripts can set TIM_PASSWORD instead.")]
     Chat(ChatArguments),
+    /// Save an account's profile, contacts, rooms and messages to a file
+    #[command(before_help = "\
+Examples
+  tim export --as alice alice.jsonl    export with this machine's keys, if it has any
+  tim export --as alice alice.jsonl --recovery-file alice.recovery --url wss://chat.example/tim
+The file holds decrypted messages, and only you can read it.")]
+    Export(ExportArguments),
+    /// Restore an account's profile, identity and contacts from an export
+    #[command(before_help = "\
+Examples
+  tim import --as alice alice.jsonl --recovery-file alice.recovery --url wss://new.example/tim
+Registers the account if needed. The messages become a local archive, which /history in tim chat shows.")]
+    Import(ImportArguments),
     /// Print client URLs, or the commands to run an example client
     #[command(before_help = "\
 Examples
@@ -292,6 +314,30 @@ pub struct SecretArguments {
     pub name: Option<String>,
 }
 
+/// What `tim rotate` replaces.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub enum RotateType {
+    /// The key that encrypts the databases
+    StorageKey,
+}
+
+/// `tim rotate`.
+#[derive(Debug, Clone, Args)]
+pub struct RotateArguments {
+    /// Key to rotate
+    #[arg(value_enum, value_name = "KIND")]
+    pub kind: RotateType,
+    /// Cluster name; required if there is more than one
+    #[arg(long, value_name = "NAME")]
+    pub cluster: Option<String>,
+    /// Wait until every row is re-encrypted
+    #[arg(long)]
+    pub wait: bool,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    pub yes: bool,
+}
+
 /// `tim scale`.
 #[derive(Debug, Clone, Args)]
 pub struct ScaleArguments {
@@ -324,29 +370,6 @@ pub struct RecoverArguments {
     /// Show the state of the control group without changing it
     #[arg(long)]
     pub dry_run: bool,
-}
-
-/// `tim chat`.
-#[derive(Debug, Clone, Args)]
-pub struct ChatArguments {
-    /// Account to chat with
-    #[arg(value_name = "PEER")]
-    pub peer: String,
-    /// Your account name
-    #[arg(long = "as", value_name = "NAME")]
-    pub account: String,
-    /// Server URL (default: the local cluster's nodes)
-    #[arg(long, value_name = "URL")]
-    pub url: Vec<String>,
-    /// CA certificates to trust for wss URLs (default: the system CAs, or the local cluster's own)
-    #[arg(long, value_name = "FILE")]
-    pub ca: Option<PathBuf>,
-    /// Read the password from the first line of FILE; use - for standard input
-    #[arg(long, value_name = "FILE")]
-    pub password_file: Option<PathBuf>,
-    /// Local cluster name; required if there is more than one
-    #[arg(long, value_name = "NAME")]
-    pub cluster: Option<String>,
 }
 
 /// `tim url`.

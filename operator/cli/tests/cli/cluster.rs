@@ -9,6 +9,7 @@
 mod databases;
 mod load;
 mod people;
+mod privacy;
 mod recovery;
 mod repartitions;
 mod trouble;

@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Every verb, and more ways to call it than one.
-const CALLS: [&[&str]; 44] = [
+const CALLS: [&[&str]; 47] = [
     &[],
     &["--help"],
     &["--version"],
@@ -69,6 +69,7 @@ const CALLS: [&[&str]; 44] = [
     &["status", "nobody"],
     &["scale", "chat", "--replicas", "2", "--dry-run"],
     &["recover", "chat", "--dry-run"],
+    &["rotate", "--help"],
     &["split", "chat", "--at", "100"],
     &["chat", "--as", "alice", "bob"],
     &[
@@ -81,6 +82,8 @@ const CALLS: [&[&str]; 44] = [
         "--ca",
         "missing.pem",
     ],
+    &["export", "--as", "alice", "alice.jsonl"],
+    &["import", "--as", "alice", "missing.jsonl"],
     &["url"],
     &["bench", "--duration", "1s"],
     &["logs"],
