@@ -2,8 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
+use super::keys::eventually;
 use crate::support::administered::Administered;
 use crate::support::databases::Databases;
+use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::raw::DOMAIN;
 use crate::support::receiver::Receiver;
 use crate::support::{Cluster, PATIENCE};
@@ -15,6 +17,7 @@ use tim_client::{CloseReason, Credentials, Event, Events, Options};
 use tim_core::id::{AccountId, Seq};
 use tim_core::placement;
 use tim_store::EntriesAfter;
+use tim_test_support::push::PushReceiver;
 use tim_wire::extension::message;
 use tim_wire::structs::{business, operation};
 use tim_wire::{Encoding, TimMessage};
@@ -383,4 +386,43 @@ async fn messages_arrive_once_and_in_order_across_a_rekey_and_a_killed_node() {
         received.collect::<Vec<_>>(),
         mids.into_iter().zip(texts).collect::<Vec<_>>()
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn device_in_another_data_center_is_woken_and_reads_a_session_from_a_cut() {
+    let receiver = PushReceiver::start().await.unwrap();
+    let mut deployment = Deployment::default();
+    for _ in [EAST, WEST] {
+        let mut cluster = Cluster::prepare(1, &["d0"]).steady();
+        cluster.extra = format!("{SESSIONS}[push]\ndelay_millis = 100\n{}", receiver.config());
+        deployment.adopt(cluster);
+    }
+    deployment.run_all().await;
+    let (east, west) = (&deployment[EAST], &deployment[WEST]);
+    let [east_port, west_port] = [east, west].map(|cluster| [cluster.nodes[0].client_port]);
+    east.friends("alice", "bob").await;
+    deployment.in_sync().await;
+    let bob_key = RecoveryKey::generate();
+    let mut alice = Device::set_up(east, &east_port, "alice-laptop", &RecoveryKey::generate()).await;
+    let mut bob = Device::set_up(west, &west_port, "bob-phone", &bob_key).await;
+    let (client, to_bob) = (bob.encryption.client(), bob.chat());
+    assert!(client.push_providers().await.unwrap().vapid_key.is_some());
+    let endpoint = receiver.endpoint("phone");
+    client.register_push("web", &endpoint).await.unwrap();
+    client.clone().close().await;
+    while bob.events.next().await.is_some() {}
+    drop(bob);
+    eventually("the record in the east", async || {
+        Box::pin(alice.encryption.enable(&to_bob)).await.is_ok()
+    })
+    .await;
+
+    deployment.cut(EAST, WEST);
+    alice.send(&to_bob, "question").await;
+    deployment.heal(EAST, WEST);
+    assert_eq!(receiver.next().await.device, "phone");
+    let mut bob = Device::set_up(west, &west_port, "bob-phone", &bob_key).await;
+    bob.expect("question").await;
+    bob.send(&alice.chat(), "answer").await;
+    alice.expect("answer").await;
 }
