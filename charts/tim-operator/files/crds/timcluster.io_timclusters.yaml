@@ -1001,6 +1001,39 @@ spec:
                 description: Pod label selector for the scale subresource.
                 maxLength: 512
                 type: string
+              storageKey:
+                description: Generations of the storage key, and the progress of a rotation.
+                properties:
+                  activeGeneration:
+                    description: Oldest key that any database uses for writes, or 0 if unknown.
+                    minimum: 0.0
+                    type: integer
+                  completedGeneration:
+                    description: Oldest key that a row may have, or 0 if unknown.
+                    minimum: 0.0
+                    type: integer
+                  generation:
+                    description: Number of keys in the Secret. To rotate, set the annotation timcluster.io/storage-key-generation to the next number.
+                    minimum: 0.0
+                    type: integer
+                  message:
+                    description: Current step of the rotation, or the reason for a refusal.
+                    maxLength: 512
+                    type: string
+                  phase:
+                    description: Phase of the latest rotation.
+                    enum:
+                    - Activating
+                    - Reencrypting
+                    - Complete
+                    - Refused
+                    type: string
+                required:
+                - activeGeneration
+                - completedGeneration
+                - generation
+                - phase
+                type: object
               storageSize:
                 description: Size of the smallest volume, or 0 if none is provisioned. `spec.storage.size` can be lowered to this value.
                 maxLength: 32
