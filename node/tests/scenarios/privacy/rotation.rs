@@ -23,15 +23,32 @@ for file in sys.argv[1:]:
                     print(cell[1:5].hex())
 "#;
 
-fn key_ids(cluster: &Cluster) -> BTreeSet<String> {
+/// Pauses a process while holding the files' write locks. One that was paused with a lock would block all writers.
+const PAUSE: &str = r#"
+import glob, os, signal, sqlite3, sys, time
+databases = [sqlite3.connect(file, timeout=30) for file in sys.argv[2:]]
+for database in databases:
+    database.execute("BEGIN IMMEDIATE")
+os.kill(int(sys.argv[1]), signal.SIGSTOP)
+while any("(stopped)" not in open(file).read() for file in glob.glob(f"/proc/{sys.argv[1]}/task/*/status")):
+    time.sleep(0.001)
+"#;
+
+/// Runs a script with the database files as its last arguments, and returns its output.
+fn python(cluster: &Cluster, script: &str, argument: Option<u32>) -> String {
     let files = ["d0.db", "d1.db"].map(|file| cluster.directory.path().join("data").join(file));
     let output = Command::new("python3")
-        .args(["-c", PRINT_KEY_IDS])
+        .args(["-c", script])
+        .args(argument.map(|argument| argument.to_string()))
         .args(files)
         .output()
         .unwrap();
     assert!(output.status.success(), "{output:?}");
-    let ids = String::from_utf8(output.stdout).unwrap();
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn key_ids(cluster: &Cluster) -> BTreeSet<String> {
+    let ids = python(cluster, PRINT_KEY_IDS, None);
     ids.lines().map(str::to_owned).collect()
 }
 
@@ -67,7 +84,7 @@ async fn rotation_under_load_survives_failures_and_leaves_no_old_key() {
     let leader = cluster.status(0).await["control"]["leader"].take();
     let leader = cluster.nodes.iter().position(|node| leader == node.name).unwrap();
     let (paused, third) = ((leader + 1) % 3, (leader + 2) % 3);
-    cluster.signal(paused, "STOP");
+    python(&cluster, PAUSE, Some(cluster.pid(paused)));
     write_ring(&cluster, &[7, 8]);
     until(&cluster, third, "the new key is active", |status| {
         status["storageKey"]["active"] == 2
