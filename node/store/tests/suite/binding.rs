@@ -132,10 +132,10 @@ async fn a_schema_that_needs_a_newer_node_is_refused(engine: Engine) {
         .sql("INSERT INTO tim_migration (version, applied_at) VALUES ('m9999_later', 1)")
         .await;
     fresh.raw_node().1.prepare().await.unwrap();
-    fresh.sql("UPDATE tim_binding SET schema_minimum = 7").await;
+    fresh.sql("UPDATE tim_binding SET schema_minimum = 999").await;
     let error = fresh.raw_node().1.prepare().await.unwrap_err();
     assert!(
-        matches!(error, StoreError::SchemaTooNew { needed: 7, .. }),
+        matches!(error, StoreError::SchemaTooNew { needed: 999, .. }),
         "{error}"
     );
 }
