@@ -101,7 +101,10 @@ impl Driver {
             if maintenance <= now {
                 self.dial_bootstrap_peers();
                 self.kad().store_mut().held.expire(now);
-                self.guarded().hints.rotate();
+                // The early, short intervals could drop addresses that a running query needs.
+                if backoff == MAINTENANCE_MAX {
+                    self.guarded().hints.rotate();
+                }
                 maintenance = now + backoff;
                 backoff = MAINTENANCE_MAX.min(backoff * 2);
             }
