@@ -1,0 +1,139 @@
+//! The names of users, clusters and conversations. Each contains the public key that verifies it.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+use tim_core::id::{AccountId, ConversationId, DataCenterNumber, RoomId};
+use tim_core::placement::{direct_conversation, room_conversation};
+
+use crate::Error;
+
+const PREFIX: &str = "tim1";
+const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
+
+/// A user's master public key. Its text form is `tim1` and the key in lower-case base32: 56 characters.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Address(pub [u8; 32]);
+
+impl Address {
+    /// Returns the account that the address is on every cluster.
+    #[must_use]
+    #[expect(clippy::expect_used, reason = "56 bytes are a valid name")]
+    pub fn account(&self) -> AccountId {
+        AccountId::new(self.to_string()).expect("a valid name")
+    }
+
+    /// Returns the address that an account is, or `None` for a local account.
+    #[must_use]
+    pub fn of(account: &AccountId) -> Option<Self> {
+        account.as_str().parse().ok()
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{PREFIX}{}", to_base32(&self.0))
+    }
+}
+
+impl fmt::Debug for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl FromStr for Address {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self, Error> {
+        let key = text.strip_prefix(PREFIX).and_then(from_base32);
+        key.map(Self).ok_or(Error::Address)
+    }
+}
+
+/// A cluster's Ed25519 public key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct ClusterId(pub [u8; 32]);
+
+impl ClusterId {
+    /// Returns the low byte of the cluster's `mid`s. It makes collisions rarer and proves nothing.
+    #[must_use]
+    pub fn number(&self) -> DataCenterNumber {
+        DataCenterNumber(self.0[0].max(1))
+    }
+}
+
+/// The name of a room that spans clusters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RoomName {
+    /// The only account that administers the room.
+    pub founder: Address,
+    /// Random.
+    pub suffix: [u8; 5],
+}
+
+impl RoomName {
+    /// Returns the ID that clients use: the founder's address and 8 characters.
+    #[must_use]
+    #[expect(clippy::expect_used, reason = "64 bytes are a valid name")]
+    pub fn id(&self) -> RoomId {
+        RoomId::new(format!("{}{}", self.founder, to_base32(&self.suffix))).expect("a valid name")
+    }
+}
+
+/// A conversation that spans clusters.
+#[derive(Debug, Clone, Copy)]
+pub enum Conversation {
+    /// Between two addresses, in either order.
+    Direct(Address, Address),
+    /// A room.
+    Room(RoomName),
+}
+
+impl Conversation {
+    /// Returns its ID, which is the same on every cluster.
+    #[must_use]
+    pub fn id(&self) -> ConversationId {
+        match self {
+            Self::Direct(one, other) => direct_conversation(&one.account(), &other.account()),
+            Self::Room(name) => room_conversation(&name.id()),
+        }
+    }
+}
+
+fn to_base32(bytes: &[u8]) -> String {
+    let (mut text, mut pending, mut bits) = (String::with_capacity(52), 0_usize, 0);
+    for byte in bytes {
+        (pending, bits) = ((pending & 0xff) << 8 | usize::from(*byte), bits + 8);
+        while bits >= 5 {
+            bits -= 5;
+            text.push(char::from(ALPHABET[pending >> bits & 31]));
+        }
+    }
+    if bits > 0 {
+        text.push(char::from(ALPHABET[pending << (5 - bits) & 31]));
+    }
+    text
+}
+
+/// Refuses padding bits that are set, so that a key has one spelling and therefore one account.
+fn from_base32(text: &str) -> Option<[u8; 32]> {
+    if text.len() != 52 {
+        return None;
+    }
+    let (mut key, mut pending, mut bits) = (Vec::with_capacity(32), 0_u16, 0);
+    for character in text.bytes() {
+        let digit = match character {
+            b'a'..=b'z' => character - b'a',
+            b'2'..=b'7' => character - b'2' + 26,
+            _ => return None,
+        };
+        (pending, bits) = ((pending & 0xff) << 5 | u16::from(digit), bits + 5);
+        if bits >= 8 {
+            bits -= 8;
+            key.push((pending >> bits).to_le_bytes()[0]);
+        }
+    }
+    key.try_into().ok().filter(|_| pending & 0xf == 0)
+}
