@@ -11,6 +11,7 @@ mod database;
 pub mod datacenters;
 mod event;
 mod faults;
+pub mod federation;
 mod membership;
 pub mod moving;
 mod network;

@@ -18,19 +18,19 @@ const ROOM_MEMBERS_MAX: u32 = 4;
 
 /// The circumstances of a transaction.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Context {
+pub(crate) struct Context {
     /// `None` before replication is switched on.
-    pub(super) data_center: Option<DataCenterNumber>,
-    pub(super) now_ns: i64,
-    pub(super) mutation: Option<Mutation>,
+    pub(crate) data_center: Option<DataCenterNumber>,
+    pub(crate) now_ns: i64,
+    pub(crate) mutation: Option<Mutation>,
 }
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Log {
-    pub(super) state: ConversationState,
-    pub(super) entries: BTreeMap<Seq, (Entry, ContentHash)>,
-    pub(super) records: BTreeMap<Seq, EventRecord>,
-    pub(super) members: BTreeMap<AccountId, RoomMember>,
+pub(crate) struct Log {
+    pub(crate) state: ConversationState,
+    pub(crate) entries: BTreeMap<Seq, (Entry, ContentHash)>,
+    pub(crate) records: BTreeMap<Seq, EventRecord>,
+    pub(crate) members: BTreeMap<AccountId, RoomMember>,
     pub(super) annotations: BTreeMap<Seq, Annotations>,
     pub(super) cursors: BTreeMap<AccountId, Seq>,
     /// Belongs to the checker. It is here so that backups and copies include it.
@@ -41,7 +41,7 @@ pub(super) struct Log {
 
 impl Log {
     /// Decides submissions and writes the result. Loads only the rows that the store loads.
-    pub(super) fn commit(&mut self, submissions: &[Arc<Submission>], context: Context) -> Vec<Verdict> {
+    pub(crate) fn commit(&mut self, submissions: &[Arc<Submission>], context: Context) -> Vec<Verdict> {
         let Some(first) = submissions.first() else {
             return Vec::new();
         };
@@ -188,7 +188,7 @@ impl Log {
         self.state.replica.as_deref()
     }
 
-    pub(super) fn heads(&self) -> Vec<EventRef> {
+    pub(crate) fn heads(&self) -> Vec<EventRef> {
         self.replica()
             .map(|replica| replica.heads.clone())
             .unwrap_or_default()
@@ -234,7 +234,7 @@ impl Log {
     }
 
     /// Returns the messages in the order of history, each under the lowest `mid` of its twins.
-    pub(super) fn history(&self) -> Vec<(Mid, &Entry)> {
+    pub(crate) fn history(&self) -> Vec<(Mid, &Entry)> {
         let entries = self.entries.values().map(|(entry, _)| entry);
         let listed = entries.filter(|entry| entry.kind.is_message()).map(|entry| {
             let twins = self

@@ -12,7 +12,7 @@ mod database;
 mod encryption;
 mod faults;
 mod gateway;
-mod log;
+pub(crate) mod log;
 mod maintenance;
 mod repair;
 pub mod targets;

@@ -1,6 +1,7 @@
 //! Seeded simulations, with and without planted bugs.
 
 mod datacenters;
+mod federation;
 mod moving;
 mod mutations;
 mod runs;

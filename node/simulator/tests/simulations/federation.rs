@@ -1,0 +1,67 @@
+//! Independent clusters, one of which lies.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use tim_simulator::federation::{rings, run};
+
+#[allow(clippy::print_stdout, reason = "shows the coverage")]
+fn assert_invariants(seeds: RangeInclusive<u64>) {
+    let (mut coverage, mut broken) = (BTreeMap::<_, u64>::new(), Vec::new());
+    for seed in seeds {
+        let report = run(seed, None);
+        broken.extend(
+            report
+                .violations
+                .first()
+                .map(|first| format!("seed {seed}: {first:?}")),
+        );
+        for (situation, count) in report.coverage {
+            *coverage.entry(situation).or_default() += count;
+        }
+    }
+    println!("{coverage:?}");
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+    assert_eq!(coverage.len(), 14, "a situation was never reached");
+}
+
+#[test]
+fn invariants_hold_with_moves_churn_and_lies() {
+    assert_invariants(super::seeds(50));
+}
+
+/// `TIM_TEST_SEEDS` sets the number of seeds.
+#[test]
+#[ignore = "slow"]
+fn full_invariants_hold_for_more_seeds() {
+    let count = std::env::var("TIM_TEST_SEEDS").map_or(100, |count| count.parse().unwrap());
+    assert_invariants(51..=50 + count);
+}
+
+#[test]
+fn seed_reproduces_its_run() {
+    assert_eq!(run(1, None), run(1, None));
+}
+
+#[cfg(debug_assertions)]
+#[test]
+#[ignore = "slow"]
+fn full_every_skipped_check_is_found_within_200_seeds() {
+    for check in tim_simulator::federation::Check::ALL {
+        let found =
+            (1..=200).find_map(|seed| Some((seed, run(seed, Some(check)).violations.into_iter().next()?)));
+        let (seed, violation) = found.unwrap_or_else(|| panic!("{check:?} was not found"));
+        println!(
+            "{check:?}: seed {seed}, {} {:.70}",
+            violation.invariant, violation.what
+        );
+        assert_eq!(run(seed, None).violations, []);
+    }
+}
+
+#[test]
+fn room_on_200_clusters_meets_its_target_with_a_tenth_dropping() {
+    let spread = rings::measure(5, 10);
+    println!("{spread:?}");
+    assert!(spread.p99_ms <= 1_000 && spread.max_ms <= 120_000 && spread.max_neighbours <= 6);
+}
