@@ -8,6 +8,7 @@ mod control_group;
 mod encryption;
 mod envelope;
 mod extension;
+mod federation;
 mod forwarded;
 mod gossip_datagram;
 mod http_call;
@@ -38,6 +39,7 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("encryption", encryption::check),
     ("envelope", envelope::check),
     ("extension", extension::check),
+    ("federation", federation::check),
     ("forwarded", forwarded::check),
     ("gossip_datagram", gossip_datagram::check),
     ("http_call", http_call::check),
