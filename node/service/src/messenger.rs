@@ -9,6 +9,7 @@ mod encryption;
 pub mod events;
 mod history;
 mod moderation;
+mod push;
 pub mod receipts;
 
 pub use crate::chat::{Chat, Visibility};

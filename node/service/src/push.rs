@@ -1,4 +1,4 @@
-//! Push notifications: registrations, and the tasks that wake devices.
+//! Push notifications: the providers, and the tasks that wake devices.
 //!
 //! The node that serves a database's outbox checks its notices and sends the wakes of its registrations. The rules are in
 //! [`tim_core::push`].
@@ -7,19 +7,16 @@ mod checker;
 mod positions;
 mod sender;
 
-use crate::error::Error;
-use crate::service::Service;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::feature::Feature;
-use tim_core::id::{AccountId, DatabaseName};
-use tim_core::push::{Change, Provider, Registration};
+use tim_core::id::DatabaseName;
+use tim_core::push::Provider;
+use tim_node_runtime::Runtime;
 use tim_node_runtime::log_limit::LogLimit;
-use tim_node_runtime::{Runtime, clock};
 use tim_push::{Providers, Refusal, SetupError};
 use tim_store::Database;
-use tim_store::push::DeviceId;
 use tim_wire::extension::TimPush;
 use tokio::sync::Semaphore;
 
@@ -67,6 +64,11 @@ impl Push {
         })
     }
 
+    /// Checks that a provider is configured and accepts an address.
+    pub(crate) fn validate(&self, provider: &str, address: &str) -> Result<(), Refusal> {
+        self.providers.validate(provider, address)
+    }
+
     fn is_enabled(&self) -> bool {
         !self.limits.is_empty()
             && self
@@ -104,43 +106,5 @@ pub async fn run(push: Arc<Push>) {
             }
         }
         tokio::time::sleep(POLL).await;
-    }
-}
-
-impl Service {
-    /// Registers a device for push notifications, or renews or replaces its registration.
-    pub async fn register_push(&self, device: &DeviceId, provider: &str, address: &str) -> Result<(), Error> {
-        self.require_privacy()?;
-        let unknown = || Error::Invalid("provider: unknown; valid: web, apns, fcm".to_owned());
-        let known = Provider::named(provider).ok_or_else(unknown)?;
-        match self.push.providers.validate(provider, address) {
-            Ok(()) => {}
-            Err(Refusal::NotConfigured) => return Err(Error::PushNotConfigured(known.name())),
-            Err(Refusal::Address(reason)) => return Err(Error::PushAddressRefused(reason)),
-        }
-        let registration = Registration::new(known, address.to_owned(), clock::wall_ms());
-        match Box::pin(self.runtime.databases.register_push(device, &registration)).await? {
-            true => Ok(()),
-            false => Err(Error::Invalid(
-                "device: it has been removed, or its account deleted; log in again".to_owned(),
-            )),
-        }
-    }
-
-    /// Deletes a device's registration, if it has one.
-    pub async fn unregister_push(&self, device: DeviceId) -> Result<(), Error> {
-        self.require_privacy()?;
-        Ok(Box::pin(self.runtime.databases.change_push(&[(device, Change::Remove)])).await?)
-    }
-
-    /// Returns an account's registrations in this data centre.
-    pub async fn push_registrations(
-        &self,
-        account: &AccountId,
-    ) -> Result<Vec<(DeviceId, Registration)>, Error> {
-        self.require_privacy()?;
-        let accounts = std::slice::from_ref(account);
-        let mut found = Box::pin(self.runtime.databases.push_registrations(accounts)).await?;
-        Ok(found.pop().unwrap_or_default())
     }
 }

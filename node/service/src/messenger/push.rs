@@ -1,0 +1,47 @@
+//! Push registrations.
+
+use crate::error::Error;
+use crate::service::Service;
+use tim_core::id::AccountId;
+use tim_core::push::{Change, Provider, Registration};
+use tim_node_runtime::clock;
+use tim_push::Refusal;
+use tim_store::push::DeviceId;
+
+impl Service {
+    /// Registers a device for push notifications, or renews or replaces its registration.
+    pub async fn register_push(&self, device: &DeviceId, provider: &str, address: &str) -> Result<(), Error> {
+        self.require_privacy()?;
+        let unknown = || Error::Invalid("provider: unknown; valid: web, apns, fcm".to_owned());
+        let known = Provider::named(provider).ok_or_else(unknown)?;
+        match self.push.validate(provider, address) {
+            Ok(()) => {}
+            Err(Refusal::NotConfigured) => return Err(Error::PushNotConfigured(known.name())),
+            Err(Refusal::Address(reason)) => return Err(Error::PushAddressRefused(reason)),
+        }
+        let registration = Registration::new(known, address.to_owned(), clock::wall_ms());
+        match Box::pin(self.runtime.databases.register_push(device, &registration)).await? {
+            true => Ok(()),
+            false => Err(Error::Invalid(
+                "device: it has been removed, or its account deleted; log in again".to_owned(),
+            )),
+        }
+    }
+
+    /// Deletes a device's registration, if it has one.
+    pub async fn unregister_push(&self, device: DeviceId) -> Result<(), Error> {
+        self.require_privacy()?;
+        Ok(Box::pin(self.runtime.databases.change_push(&[(device, Change::Remove)])).await?)
+    }
+
+    /// Returns an account's registrations in this data centre.
+    pub async fn push_registrations(
+        &self,
+        account: &AccountId,
+    ) -> Result<Vec<(DeviceId, Registration)>, Error> {
+        self.require_privacy()?;
+        let accounts = std::slice::from_ref(account);
+        let mut found = Box::pin(self.runtime.databases.push_registrations(accounts)).await?;
+        Ok(found.pop().unwrap_or_default())
+    }
+}
