@@ -153,10 +153,8 @@ impl Driver {
                 self.update_addresses()
             }
             SwarmEvent::ListenerClosed { reason, .. } => {
-                tracing::error!(
-                    ?reason,
-                    "the directory's listener closed; restart the node to serve peers"
-                );
+                // The caller sees this in the status, and decides whether it is an error.
+                tracing::warn!(?reason, "the directory's listener closed");
                 self.update_addresses();
             }
             _ => {}
