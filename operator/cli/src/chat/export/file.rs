@@ -110,10 +110,8 @@ fn read_from(
             Some(Record::End { records }) if records != before => {
                 format!("the end record counts {records} records, but the file has {before}")
             }
-            Some(Record::End { .. }) => match lines.next() {
-                Ok(None) => return Ok(header),
-                _ => format!("line {} follows the end record", before + 2),
-            },
+            Some(Record::End { .. }) if lines.rest_is_blank() => return Ok(header),
+            Some(Record::End { .. }) => format!("line {} follows the end record", before + 2),
             Some(record) => {
                 visit(record)?;
                 continue;
@@ -130,6 +128,12 @@ struct Lines<R> {
 }
 
 impl<R: BufRead> Lines<R> {
+    /// Editors and copying can add empty lines at the end.
+    fn rest_is_blank(&mut self) -> bool {
+        let mut rest = self.input.by_ref().bytes();
+        rest.all(|byte| byte.is_ok_and(|byte| byte.is_ascii_whitespace()))
+    }
+
     fn next(&mut self) -> Result<Option<Record>, String> {
         self.line.clear();
         let mut limited = self.input.by_ref().take(LINE_BYTES_MAX + 1);
@@ -181,6 +185,7 @@ mod tests {
     fn documented_example_round_trips() {
         let records = records(example()).unwrap();
         assert_eq!(records.len(), 6);
+        assert_eq!(self::records(&format!("{}\r\n\n", example())).unwrap(), records);
         for (record, line) in records.iter().zip(example().lines().skip(1)) {
             let line: serde_json::Value = serde_json::from_str(line).unwrap();
             assert_eq!(serde_json::to_value(record).unwrap(), line);

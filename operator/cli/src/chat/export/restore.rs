@@ -88,7 +88,7 @@ pub async fn import(terminal: &Terminal, global: &Global, arguments: &ImportArgu
     }
     let messages = count(archive::store(&place.account_directory(name), path, &header)?);
     terminal.result(format!(
-        "Archived {messages} messages on this machine; /history and /archive in tim chat show them."
+        "Messages archived on this machine: {messages}. /history and /archive in tim chat show them."
     ));
     if contents.rooms > 0 {
         terminal.result(format!(

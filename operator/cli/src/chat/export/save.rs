@@ -74,7 +74,7 @@ pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArgu
     client.close().await;
     let messages = count(exporter.messages);
     terminal.result(format!(
-        "Exported {messages} messages to {} ({summary}).",
+        "Exported to {} (messages: {messages}, {summary}).",
         path.display()
     ));
     if exporter.unreadable > 0 {

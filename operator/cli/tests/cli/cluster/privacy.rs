@@ -78,7 +78,7 @@ fn encrypted_chat_moves_to_another_server() {
 
     let summary = run(&old, "export --as alice alice.jsonl", 0);
     assert!(
-        summary.contains("3 messages to alice.jsonl (contacts: 1, rooms: 1)"),
+        summary.contains("to alice.jsonl (messages: 3, contacts: 1, rooms: 1)"),
         "{summary}"
     );
     assert!(read_private(&old, "alice.jsonl").contains("\"text\":\"room secret\""));
