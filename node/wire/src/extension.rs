@@ -4,6 +4,7 @@
 //! command only in response to a request, or after it has set [`login::EXTENSIONS`].
 
 mod encryption;
+mod network;
 mod request;
 mod response;
 
@@ -12,6 +13,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use crate::{Encoding, WireStruct as _};
 
 pub use encryption::{TimGrant, TimKeyBox, TimKeyRecord, TimSessionName};
+pub use network::{TimHost, TimNetwork, hosting};
 pub use request::{TimRequest, op};
 pub use response::{
     TimAttachment, TimConversation, TimDevice, TimEvent, TimHistoryItem, TimLimits, TimPush, TimReaction,

@@ -44,9 +44,9 @@ wire_struct! {
         optional 16 "size" size: i64,
         /// `removeDevice`: the device ID.
         optional 17 "device" device: String,
-        /// `records`: at most 256 accounts.
+        /// `records`: at most 256 accounts. `joinNetwork`: as many contacts, whose hosts restore conversations.
         optional 18 "accounts" accounts: Vec<String>,
-        /// `putKeys`: the signed key record.
+        /// `putKeys`: the signed key record. `joinNetwork`, `leaveNetwork`: the signed host record.
         optional 19 "record" record: Bytes,
         /// `putKeys`: the encrypted vault.
         optional 20 "vault" vault: Bytes,
@@ -72,6 +72,10 @@ wire_struct! {
         optional 30 "address" address: String,
         /// `deleteAccount`: the password, or a JSON Web Token if the account logs in with one.
         optional 31 "password" password: String,
+        /// `joinNetwork`: the master key's signature over this cluster and the caller's account.
+        optional 32 "proof" proof: Bytes,
+        /// `joinNetwork`: at most 256 rooms to restore from other members' hosts.
+        optional 33 "rooms" rooms: Vec<String>,
     }
 }
 
@@ -126,6 +130,16 @@ pub mod op {
     pub const UNREGISTER_PUSH: &str = "unregisterPush";
     /// Deletes the caller's account.
     pub const DELETE_ACCOUNT: &str = "deleteAccount";
+    /// Returns the `network`, with the caller's address if it has one.
+    pub const NETWORK: &str = "network";
+    /// Returns the hosts of the address or invitation in `peer`.
+    pub const FIND_ADDRESS: &str = "findAddress";
+    /// Makes this cluster a host of the address in `record`, owned by the caller.
+    pub const JOIN_NETWORK: &str = "joinNetwork";
+    /// Hands the caller's address over to the remaining host in `record`.
+    pub const LEAVE_NETWORK: &str = "leaveNetwork";
+    /// Returns a single-use login `token` for the caller's address.
+    pub const ADDRESS_TOKEN: &str = "addressToken";
 }
 
 /// Omits every field that names an account or holds users' text.

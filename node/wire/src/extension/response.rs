@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{TimGrant, TimKeyRecord};
+use super::{TimGrant, TimKeyRecord, TimNetwork};
 use crate::wire_struct::wire_struct;
 use crate::{TimError, TimMessage};
 
@@ -18,7 +18,7 @@ wire_struct! {
         optional 3 "event" event: TimEvent,
         /// Whether another page follows.
         optional 4 "more" more: bool,
-        /// The token for the next page, or for the next sync.
+        /// The token for the next page, or for the next sync. `addressToken`: the login token.
         optional 5 "token" token: String,
         /// `conversations`: those that are new or have changed.
         optional 6 "conversations" conversations: Vec<TimConversation>,
@@ -50,6 +50,8 @@ wire_struct! {
         optional 19 "grants" grants: Vec<TimGrant>,
         /// `info`: the push providers.
         optional 20 "push" push: TimPush,
+        /// `network`, `findAddress`, `joinNetwork`, `leaveNetwork`: the network and the address.
+        optional 21 "network" network: TimNetwork,
     }
 }
 

@@ -1,0 +1,54 @@
+//! The structs of command 98 that describe addresses and their hosts.
+
+use bytes::Bytes;
+
+use crate::wire_struct::wire_struct;
+
+wire_struct! {
+    /// The network, and one address in it.
+    #[derive(Debug)]
+    pub struct TimNetwork {
+        /// The network's name, which is part of every signature.
+        required 1 "name" name: String,
+        /// The cluster that responds.
+        required 2 "cluster" cluster: TimHost,
+        /// The address. Absent if the caller has not joined.
+        optional 3 "address" address: String,
+        /// Its newest host record, signed by its master key.
+        optional 4 "record" record: Bytes,
+        /// The clusters that the record names.
+        optional 5 "hosts" hosts: Vec<TimHost>,
+        /// The caller's address with a route to this cluster, which needs no directory lookup.
+        optional 6 "invitation" invitation: String,
+        /// How this cluster hosts the caller's address: `copying`, `active` or `leaving`.
+        optional 7 "state" state: String,
+        /// `copying`, `leaving`: the number of conversations to transfer.
+        optional 8 "conversations" conversations: i32,
+        /// How many of them have been transferred.
+        optional 9 "copied" copied: i32,
+    }
+}
+
+wire_struct! {
+    /// A cluster in the network.
+    #[derive(Debug)]
+    pub struct TimHost {
+        /// Its ID, for display.
+        required 1 "id" id: String,
+        /// Its Ed25519 public key, as in host records.
+        required 2 "key" key: Bytes,
+        /// The WebSocket URL that it advertises for its users.
+        optional 3 "clientUrl" client_url: String,
+    }
+}
+
+pub mod hosting {
+    //! Values of `TimNetwork.state`.
+
+    /// The cluster is copying the address's keys and conversations.
+    pub const COPYING: &str = "copying";
+    /// The cluster acts for the address.
+    pub const ACTIVE: &str = "active";
+    /// The cluster accepts no new messages from the address, and is waiting for the remaining host to catch up.
+    pub const LEAVING: &str = "leaving";
+}
