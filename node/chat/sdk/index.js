@@ -4,3 +4,4 @@ export { indexedDbStore } from "./device_store.js";
 export { Code, TimError } from "./errors.js";
 export { register, requestToken } from "./http.js";
 export { conversationId, } from "./model.js";
+export { isNetworkId, parseAddress, } from "./network.js";

@@ -15,6 +15,7 @@ import {
   toMessage,
   toWire,
 } from "./model.ts";
+import { isNetworkId, parseAddress } from "./network.ts";
 import { CHANGE_PASSWORD, type JobKind } from "./outbox.ts";
 import { Command, type Payload, toBase64 } from "./wire.ts";
 
@@ -113,9 +114,11 @@ export class Client extends Messenger {
     return this.#list(Business.Friends);
   }
 
-  /** Sends a friend request, or accepts one. */
+  /** Sends a friend request, or accepts one. An address may pass an invitation, and its greeting is not delivered. */
   async addFriend(account: string, greeting = ""): Promise<void> {
-    await this.#business("silentWrite", Business.AddFriend, { node: account, reqStr: greeting });
+    const invited = account.startsWith("tim:") ? parseAddress(account) : undefined;
+    if (invited) await this.network.find(account);
+    await this.#business("silentWrite", Business.AddFriend, { node: invited ?? account, reqStr: greeting });
   }
 
   /** Ends a friendship, declines a request or lifts a block. */
@@ -151,7 +154,9 @@ export class Client extends Messenger {
   /** Returns the new room's ID. Rooms are private unless `open` is set. */
   async createRoom(topic: string, { open = false } = {}): Promise<string> {
     const [ack] = await this.#business("write", Business.CreateRoom, { node: topic, reqInt: open ? 2 : 1 });
-    return ack?.n ?? "";
+    const room = ack?.n ?? "";
+    if (isNetworkId(room)) await this.encryption.enable({ room });
+    return room;
   }
 
   /** Joins an open room, or requests to join a private one. The notice `joined` reports the membership. */

@@ -14,6 +14,7 @@ import {
   OdType,
   type Protection,
 } from "./model.ts";
+import { isNetworkId } from "./network.ts";
 import { fromBase64, toBase64 } from "./wire.ts";
 
 const PLACEHOLDER = "[Encrypted message]";
@@ -87,7 +88,7 @@ export class EncryptedMessages {
   }
 
   async isEncrypted(conversation: Conversation): Promise<boolean> {
-    if (this.#encrypted.has(conversationId(conversation))) return true;
+    if (isNetworkId(this.#host.account()) || this.#encrypted.has(conversationId(conversation))) return true;
     const chat = toTarget(conversation);
     // Before the first login, the request also waits for the account's ID.
     const listed = this.#host.account() ? this.#host.listedAsEncrypted(conversation) : undefined;

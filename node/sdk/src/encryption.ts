@@ -60,6 +60,11 @@ export class Encryption {
     return this.#keys.run("addDevice", { recoveryKey, name: deviceName });
   }
 
+  /** For a client that is logged in as an address: creates its keys, or adds this device to them. */
+  setUpAddress(recoveryKey: string, deviceName: string): Promise<void> {
+    return this.#keys.run("setUpAddress", { recoveryKey, name: deviceName });
+  }
+
   devices(): Promise<KeyDevice[]> {
     return this.#keys.run("devices");
   }
@@ -92,6 +97,16 @@ export class Encryption {
   /** Accepts an account's changed identity, unverified. */
   accept(account: string, fingerprint: string): Promise<void> {
     return this.#keys.run("accept", { account, fingerprint });
+  }
+
+  /** Returns the private names of accounts, which only this account's devices see. */
+  async names(): Promise<Map<string, string>> {
+    return new Map(Object.entries((await this.#keys.exist()) ? await this.#keys.run<object>("names") : {}));
+  }
+
+  /** An empty name removes the private one. */
+  setName(account: string, name: string): Promise<void> {
+    return this.#keys.run("setName", { account, name });
   }
 
   /** Encrypts a direct conversation, or a new private room without other members. This is final. */

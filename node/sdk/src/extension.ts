@@ -120,6 +120,7 @@ export interface Response {
   push?: PushInfo;
   records?: unknown[];
   epoch?: string;
+  network?: object;
 }
 
 export const toTarget = ({ account, room }: Conversation): Target =>

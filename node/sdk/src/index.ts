@@ -34,3 +34,11 @@ export {
   type ReactionChange,
   type Room,
 } from "./model.ts";
+export {
+  isNetworkId,
+  type JoinMode,
+  type Network,
+  type NetworkCluster,
+  type NetworkStatus,
+  parseAddress,
+} from "./network.ts";

@@ -38,6 +38,7 @@ import {
   toReactionChange,
   toWire,
 } from "./model.ts";
+import { Network } from "./network.ts";
 import { Session, type SessionOptions } from "./session.ts";
 import { Synchronizer } from "./synchronizer.ts";
 import { Command, toMillis } from "./wire.ts";
@@ -60,7 +61,7 @@ export class Messenger extends Session {
   #lastRequestId = 0;
   #lastTyping?: { id: string; at: number };
   /** Set with the option `encryption`. */
-  protected readonly e2ee?: { keys: DeviceKeys; messages: EncryptedMessages; api: Encryption };
+  protected readonly e2ee?: { keys: DeviceKeys; messages: EncryptedMessages; api: Encryption; network: Network };
 
   constructor({ sync, encryption, ...options }: ClientOptions) {
     const extensions = Boolean(options.extensions || sync || encryption);
@@ -83,6 +84,12 @@ export class Messenger extends Session {
   get encryption(): Encryption {
     if (!this.e2ee) throw new TimError("unsupported", "end-to-end encryption needs the option encryption");
     return this.e2ee.api;
+  }
+
+  /** The account's address in a network of clusters. */
+  get network(): Network {
+    if (!this.e2ee) throw new TimError("unsupported", "the network needs the option encryption");
+    return this.e2ee.network;
   }
 
   /** Whether `send` encrypts to this conversation. Once this device knows that it does, the server cannot undo it. */
@@ -333,7 +340,7 @@ export class Messenger extends Session {
         if (error instanceof TimError && this.state !== "closed") this.notify(["error", error]);
       }
     });
-    return { keys, messages, api };
+    return { keys, messages, api, network: new Network(keys, host, store) };
   }
 
   #annotate(to: Conversation, odType: number, content: Content, mid: number): Promise<Message> {

@@ -62,6 +62,11 @@ export class FileEncryptor {
 }
 
 /**
+ * Returns the network address that a recovery key controls.
+ */
+export function addressOf(recovery_key: string): string;
+
+/**
  * Returns the size of the upload for a file of `size` bytes.
  */
 export function encryptedSize(size: number): number;
@@ -78,6 +83,7 @@ export interface InitOutput {
     readonly __wbg_device_free: (a: number, b: number) => void;
     readonly __wbg_filedecryptor_free: (a: number, b: number) => void;
     readonly __wbg_fileencryptor_free: (a: number, b: number) => void;
+    readonly addressOf: (a: number, b: number) => [number, number, number, number];
     readonly device_new: (a: any, b: number, c: number, d: number, e: number, f: number, g: number) => [number, number, number];
     readonly device_run: (a: number, b: number, c: number, d: number, e: number) => any;
     readonly encryptedSize: (a: number) => number;

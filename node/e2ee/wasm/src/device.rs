@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::to_string;
+use tim_e2ee::network::{self, Join, JoinMode};
 use tim_e2ee::{Chat, Content, Decrypted, Host, HostError, Incoming, State};
 use wasm_bindgen::prelude::*;
 
@@ -56,6 +57,8 @@ struct Arguments {
     incoming: Vec<Incoming>,
     live: bool,
     mid: i64,
+    mode: JoinMode,
+    source: Option<Vec<u8>>,
 }
 
 /// A result of `decrypt`, and the sentence that explains an unreadable one.
@@ -116,6 +119,21 @@ impl Device {
                 let results: Vec<Explained> = results.into_iter().map(Explained::from).collect();
                 return Ok(to_string(&results)?);
             }
+            ("names", _) => return Ok(to_string(&device.names())?),
+            ("findAddress", _) => return Ok(to_string(&network::find(device.host(), &it.account).await?)?),
+            ("leaveNetwork", _) => return Ok(to_string(&network::leave(device.host(), &key()?).await?)?),
+            ("joinNetwork", _) => {
+                let source = it.source.as_deref().map(State::parse).transpose()?;
+                let options = Join {
+                    mode: it.mode,
+                    known: None,
+                    source: source.as_ref(),
+                };
+                let joined = network::join(device.host(), &it.account, &key()?, options).await?;
+                return Ok(to_string(&joined)?);
+            }
+            ("setUpAddress", _) => device.set_up_address(&key()?, &it.name).await?,
+            ("setName", _) => device.set_name(&it.account, &it.name).await?,
             ("create", _) => device.create(&key()?, &it.name).await?,
             ("reset", _) => device.reset(&key()?, &it.name).await?,
             ("addDevice", _) => device.add_device(&key()?, &it.name).await?,

@@ -22,6 +22,12 @@ pub fn generate_recovery_key() -> String {
     RecoveryKey::generate().to_string()
 }
 
+/// Returns the network address that a recovery key controls.
+#[wasm_bindgen(js_name = addressOf)]
+pub fn address_of(recovery_key: &str) -> Result<String, Failure> {
+    Ok(recovery_key.parse::<RecoveryKey>()?.address())
+}
+
 /// What JavaScript catches.
 #[derive(Debug, Serialize)]
 pub struct Failure {

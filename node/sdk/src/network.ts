@@ -1,0 +1,94 @@
+// `client.network`: the account's address in a network of clusters, as specified in docs/clients/network.md.
+
+import type { DeviceKeys, Host } from "./device_keys.ts";
+import type { DeviceStore } from "./device_store.ts";
+import { TimError } from "./errors.ts";
+import { loadModule, toTimError } from "./wasm.ts";
+
+export interface NetworkCluster {
+  id: string;
+  /** The WebSocket URL that the cluster advertises. Untrusted. */
+  clientUrl?: string;
+}
+
+/** The network, and one address in it. */
+export interface NetworkStatus {
+  name: string;
+  /** The cluster that this client is connected to. */
+  cluster: NetworkCluster;
+  /** Absent if the account has not joined. */
+  address?: string;
+  hosts: NetworkCluster[];
+  /** The own address with a route to this cluster. */
+  invitation?: string;
+  /** How this cluster hosts the own address. */
+  state?: "copying" | "active" | "leaving";
+  /** While copying or leaving: the conversations to transfer, and how many of them are done. */
+  conversations?: number;
+  copied?: number;
+}
+
+/** `new`: the key was just generated. `add`: other hosts stay. `only`: they are dropped without being asked. */
+export type JoinMode = "new" | "add" | "only";
+
+/** Whether an account ID is an address, or a room ID that of a room across clusters. */
+export const isNetworkId = (id: string) => /^tim1[a-z2-7]{52}([a-z2-7]{8})?$/.test(id);
+
+/** Returns the address in an invitation, or the text itself if it is an address. */
+export const parseAddress = (text: string) => /^(?:tim:)?(tim1[a-z2-7]{52})(?:\?|$)/.exec(text)?.[1];
+
+export class Network {
+  #host: Host;
+  #keys: DeviceKeys;
+  #store: DeviceStore;
+
+  constructor(keys: DeviceKeys, host: Host, store: DeviceStore) {
+    this.#keys = keys;
+    this.#host = host;
+    this.#store = store;
+  }
+
+  /** Returns what the cluster reports. Unlike `find`, it verifies no signature and does not load the module. */
+  async status(): Promise<NetworkStatus> {
+    return toStatus((await this.#host.request("network")).network);
+  }
+
+  /** Returns the hosts of an address or invitation, or nothing if the network has no such address. */
+  async find(address: string): Promise<NetworkStatus | undefined> {
+    const found = await this.#keys.run<object | null>("findAddress", { account: address });
+    return found ? toStatus(found) : undefined;
+  }
+
+  /** Makes this cluster a host of the key's address. Poll `status` until its state is `active`. */
+  async join(recoveryKey: string, mode: JoinMode = "add"): Promise<NetworkStatus> {
+    const state = mode === "only" ? await this.#store.load(await addressOf(recoveryKey)) : undefined;
+    const fields = { recoveryKey, mode, account: this.#host.account(), source: state && [...state] };
+    return toStatus(await this.#keys.run("joinNetwork", fields));
+  }
+
+  /** Hands the address over to its other host. Poll `status` until it has no address. */
+  async leave(recoveryKey: string): Promise<NetworkStatus> {
+    return toStatus(await this.#keys.run("leaveNetwork", { recoveryKey }));
+  }
+
+  /** Returns a single-use token, with which a second client logs in as the address. */
+  async token(): Promise<string> {
+    return (await this.#host.request("addressToken")).token ?? "";
+  }
+}
+
+async function addressOf(recoveryKey: string): Promise<string> {
+  const module = await loadModule();
+  try {
+    return module.addressOf(recoveryKey);
+  } catch (thrown) {
+    throw toTimError(thrown);
+  }
+}
+
+function toStatus(network?: object): NetworkStatus {
+  if (!network) throw new TimError("unsupported", "the server's response has no network");
+  const isShown = (key: string, value: unknown) => value !== null && key !== "key" && key !== "record";
+  const fields = JSON.stringify(network, (key, value) => (isShown(key, value) ? value : undefined));
+  return { hosts: [], ...JSON.parse(fields) };
+}
