@@ -6,6 +6,7 @@ import { describe } from "./errors.js";
 import { createChat, loginView } from "./login.js";
 import { messengerView } from "./messenger_view.js";
 import { clearHash } from "./navigation.js";
+import { AddressSession } from "./network.js";
 import { about, checkServer } from "./server.js";
 import { applyTheme } from "./settings_view.js";
 import { lastName, session } from "./storage.js";
@@ -67,7 +68,21 @@ function showMessenger(chat, name) {
   });
   for (const event of ["online", "pageshow"]) addEventListener(event, () => client.reconnectNow(), { signal });
   signal.addEventListener("abort", () => client.close());
-  messengerView(chat, name, signal);
+  let side = new AbortController();
+  /** @param {Chat} shown */
+  function show(shown) {
+    if (signal.aborted) return;
+    side.abort();
+    side = new AbortController();
+    const network = address && { address, other: () => (shown === chat ? address.chat : chat), show };
+    messengerView(shown, name, AbortSignal.any([signal, side.signal]), network);
+  }
+  const ended = () => {
+    clearHash();
+    show(chat);
+  };
+  const address = about.federation ? new AddressSession(chat, ended, signal) : undefined;
+  show(chat);
 }
 
 /** @param {{name: string, token: string}} credentials */

@@ -4,7 +4,7 @@ import { describe } from "./errors.js";
 import { excerpt } from "./format.js";
 import { Keys } from "./keys.js";
 import { People } from "./people.js";
-import { conversationId, TimError } from "./sdk/index.js";
+import { conversationId, isNetworkId, TimError } from "./sdk/index.js";
 import { joinRequests } from "./storage.js";
 import { CHAT_MESSAGE, Thread } from "./thread.js";
 
@@ -93,11 +93,23 @@ export class Chat {
     return this.client.account;
   }
 
+  /** Whether this is the session of the user's network address. */
+  get isAddress() {
+    return isNetworkId(this.me);
+  }
+
+  /** The number of unread messages and open requests. */
+  get news() {
+    return this.conversations.reduce((sum, { conversation, contact, muted, unread }) => {
+      return sum + (contact === "incoming" ? 1 : muted ? 0 : unread) + this.applicants(conversation.room).length;
+    }, 0);
+  }
+
   /** The server's list, with system messages first and the notes to self at the latest last. */
   get conversations() {
     const listed = this.client.conversations;
     const hasNotes = listed.some(({ conversation }) => conversation.account === this.me);
-    const notes = hasNotes ? [] : [unlisted({ account: this.me }, { contact: "self" })];
+    const notes = hasNotes || this.isAddress ? [] : [unlisted({ account: this.me }, { contact: "self" })];
     return [...(this.#system ? [this.#system] : []), ...listed, ...notes];
   }
 
@@ -261,6 +273,7 @@ export class Chat {
   async changeKeys(change) {
     await change;
     await this.keys.refresh();
+    await this.people.loadPrivateNames();
     for (const { conversation, thread } of this.#threads.values()) {
       this.checkKeys(conversation);
       if (!thread.items.some(({ unreadable }) => unreadable)) continue;
@@ -324,6 +337,7 @@ export class Chat {
       await this.client.syncConversations();
       this.#updateFriends();
       Object.assign(this, { synced: true, syncError: "" });
+      this.people.loadPrivateNames().catch(console.warn);
     } catch (error) {
       this.syncError = describe(error);
     }

@@ -52,7 +52,8 @@ export class DetailsView {
         () => personRow(chat),
       );
     this.#drawPeople = { applicants: people("applicants"), members: people("members"), banned: people("banned") };
-    chat.client.on("changed", ({ conversation }) => {
+    /** Stops following the room. */
+    this.close = chat.client.on("changed", ({ conversation }) => {
       if (!conversation || conversation.room === this.#conversation?.room) void this.#fetchRoom();
     });
   }
@@ -150,7 +151,10 @@ export class DetailsView {
 
   /** @param {string} account @param {ConversationSummary} summary @returns {Action[]} */
   #encryptionActions(account, summary) {
-    if (this.#chat.keys.isEncrypted(summary)) return account === this.#chat.me ? [] : [this.#compareAction(account)];
+    const rename = { label: "Set a private name", run: () => attempt(this.#forms.nameContact(account)) };
+    if (this.#chat.isAddress) return [rename];
+    if (this.#chat.keys.isEncrypted(summary))
+      return account === this.#chat.me ? [] : [this.#compareAction(account), rename];
     if (summary.contact !== "friend" && summary.contact !== "self") return [];
     return [{ label: "Encrypt this chat", run: () => attempt(encryptChat(this.#chat, { account })) }];
   }
@@ -174,11 +178,11 @@ export class DetailsView {
 
   /** @param {string} room @param {ConversationSummary} summary @returns {Action[]} */
   #roomActions(room, { moderator, topic, encrypted }) {
-    const [{ client, me }, { founder, gtype, members }] = [this.#chat, this.#room];
+    const [{ client, me, isAddress }, { founder, gtype, members }] = [this.#chat, this.#room];
     /** @type {Action[]} */
-    const actions = [
-      { label: "Copy invitation link", run: async () => toast(await copyLink(invitation("join", room))) },
-    ];
+    const actions = isAddress
+      ? []
+      : [{ label: "Copy invitation link", run: async () => toast(await copyLink(invitation("join", room))) }];
     if (encrypted ? founder === me : moderator || gtype === 2) {
       actions.push({ label: "Add a member", run: () => this.#forms.addMember(room, () => this.#fetchRoom()) });
     }
@@ -191,6 +195,7 @@ export class DetailsView {
       : "Make another member the owner first, or remove all members.";
     const explain = () => toast(`You own this room. ${remedy}`);
     if (founder !== me) actions.push(this.#action("Leave room", () => client.leaveRoom(room), leave));
+    else if (isAddress) return actions;
     else if (members.length === 1) actions.push(this.#action("Delete room", () => client.dissolveRoom(room), dissolve));
     else actions.push({ label: "Leave room…", run: explain, danger: true });
     return actions;
@@ -209,7 +214,7 @@ export class DetailsView {
         if (problem && founder === chat.me) {
           actions.unshift(this.#action("Admit", () => chat.client.encryption.admit(room, [account])));
         }
-        if (encrypted && account !== chat.me) actions.unshift(this.#compareAction(account));
+        if (encrypted && !chat.isAddress && account !== chat.me) actions.unshift(this.#compareAction(account));
         return { account, note: problem || (["", "Manager", "Owner"][rank(account)] ?? ""), actions };
       }),
     );
@@ -254,7 +259,7 @@ export class DetailsView {
       }),
       this.#action("Unmute", () => client.muteMember(room, account, 0), { done: `${name} can write again.` }),
       // An encrypted room cannot change its owner.
-      ...(founder === me ? ownersActions.slice(0, encrypted ? 1 : 2) : []),
+      ...(founder === me && !this.#chat.isAddress ? ownersActions.slice(0, encrypted ? 1 : 2) : []),
       this.#action("Remove", () => client.removeMember(room, account), { question: `Remove ${name} from the room?` }),
       this.#action("Ban", () => client.removeMember(room, account, { ban: true }), {
         question: `Ban ${name} from the room?`,

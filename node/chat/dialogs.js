@@ -55,7 +55,7 @@ export function showForm({ title, label, fields, content = [], context, danger }
     if (checkbox) {
       return element("label", { className: "switch" }, label, element("input", { name, type: "checkbox", required }));
     }
-    const properties = { name, value, required: !optional, maxLength: 200, autocapitalize: "none", spellcheck: false };
+    const properties = { name, value, required: !optional, maxLength: 400, autocapitalize: "none", spellcheck: false };
     const field = element("input", properties);
     if (password) Object.assign(field, { type: "password", autocomplete: password });
     return element("label", {}, label, field);

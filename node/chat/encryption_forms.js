@@ -7,7 +7,7 @@ import { button, element, saveFile, toast } from "./dom.js";
 /** @import { Conversation } from "./sdk/index.js" */
 
 const DEVICE_NAME = "chat page";
-const RECOVERY_FIELD = { name: "key", label: "Recovery key" };
+export const RECOVERY_FIELD = { name: "key", label: "Recovery key" };
 
 /** @param {string} text */
 const paragraph = (text) => element("p", {}, text);
@@ -23,8 +23,9 @@ const code = (text, className) =>
  * Shows a new recovery key, and creates the identity once the user has saved it.
  * @param {Chat} chat
  * @param {"create" | "reset"} action
+ * @param {(key: string) => Promise<void>} [next] A further step that needs the key.
  */
-async function createIdentity(chat, action) {
+export async function createIdentity(chat, action, next) {
   const key = await chat.client.encryption.generateRecoveryKey();
   const download = () => saveFile(new Blob([`${key}\n`]), "timcluster.recovery");
   const content = [
@@ -36,7 +37,10 @@ async function createIdentity(chat, action) {
   ];
   const fields = [{ name: "saved", label: "I have saved it in a safe place", checkbox: true, required: true }];
   const form = { title: "Save your recovery key", label: action === "create" ? "Set up" : "Reset", content, fields };
-  return showForm(form, () => chat.changeKeys(chat.client.encryption[action](key, DEVICE_NAME)));
+  return showForm(form, async () => {
+    await chat.changeKeys(chat.client.encryption[action](key, DEVICE_NAME));
+    await next?.(key);
+  });
 }
 
 /** @param {Chat} chat */
@@ -50,10 +54,10 @@ export async function resetIdentity(chat) {
 export async function prepareDevice(chat) {
   const status = await chat.keys.refresh();
   if (status === "ready") return true;
-  if (status === "notSetUp") return createIdentity(chat, "create");
+  if (status === "notSetUp" && !chat.isAddress) return createIdentity(chat, "create");
   const content = [paragraph("Enter the recovery key that you saved when you set up encryption.")];
   return showForm({ title: "Add this device", label: "Add", content, fields: [RECOVERY_FIELD] }, (value) =>
-    chat.changeKeys(chat.client.encryption.addDevice(value("key"), DEVICE_NAME)),
+    chat.changeKeys(chat.client.encryption[chat.isAddress ? "setUpAddress" : "addDevice"](value("key"), DEVICE_NAME)),
   );
 }
 

@@ -5,6 +5,7 @@ import { toast } from "./dom.js";
 import { prepareDevice } from "./encryption_forms.js";
 import { finder } from "./names.js";
 import { select } from "./navigation.js";
+import { parseAddress } from "./sdk/index.js";
 
 /** @import { Chat } from "./chat.js" */
 
@@ -13,10 +14,11 @@ import { select } from "./navigation.js";
 /**
  * @param {Chat} chat
  * @param {string} loginName
+ * @param {boolean} hasNetwork
  */
-export function forms(chat, loginName) {
+export function forms(chat, loginName, hasNetwork) {
   const { client } = chat;
-  const byName = finder(loginName, chat.me);
+  const byName = chat.isAddress ? null : finder(loginName, chat.me);
   const addressOf = byName ?? ((/** @type {string} */ address) => address);
   const accountField = { name: "account", label: byName ? "Name or address" : "Address" };
   const textField = { name: "text", label: "Message (optional)", optional: true };
@@ -24,14 +26,26 @@ export function forms(chat, loginName) {
   return {
     /** @param {string} [address] @param {string} [fingerprint] From an invitation link. A device with keys verifies the account with it. */
     addFriend(address = "", fingerprint = "") {
-      const fields = [{ ...accountField, value: address }, textField];
+      const fields = [{ ...accountField, value: address }, ...(chat.isAddress ? [] : [textField])];
       showForm({ title: "Add a friend", label: "Send request", fields, context: "friend" }, async (value) => {
-        const account = addressOf(value("account"));
+        const remote = hasNetwork ? parseAddress(value("account")) : undefined;
+        // The address's session takes over.
+        if (remote && !chat.isAddress) return location.assign(`#add=${encodeURIComponent(value("account"))}`);
+        const account = remote ?? addressOf(value("account"));
         if (fingerprint && account === address && (await chat.keys.refresh()) === "ready") {
           await client.encryption.verify(account, fingerprint);
         }
-        await chat.apply(client.addFriend(account, value("text")));
+        await chat.apply(client.addFriend(remote ? value("account") : account, value("text")));
         select({ account });
+      });
+    },
+    /** @param {string} account */
+    async nameContact(account) {
+      if (!(await prepareDevice(chat))) return;
+      const fields = [{ name: "name", label: "Name, which only you see", optional: true }];
+      await showForm({ title: "Set a private name", label: "Save", fields }, async (value) => {
+        await client.encryption.setName(account, value("name"));
+        await chat.people.loadPrivateNames();
       });
     },
     createRoom() {
@@ -39,11 +53,11 @@ export function forms(chat, loginName) {
         { name: "topic", label: "Room name" },
         { name: "open", label: "Anyone with the link can join", checkbox: true },
         { name: "encrypted", label: "End-to-end encrypted", checkbox: true },
-      ];
+      ].slice(0, chat.isAddress ? 1 : 3);
       /** Kept if encrypting fails, so that a retry creates no second room. @type {string | undefined} */
       let room;
       showForm({ title: "Create a room", label: "Create", fields }, async (value) => {
-        const [open, encrypted] = [value("open") !== "", value("encrypted") !== ""];
+        const [open, encrypted] = [value("open") !== "", value("encrypted") !== "" || chat.isAddress];
         if (open && encrypted) throw new Error("An encrypted room is private: only you can add members.");
         if (encrypted && !(await prepareDevice(chat))) throw new Error("An encrypted room needs keys on this device.");
         room ??= await chat.apply(client.createRoom(value("topic"), { open }));

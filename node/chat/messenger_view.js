@@ -9,11 +9,13 @@ import { forms } from "./forms.js";
 import { listView } from "./list_view.js";
 import { clearHash, parameter, select, selected } from "./navigation.js";
 import { hasPush, subscribe } from "./push.js";
+import { isNetworkId, parseAddress } from "./sdk/index.js";
 import { settingsView } from "./settings_view.js";
 import { streamView } from "./stream_view.js";
 import { ThreadView } from "./thread_view.js";
 
 /** @import { Chat } from "./chat.js" */
+/** @import { AddressSession } from "./network.js" */
 /** @import { Conversation, ConversationSummary } from "./sdk/index.js" */
 
 const TITLE = document.title;
@@ -34,18 +36,24 @@ function stateText(chat, { conversation: { account }, contact, members }) {
  * @param {Chat} chat
  * @param {string} name The login name.
  * @param {AbortSignal} signal
+ * @param {{address: AddressSession, other: () => Chat | undefined, show: (chat: Chat) => void}} [network] The user's two sessions.
  */
-export function messengerView(chat, name, signal) {
+export function messengerView(chat, name, signal, network) {
   byId("view").replaceChildren(template("messenger"));
-  const form = forms(chat, name);
+  const form = forms(chat, name, Boolean(network));
   const [drawList, details, showStream] = [listView(chat), new DetailsView(chat, form), streamView(chat.client)];
   /** @type {{conversation: Conversation, view: ThreadView} | undefined} */
   let open;
-  settingsView(chat, name);
+  settingsView(chat, name, () => network?.address.leave());
   if (hasPush(chat.client)) attempt(subscribe(chat.client));
 
   function navigate() {
     const [friend, key, room, conversation] = [parameter("add"), parameter("key"), parameter("join"), selected()];
+    const id = friend ?? room ?? conversation?.account ?? conversation?.room;
+    if (network && id && Boolean(isNetworkId(id) || parseAddress(id)) !== chat.isAddress) {
+      draw();
+      return void attempt(switchSession());
+    }
     if (!conversation) clearHash();
     if (open && conversation && keyOf(open.conversation) === keyOf(conversation)) return;
     const previous = open;
@@ -59,6 +67,13 @@ export function messengerView(chat, name, signal) {
     (canType && open ? open.view.field : byId(open ? "peer" : "chats-title")).focus();
     if (friend) form.addFriend(friend, key);
     if (room) form.joinRoom(room);
+  }
+
+  async function switchSession() {
+    const other = chat.isAddress ? network?.other() : await network?.address.open();
+    if (!other) return clearHash();
+    chat.on.change = () => other.changed();
+    network?.show(other);
   }
 
   function draw() {
@@ -75,9 +90,9 @@ export function messengerView(chat, name, signal) {
     details.draw();
     open?.view.draw();
     drawList();
-    const news = chat.conversations.reduce((sum, { conversation, contact, muted, unread }) => {
-      return sum + (contact === "incoming" ? 1 : muted ? 0 : unread) + chat.applicants(conversation.room).length;
-    }, 0);
+    const otherNews = network?.other()?.news ?? 0;
+    setText(byId("other-chats"), `${chat.isAddress ? "Local" : "Network"} chats${otherNews ? ` (${otherNews})` : ""}`);
+    const news = chat.news + otherNews;
     document.title = news > 0 ? `(${news}) ${TITLE}` : TITLE;
   }
 
@@ -88,13 +103,22 @@ export function messengerView(chat, name, signal) {
   }
 
   byId("new").addEventListener("click", () =>
-    showMenu(byId("new"), [
-      { label: "Add a friend", run: () => form.addFriend() },
-      { label: "Create a room", run: () => form.createRoom() },
-      { label: "Join a room", run: () => form.joinRoom() },
-      { label: "Live drawing", run: showStream },
-    ]),
+    showMenu(
+      byId("new"),
+      [
+        { label: "Add a friend", run: () => form.addFriend() },
+        { label: "Create a room", run: () => form.createRoom() },
+        { label: "Join a room", run: () => form.joinRoom() },
+        { label: "Live drawing", run: showStream },
+      ].slice(0, chat.isAddress ? 2 : 4),
+    ),
   );
+  byId("other-chats").hidden = !network;
+  if (chat.isAddress) setText(byId("chats-title"), "Network chats");
+  byId("other-chats").addEventListener("click", () => {
+    clearHash();
+    attempt(switchSession());
+  });
   byId("back").addEventListener("click", () => select());
   for (const id of ["show-details", "hide-details"]) byId(id).addEventListener("click", toggleDetails);
   byId("details").addEventListener("keydown", ({ key }) => key === "Escape" && toggleDetails());
@@ -103,6 +127,7 @@ export function messengerView(chat, name, signal) {
   document.addEventListener("visibilitychange", () => chat.changed(), { signal });
   signal.addEventListener("abort", () => {
     open?.view.close();
+    details.close();
     document.title = TITLE;
   });
   chat.on = { change: () => keepFocus(draw), notice: toast, message: announce };

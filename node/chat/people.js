@@ -1,5 +1,7 @@
 // Other accounts' display names and presence.
 
+import { isNetworkId } from "./sdk/index.js";
+
 /** @import { Client } from "./sdk/index.js" */
 
 const Presence = { Request: 1, Response: 2 };
@@ -13,6 +15,8 @@ export class People {
   online = new Map();
   /** Empty while the profile is requested, or if it has no name. @type {Map<string, string>} */
   #names = new Map();
+  /** The names that the user has chosen. They take precedence. @type {Map<string, string>} */
+  #private = new Map();
   /** @type {string[]} */
   #wanted = [];
   /** @type {Set<string>} */
@@ -49,9 +53,16 @@ export class People {
       this.#names.set(account, "");
       if (this.#wanted.push(account) === 1) queueMicrotask(() => this.#fetchNames());
     }
-    return (
-      this.#names.get(account) || (account.length > SHORT_ADDRESS ? `${account.slice(0, SHORT_ADDRESS)}…` : account)
-    );
+    const [name, end] = [
+      this.#private.get(account) || this.#names.get(account),
+      isNetworkId(account) ? account.slice(-6) : "",
+    ];
+    return name || (account.length > SHORT_ADDRESS ? `${account.slice(0, SHORT_ADDRESS)}…${end}` : account);
+  }
+
+  async loadPrivateNames() {
+    this.#private = await this.#client.encryption.names();
+    this.#changed();
   }
 
   /** Returns false if the client is offline. The status is then sent after the next login. @param {string} text */

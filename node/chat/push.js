@@ -1,5 +1,6 @@
 // Web Push: subscribes this browser and registers the subscription with the server.
 
+import { isNetworkId } from "./sdk/index.js";
 import { pushAccount } from "./storage.js";
 
 /** @import { Client } from "./sdk/index.js" */
@@ -44,7 +45,8 @@ export async function subscribe(client) {
     return pushManager.subscribe(options);
   });
   await client.registerPush("web", endpoint);
-  pushAccount.set(client.account);
+  // An address shares the subscription of its owner.
+  if (!isNetworkId(client.account)) pushAccount.set(client.account);
 }
 
 /** @param {Client} client */

@@ -2,7 +2,7 @@
 
 import { button, byId } from "./dom.js";
 
-/** @typedef {{registration: boolean, nodes: {name: string, mark: number}[], page?: string}} About */
+/** @typedef {{registration: boolean, federation?: boolean, nodes: {name: string, mark: number}[], page?: string}} About */
 
 /** Relative to the page, so that it works under a proxy's path prefix. */
 export const socketUrl = new URL("tim", location.href).href.replace(/^http/, "ws");

@@ -29,8 +29,9 @@ export function applyTheme(choice = theme.get() ?? "") {
 /**
  * @param {Chat} chat
  * @param {string} name
+ * @param {() => unknown} leaveHost
  */
-export function settingsView(chat, name) {
+export function settingsView(chat, name, leaveHost) {
   const { client, me } = chat;
   const dialog = find(document, "#settings", HTMLDialogElement);
   const link = find(dialog, "#my-invitation", HTMLAnchorElement);
@@ -89,9 +90,18 @@ export function settingsView(chat, name) {
     ];
     const actions = { notSetUp: [button("Set up encryption", prepare)], needsRecoveryKey: add, removed: add, ready };
     link.href = invitation("add", me, fingerprint);
+    // An address is its key, so it cannot be reset.
+    const buttons = actions[status].slice(0, chat.isAddress ? 1 : 2);
     setText(byId("encryption-state"), ENCRYPTION[status]);
     setText(byId("my-fingerprint"), fingerprint ?? "");
-    render(byId("encryption-actions"), status, () => actions[status]);
+    render(byId("encryption-actions"), status, () => buttons);
+  }
+
+  async function showHosts() {
+    const { hosts, cluster, invitation = me } = await client.network.status();
+    link.href = invitation.startsWith("tim:") ? invitation : `tim:${me}`;
+    setText(byId("hosts"), hosts.map(({ id }) => (id === cluster.id ? `${id} (this server)` : id)).join("\n"));
+    byId("leave-host").hidden = hosts.length < 2;
   }
 
   async function refresh() {
@@ -101,7 +111,8 @@ export function settingsView(chat, name) {
       client.pushInfo(),
     ]);
     showEncryption(status);
-    byId("push-setting").hidden = !supportsPush || !vapidKey;
+    if (chat.isAddress) await showHosts();
+    byId("push-setting").hidden = !supportsPush || !vapidKey || chat.isAddress;
     input("push").checked = hasPush(client);
     const withKeys = status === "ready" ? await client.encryption.devices() : [];
     // A device keeps its keys when the server's list drops it.
@@ -123,6 +134,9 @@ export function settingsView(chat, name) {
   for (const avatar of [byId("my-avatar"), byId("account").appendChild(element("span"))]) {
     drawAvatar(avatar, { id: me, name });
   }
+  byId("hosting").hidden = !chat.isAddress;
+  for (const id of ["change-password", "delete-account", "log-out"]) byId(id).hidden = chat.isAddress;
+  byId("leave-host").addEventListener("click", leaveHost);
   setText(byId("my-name"), name);
   setText(byId("my-address"), me);
   byId("account").addEventListener("click", () => {

@@ -18,6 +18,8 @@ export interface ClusterOptions {
   prefix?: string;
   /** Adds a second data centre. Everything else refers to the first. */
   secondDataCenter?: boolean;
+  /** Starts a network of two one-node clusters instead. Everything but `peerUrl` refers to the first. */
+  federation?: boolean;
   /** Stores attachments of up to 4 MiB in the cluster's directory. */
   attachments?: boolean;
   /** Configures push notifications, with a receiver on loopback in place of the providers. */
@@ -36,6 +38,8 @@ interface Started {
   /** The client port. Both URLs end with a slash. */
   url: string;
   adminUrl: string;
+  /** The client port of the other cluster in the network. */
+  peerUrl: string | null;
   /** The WebSocket URL of each node, without TLS or a proxy. */
   socketUrls: string[];
   /** The path of the `tim` binary. */

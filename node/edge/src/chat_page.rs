@@ -88,6 +88,7 @@ const FILES: &[File] = files![
     "/chat/messenger_view.js" SCRIPT "messenger_view.js",
     "/chat/names.js" SCRIPT "names.js",
     "/chat/navigation.js" SCRIPT "navigation.js",
+    "/chat/network.js" SCRIPT "network.js",
     "/chat/people.js" SCRIPT "people.js",
     "/chat/push.js" SCRIPT "push.js",
     "/chat/server.js" SCRIPT "server.js",
@@ -115,6 +116,7 @@ const FILES: &[File] = files![
     "/chat/sdk/index.js" SCRIPT "sdk/index.js",
     "/chat/sdk/messenger.js" SCRIPT "sdk/messenger.js",
     "/chat/sdk/model.js" SCRIPT "sdk/model.js",
+    "/chat/sdk/network.js" SCRIPT "sdk/network.js",
     "/chat/sdk/outbox.js" SCRIPT "sdk/outbox.js",
     "/chat/sdk/session.js" SCRIPT "sdk/session.js",
     "/chat/sdk/synchronizer.js" SCRIPT "sdk/synchronizer.js",
@@ -139,6 +141,8 @@ fn version(files: &[File]) -> String {
 struct About {
     /// Whether anybody may make an account.
     registration: bool,
+    /// Whether the cluster is part of a network.
+    federation: bool,
     /// The nodes that live.
     nodes: Vec<NamedNode>,
     /// The version of the page.
@@ -161,6 +165,7 @@ async fn about(State(edge): State<Arc<Edge>>) -> Response {
     });
     let about = About {
         registration: !is_off && edge.service.accounts.refuse_registration().is_ok(),
+        federation: edge.service.network.is_some(),
         nodes: nodes.collect(),
         page: VERSION.as_str(),
     };

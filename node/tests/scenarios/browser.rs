@@ -7,6 +7,7 @@
 
 use crate::support::administered::Administered;
 use crate::support::datacenters::{Deployment, EAST};
+use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::load::Pair;
 use crate::support::nginx::{Nginx, X_FORWARDED_FOR, http_proxy};
 use crate::support::older_node::OlderNode;
@@ -37,6 +38,8 @@ struct Options {
     prefix: Option<String>,
     /// Adds a second data centre. The URLs and requests refer to the first.
     second_data_center: bool,
+    /// Starts a network of two one-node clusters instead. The URLs and requests refer to the first.
+    federation: bool,
     /// Stores attachments of up to 4 MiB in the cluster's directory.
     attachments: bool,
     /// Points the push providers at a receiver on loopback.
@@ -184,12 +187,17 @@ async fn serve(socket: TcpStream) -> Option<()> {
         cluster = it.cluster;
     } else {
         cluster.extra = options.config;
-        if !options.second_data_center {
+        if !options.second_data_center && !options.federation {
             cluster.run_all().await;
         }
     }
     let mut deployment = Deployment::default();
-    let cluster = if options.second_data_center {
+    let (mut network, mut peer_url) = (None, None);
+    let cluster = if options.federation {
+        let network = network.insert(Federation::start(&[1, 1]).await);
+        peer_url = Some(format!("http://127.0.0.1:{}/", network[BETA].nodes[0].client_port));
+        &mut network[ALPHA]
+    } else if options.second_data_center {
         deployment.adopt(cluster);
         deployment.add(1);
         deployment.run_all().await;
@@ -204,14 +212,25 @@ async fn serve(socket: TcpStream) -> Option<()> {
         _nginx = Some(Nginx::start(&block, "").await);
     }
     let scheme = if options.tls { "https" } else { "http" };
-    let mut response = json!({
+    let response = json!({
         "url": format!("{scheme}://127.0.0.1:{port}{}", options.prefix.as_deref().unwrap_or("/")),
         "adminUrl": format!("http://127.0.0.1:{}/", cluster.nodes[0].admin_port),
+        "peerUrl": peer_url,
         "tokens": tokens,
         "socketUrls": socket_urls(cluster),
         "cli": Path::new(env!("CARGO_BIN_EXE_tim-node")).with_file_name("tim"),
         "pushEndpoint": background.push.as_ref().map(|receiver| receiver.endpoint("browser")),
     });
+    converse(lines, response, cluster, background).await
+}
+
+/// Sends `response`, and then responds to requests until the connection closes.
+async fn converse(
+    mut lines: Framed<TcpStream, LinesCodec>,
+    mut response: Value,
+    cluster: &mut Cluster,
+    mut background: Background,
+) -> Option<()> {
     while lines.send(response.to_string()).await.is_ok()
         && let Some(Ok(line)) = lines.next().await
     {

@@ -1,0 +1,50 @@
+import { expect, test } from "../support/fixtures.ts";
+import type { Tab } from "../support/tab.ts";
+import { LOGIN, openDetails, pick, press, receives, register, reload, requestFriend, say, submit } from "./steps.ts";
+
+test.use({ clusterOptions: { federation: true } });
+
+/** Joins with a new recovery key in the open dialog. */
+async function join(tab: Tab): Promise<void> {
+  await pick(tab, "I have no recovery key yet");
+  await tab.page.getByLabel("I have saved it").check();
+  await pick(tab, "Set up");
+  await tab.shows("#chats-title", "Network chats");
+}
+
+test("users with one name on two clusters chat by address", async ({ open, cluster }) => {
+  const [alice, other] = [await open(LOGIN), await open(LOGIN, { base: cluster.peerUrl ?? "" })];
+  for (const tab of [alice, other]) await register(tab, "alice");
+
+  await press(other, "Network chats");
+  expect(await other.accessibilityViolations()).toEqual([]);
+  await join(other);
+  await press(other, "Account and settings");
+  await other.shows("#hosts", "(this server)");
+  const invitation = (await other.at("#my-invitation").getAttribute("href")) ?? "";
+  expect(invitation).toContain(`tim:${await other.text("#my-address")}?via=`);
+  await pick(other, "Close");
+  await press(other, "Local chats");
+
+  // An invitation in the local account's form leads to joining.
+  await requestFriend(alice, invitation);
+  await join(alice);
+  await pick(alice, "Send request");
+  await press(other, "Network chats (1)");
+  await other.click("#requests button", "Accept");
+  await other.click("#conversations a", "tim1");
+  await say(other, "hello from the other cluster");
+  await receives(alice, "hello from the other cluster");
+  await alice.shows("#lock-text", "Verified");
+
+  await openDetails(alice);
+  await alice.click("#actions button", "Set a private name");
+  await submit(alice, "Alice abroad");
+  await alice.shows("#details-name", "Alice abroad");
+  await reload(alice);
+  await alice.shows("#peer", "Alice abroad");
+  await say(alice, "after a reload");
+  await receives(other, "after a reload");
+  expect(await alice.accessibilityViolations()).toEqual([]);
+  await alice.page.screenshot({ path: test.info().outputPath("network.png") });
+});

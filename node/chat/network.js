@@ -1,0 +1,112 @@
+// The second session of a login: the user's address, which talks to users of other clusters.
+
+import { showForm } from "./dialogs.js";
+import { button, element, toast } from "./dom.js";
+import { createIdentity, RECOVERY_FIELD } from "./encryption_forms.js";
+import { attempt, describe } from "./errors.js";
+import { createChat } from "./login.js";
+import { hasPush, subscribe } from "./push.js";
+
+/** @import { Chat } from "./chat.js" */
+/** @import { JoinMode, NetworkStatus } from "./sdk/index.js" */
+
+const POLL_MS = 250;
+const WAIT_MS = 120_000;
+
+export class AddressSession {
+  /** Set while the address is logged in. @type {Chat | undefined} */
+  chat;
+  #local;
+  #ended;
+  /** @type {Promise<unknown>} */
+  #resumed;
+
+  /**
+   * @param {Chat} local
+   * @param {() => void} ended Called when the address's session ends.
+   * @param {AbortSignal} signal The login's lifetime.
+   */
+  constructor(local, ended, signal) {
+    this.#local = local;
+    this.#ended = ended;
+    this.#resumed = this.#resume().catch(console.warn);
+    signal.addEventListener("abort", () => this.#resumed.then(() => this.chat?.client.close()));
+  }
+
+  /** Asks the user to join if necessary. Resolves to nothing if they cancel. */
+  async open() {
+    await this.#resumed;
+    if (!this.chat) await this.#resume();
+    if (!this.chat) await this.#askToJoin();
+    return this.chat;
+  }
+
+  leave() {
+    const content = [element("p", {}, "Your other host keeps your address, contacts and history.")];
+    const form = { title: "Leave this host", label: "Leave", content, fields: [RECOVERY_FIELD], danger: true };
+    return showForm(form, async (value) => {
+      await this.#local.client.network.leave(value("key"));
+      await this.#until(({ address }) => !address);
+      toast("This server no longer hosts your address.");
+    });
+  }
+
+  async #resume() {
+    const { state } = await this.#local.client.network.status();
+    if (state === "active") await this.#connect();
+  }
+
+  async #connect() {
+    if (this.chat) return this.chat;
+    const local = this.#local;
+    const chat = createChat({ token: () => local.client.network.token() });
+    chat.on.change = () => local.changed();
+    await chat.client.connect();
+    chat.client.on("state", ({ state, error }) => {
+      if (state !== "closed") return;
+      this.chat = undefined;
+      if (local.client.state === "closed") return;
+      this.#ended();
+      if (error) toast(`Your network chats are disconnected. ${describe(error)}`);
+    });
+    this.chat = chat;
+    if (hasPush(local.client)) attempt(subscribe(chat.client));
+    return chat;
+  }
+
+  async #askToJoin() {
+    const text =
+      "Get an address to chat with users of other servers. It comes from your recovery key and moves with you.";
+    /** @type {Node[]} */
+    const content = [element("p", {}, text)];
+    if ((await this.#local.keys.refresh()) === "notSetUp") {
+      const create = button("I have no recovery key yet", async () => {
+        const join = (/** @type {string} */ key) => this.#join(key, "new");
+        if (await createIdentity(this.#local, "create", join)) create.closest("dialog")?.close();
+      });
+      content.push(create);
+    }
+    const fields = [RECOVERY_FIELD, { name: "only", label: "Drop my other hosts: they are gone", checkbox: true }];
+    await showForm({ title: "Join the network", label: "Join", content, fields }, (value) =>
+      this.#join(value("key"), value("only") ? "only" : "add"),
+    );
+  }
+
+  /** @param {string} key @param {JoinMode} mode */
+  async #join(key, mode) {
+    await this.#local.client.network.join(key, mode);
+    if (mode !== "only") await this.#until(({ state }) => state === "active");
+    const chat = await this.#connect();
+    if ((await chat.keys.refresh()) === "ready") return;
+    await chat.changeKeys(chat.client.encryption.setUpAddress(key, "chat page"));
+  }
+
+  /** @param {(status: NetworkStatus) => boolean} isDone */
+  async #until(isDone) {
+    for (const end = Date.now() + WAIT_MS; Date.now() < end; ) {
+      if (isDone(await this.#local.client.network.status())) return;
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    }
+    throw new Error("Your conversations are still being transferred. Try again later.");
+  }
+}
