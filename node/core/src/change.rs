@@ -142,6 +142,7 @@ mod tests {
             key_epoch: None,
             body: bytes::Bytes::new(),
             replicated: None,
+            federated: None,
         };
         let outcome = Outcome {
             kind,

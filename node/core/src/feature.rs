@@ -22,6 +22,8 @@ pub enum Feature {
     Messenger,
     /// End-to-end encryption, push notifications and storage key rotation.
     Privacy,
+    /// Addresses, and conversations with other clusters.
+    Federation,
 }
 
 impl Feature {
@@ -33,7 +35,8 @@ impl Feature {
             | Self::RepartitionControl
             | Self::DataCenters
             | Self::Messenger
-            | Self::Privacy => FeatureLevel(2),
+            | Self::Privacy
+            | Self::Federation => FeatureLevel(2),
         }
     }
 }

@@ -39,6 +39,7 @@ impl Draft {
             key_epoch: None,
             body,
             replicated: None,
+            federated: None,
         };
         Self {
             submission,

@@ -165,6 +165,7 @@ fn batch(pair: &Pair, each: usize, operation: Operation) -> ConversationBatch {
             key_epoch: None,
             body: Bytes::from_static(&[b'x'; PAYLOAD_BYTES]),
             replicated: None,
+            federated: None,
         })
     };
     ConversationBatch {

@@ -153,6 +153,7 @@ fn batch(number: usize, round: u64, each: usize) -> Result<ConversationBatch> {
             key_epoch: None,
             body: Bytes::from_static(&[b'x'; 64]),
             replicated: None,
+            federated: None,
         })
     };
     let submissions = (0..count).map(|_| submission()).collect();

@@ -161,6 +161,7 @@ mod tests {
             key_epoch: None,
             body: Bytes::from_static(b"text"),
             replicated: Some(Arc::new(Replicated::Event(header))),
+            federated: None,
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod keys;
 mod merge;
+mod signed;
 mod target;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use crate::conversation::{
     Refusal, Relation, Relations, Replication, RoomMember, RoomOperation, Side, Submission, Verdict,
 };
 use crate::id::{AccountId, Mid, Seq};
+pub use signed::Proposal;
 use target::Target;
 
 /// What a transaction has to do for one conversation.
@@ -71,6 +73,20 @@ pub fn decide(
     batch: &ConversationBatch,
     now_ns: i64,
 ) -> Decision {
+    decide_with(state, found, batch, now_ns, |judge, submission| {
+        judge.one(found.known, submission)
+    })
+}
+
+/// [`decide`], where `step` returns the verdict for each submission in turn.
+#[must_use]
+pub fn decide_with(
+    state: &ConversationState,
+    found: Found<'_>,
+    batch: &ConversationBatch,
+    now_ns: i64,
+    mut step: impl FnMut(&mut Judge<'_>, &Arc<Submission>) -> Verdict,
+) -> Decision {
     let known = found.known;
     if state.version != batch.expected_version {
         let known = batch
@@ -88,6 +104,7 @@ pub fn decide(
     let mut judge = Judge {
         state: state.clone(),
         changed: false,
+        known,
         fresh: Vec::new(),
         targets: found.targets,
         erased: Vec::new(),
@@ -104,7 +121,7 @@ pub fn decide(
     let mut verdicts: Vec<Verdict> = batch
         .submissions
         .iter()
-        .map(|submission| judge.one(known, submission))
+        .map(|submission| step(&mut judge, submission))
         .collect();
     erase_within_batch(&mut verdicts, &judge.erased);
     if judge.changed {
@@ -193,9 +210,12 @@ fn find<'a>(known: &'a [KnownEntry], submission: &Submission) -> Option<&'a Know
         })
 }
 
-struct Judge<'a> {
+/// A batch that is being decided.
+#[derive(Debug)]
+pub struct Judge<'a> {
     state: ConversationState,
     changed: bool,
+    known: &'a [KnownEntry],
     /// Stored by this very batch; two attempts of one message may stand in it.
     fresh: Vec<KnownEntry>,
     targets: &'a [KnownEntry],
@@ -247,10 +267,7 @@ impl Judge<'_> {
         }
         let allowed = self.rights(submission);
         match allowed.and_then(|allowed| self.check_keys(submission).map(|()| allowed)) {
-            Err(refusal) => {
-                self.changed |= submission.attempt > 1;
-                Verdict::Refuse(refusal)
-            }
+            Err(refusal) => self.refuse(submission, refusal),
             Ok(allowed) => match self.replication {
                 Some(replication) => self.originate(replication.data_center, submission, allowed),
                 None => {

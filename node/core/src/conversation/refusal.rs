@@ -96,6 +96,21 @@ pub enum Refusal {
     /// Key material is missing, too large, or addressed to an account outside the conversation.
     #[error("invalid grants or member list")]
     InvalidKeys,
+    /// A conversation between addresses takes only the operations that cross clusters, and only from addresses.
+    #[error("the operation is not supported between addresses")]
+    NotFederated,
+    /// A cluster hosts no participant, or the origin does not host the sender.
+    #[error("the cluster does not host a participant of the conversation")]
+    NotHost,
+    /// An event from another cluster is too far ahead of the clock, or the log has too many heads.
+    #[error("the event cannot be stored yet")]
+    Deferred,
+    /// An address has too many unanswered friend requests.
+    #[error("the recipient has too many open friend requests")]
+    TooManyRequests,
+    /// The signed event would exceed the limit between clusters.
+    #[error("the event is too large for other clusters")]
+    EventTooLarge,
 }
 
 impl Refusal {
@@ -112,7 +127,9 @@ impl Refusal {
             | Self::Malformed
             | Self::MissingDependency
             | Self::NotEncrypted
-            | Self::InvalidKeys => 4104,
+            | Self::InvalidKeys
+            | Self::Deferred
+            | Self::EventTooLarge => 4104,
             Self::NotFriends
             | Self::OwnAccount
             | Self::NotTheirs
@@ -123,11 +140,13 @@ impl Refusal {
             | Self::EncryptionRequired
             | Self::StaleKeyEpoch
             | Self::NotEncryptable
-            | Self::FounderOnly => 4105,
+            | Self::FounderOnly
+            | Self::NotFederated
+            | Self::NotHost => 4105,
             Self::Cancelled => 4108,
             Self::NoSuchRoom | Self::NothingPending => 4109,
             Self::Blocked | Self::BannedFromPrivate => 4110,
-            Self::RoomFull | Self::TooManyAnnotations => 4111,
+            Self::RoomFull | Self::TooManyAnnotations | Self::TooManyRequests => 4111,
             Self::AlreadyFriends => 4117,
         }
     }

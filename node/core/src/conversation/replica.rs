@@ -49,6 +49,9 @@ pub struct Replica {
     pub registers: Registers,
     /// The two accounts of a direct conversation, once an event has changed their friendship. A baseline names them.
     pub parties: Option<(AccountId, AccountId)>,
+    /// Whether the conversation is between addresses, and so has only signed events. Older rows lack it, so the store appends it.
+    #[serde(skip)]
+    pub is_signed: bool,
 }
 
 impl Replica {
@@ -61,6 +64,7 @@ impl Replica {
             floor: Floor::default(),
             registers: Registers::of(state),
             parties: None,
+            is_signed: false,
         }
     }
 

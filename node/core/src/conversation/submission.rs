@@ -116,6 +116,9 @@ pub struct Submission {
     pub replicated: Option<Arc<Replicated>>,
     /// The key epoch that the client encrypted for. A plain conversation ignores it.
     pub key_epoch: Option<u64>,
+    /// Set in a conversation between addresses: an encoded `tim_federation::Federated`, which the commit needs to sign or admit
+    /// the event.
+    pub federated: Option<Bytes>,
 }
 
 impl Submission {

@@ -109,6 +109,7 @@ impl Rig {
                 key_epoch: None,
                 body: bytes::Bytes::new(),
                 replicated: None,
+                federated: None,
             };
             self.post(0, Input::Submit(SENDER, submission));
         }

@@ -34,6 +34,7 @@ fn submission(peer: &str, number: u8) -> Arc<Submission> {
         key_epoch: None,
         body: Bytes::new(),
         replicated: None,
+        federated: None,
     })
 }
 

@@ -25,6 +25,7 @@ fn submission(number: u8) -> Submission {
         key_epoch: None,
         body: Bytes::new(),
         replicated: None,
+        federated: None,
     }
 }
 

@@ -125,6 +125,7 @@ impl World {
             key_epoch: None,
             body: Bytes::copy_from_slice(&id.to_be_bytes()),
             replicated: None,
+            federated: None,
         }
     }
 

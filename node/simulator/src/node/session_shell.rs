@@ -175,6 +175,7 @@ impl World {
             key_epoch: None,
             body: Bytes::copy_from_slice(&said.tag.to_be_bytes()),
             replicated: None,
+            federated: None,
         };
         self.nodes[node].tags.insert(key, said.tag);
         self.post(node, Input::Submit(session, submission));

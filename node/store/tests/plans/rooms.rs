@@ -50,6 +50,7 @@ impl Room {
             key_epoch: None,
             body,
             replicated: None,
+            federated: None,
         }
     }
 

@@ -72,6 +72,7 @@ impl Room {
             key_epoch: None,
             body,
             replicated: None,
+            federated: None,
         }
     }
 

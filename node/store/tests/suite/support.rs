@@ -266,6 +266,7 @@ pub(crate) fn submission(
         key_epoch: None,
         body: Bytes::copy_from_slice(text),
         replicated: None,
+        federated: None,
     }
 }
 

@@ -57,6 +57,7 @@ async fn store(cluster: &Cluster, [from, to]: &[AccountId; 2], texts: &[&str]) {
             key_epoch: None,
             body: found_later(&body),
             replicated: None,
+            federated: None,
         })
     });
     let batch = ConversationBatch {

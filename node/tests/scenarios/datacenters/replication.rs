@@ -494,6 +494,7 @@ async fn store(deployment: &Deployment, conversations: &[(ConversationId, [Accou
             key_epoch: None,
             body: body.clone(),
             replicated: None,
+            federated: None,
         };
         let batch = ConversationBatch {
             conversation: *conversation,

@@ -78,7 +78,7 @@ impl Judge<'_> {
         }
     }
 
-    fn writes_of(&self, registers: &Registers, submission: &Submission, allowed: &Allowed) -> Vec<Write> {
+    pub(super) fn writes_of(&self, registers: &Registers, submission: &Submission, allowed: &Allowed) -> Vec<Write> {
         let before = self.state.room.as_deref();
         match (submission.operation, &allowed.step) {
             (Operation::AddFriend | Operation::RemoveFriend | Operation::BlockAccount, _) => {
@@ -383,7 +383,7 @@ impl Judge<'_> {
         fresh.chain(self.replication.iter().flat_map(|found| found.events).copied())
     }
 
-    fn has(&self, event: EventRef) -> bool {
+    pub(super) fn has(&self, event: EventRef) -> bool {
         let is_head = |replica: &Arc<Replica>| replica.heads.contains(&event);
         self.state.replica.as_ref().is_some_and(is_head)
             || self.known_events().any(|known| known.event == event)

@@ -2,7 +2,7 @@
 
 use super::Judge;
 use crate::conversation::{
-    Annotations, Entry, EntryKind, EventRef, KnownEntry, MAX_EDITS, MAX_REACTIONS, Operation, Refusal,
+    Annotations, Entry, EntryKind, EventRef, KnownEntry, KnownEvent, MAX_EDITS, MAX_REACTIONS, Operation, Refusal,
     RoomOperation, Submission,
 };
 use crate::id::{AccountId, Mid, Seq};
@@ -23,7 +23,7 @@ impl Judge<'_> {
         let Some(mid) = operation.target() else {
             return Ok(None);
         };
-        let (event, message) = self.find_message(operation, mid).ok_or(Refusal::NoSuchMessage)?;
+        let (event, message) = self.find_message(submission, mid).ok_or(Refusal::NoSuchMessage)?;
         let (author, seq) = (&message.sender, message.seq);
         let require = |holds: bool, refusal| holds.then_some(()).ok_or(refusal);
         match operation {
@@ -50,14 +50,18 @@ impl Judge<'_> {
         Ok(Some(Target { event, seq }))
     }
 
-    fn find_message(&self, operation: Operation, mid: Mid) -> Option<(EventRef, &KnownEntry)> {
+    fn find_message(&self, submission: &Submission, mid: Mid) -> Option<(EventRef, &KnownEntry)> {
+        let operation = submission.operation;
         let kind = match operation {
             Operation::Room(_) => EntryKind::RoomMessage,
             _ => EntryKind::Message,
         };
         let mut events = self.known_events().filter(|known| known.event.mid == mid);
-        // A data centre that was restored from a backup may have used a `mid` twice.
-        let event = events.next().filter(|first| events.all(|other| other == *first));
+        let event = match submission.federated {
+            Some(_) => self.choose_message(submission, events),
+            // A data centre that was restored from a backup may have used a `mid` twice.
+            None => events.next().filter(|first| events.all(|other| other == *first)),
+        };
         let is_target = |entry: &&KnownEntry| match event {
             Some(event) => entry.seq == event.content,
             None => entry.mid.is_none() && Some(entry.seq) == mid.as_seq(),
@@ -68,6 +72,27 @@ impl Judge<'_> {
         let id = event.map_or(message.key, |known| known.event.id);
         (message.kind == kind && !self.erased.contains(&message.seq))
             .then_some((EventRef { mid, id }, message))
+    }
+
+    /// Another cluster can reuse a `mid`. Prefers the author that the operation implies, and then the first message to arrive.
+    fn choose_message(
+        &self,
+        submission: &Submission,
+        events: impl Iterator<Item = KnownEvent>,
+    ) -> Option<KnownEvent> {
+        let author = match submission.operation {
+            Operation::Burn(_) => Some(&submission.peer),
+            Operation::React(_) | Operation::Room(RoomOperation::React(_)) => None,
+            _ => Some(&submission.sender),
+        };
+        let messages = events.filter_map(|event| {
+            let mut entries = self.targets.iter().chain(&self.fresh);
+            let entry = entries.find(|entry| entry.seq == event.content)?;
+            let is_live = entry.kind.is_message() && !self.erased.contains(&entry.seq);
+            is_live.then_some((Some(&entry.sender) != author, event))
+        });
+        let best = messages.min_by_key(|(has_other_author, event)| (*has_other_author, event.content));
+        best.map(|(_, event)| event)
     }
 
     fn is_visible(&self, account: &AccountId, seq: Seq) -> bool {

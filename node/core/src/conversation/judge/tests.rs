@@ -24,6 +24,7 @@ fn submission(from: &str, to: &str, number: u8, operation: Operation) -> Submiss
         key_epoch: None,
         body: Bytes::from(vec![number]),
         replicated: None,
+        federated: None,
     }
 }
 

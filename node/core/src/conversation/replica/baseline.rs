@@ -53,6 +53,7 @@ impl Baseline {
             key_epoch: None,
             body: Bytes::new(),
             replicated: Some(Arc::new(Replicated::Baseline(self))),
+            federated: None,
         }
     }
 }

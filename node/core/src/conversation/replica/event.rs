@@ -183,6 +183,7 @@ impl Submission {
             key_epoch: None,
             body,
             replicated: Some(Arc::new(replicated)),
+            federated: None,
         })
     }
 }
@@ -241,6 +242,7 @@ impl EventRecord {
             key_epoch: None,
             body: entry.body.clone(),
             replicated: Some(Arc::new(Replicated::Event(header))),
+            federated: None,
         }
     }
 }

@@ -180,6 +180,7 @@ fn submission(number: u8, sender: &str, peer: &str, operation: Operation) -> Sub
         key_epoch: None,
         body: Bytes::from_static(b"hi"),
         replicated: None,
+        federated: None,
     }
 }
 
@@ -327,6 +328,7 @@ fn malformed_events_are_refused() {
         damage(&mut header);
         let damaged = Submission {
             replicated: Some(Arc::new(Replicated::Event(header))),
+            federated: None,
             ..join.clone()
         };
         assert_eq!(decode(&damaged), Err(MalformedEvent(fault)));

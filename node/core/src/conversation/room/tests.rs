@@ -94,6 +94,7 @@ impl World {
             key_epoch: self.key_epoch,
             body,
             replicated: None,
+            federated: None,
         };
         let known: Vec<KnownEntry> = self
             .entries

@@ -83,6 +83,7 @@ impl Room {
                 key_epoch: None,
                 body: body.clone(),
                 replicated: None,
+                federated: None,
             }));
         }
         let batch = ConversationBatch {

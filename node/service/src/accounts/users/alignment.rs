@@ -180,6 +180,7 @@ fn of_system(
         key_epoch: None,
         body,
         replicated: None,
+        federated: None,
     }
 }
 
