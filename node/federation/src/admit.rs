@@ -25,7 +25,11 @@ pub trait Context {
     fn cluster(&self) -> ClusterId;
     /// Returns the conversation's state, or [`initial_state`](crate::initial_state).
     fn state(&self) -> &ConversationState;
-    /// Returns the header of an event in this conversation, void or not.
+    /// Returns whether an event is stored in this conversation, void or not.
+    fn contains(&self, event: EventRef) -> bool {
+        self.header(event).is_some()
+    }
+    /// Returns the header of a stored event. With [`Self::contains`] implemented, it is called only for an event's target.
     fn header(&self, event: EventRef) -> Option<&Header>;
     /// Returns an address's row in the room.
     fn member(&self, address: &Address) -> Option<&RoomMember>;
@@ -113,7 +117,7 @@ impl Rules<'_> {
     ) -> Result<Admission, Error> {
         let header = &event.header;
         self.check_clusters(header, peer, context)?;
-        if context.header(event.id).is_some() {
+        if context.contains(event.id) {
             return Ok(Admission::Duplicate);
         }
         if header.mid.timestamp_ns() > now_ns.saturating_add(MAX_CLOCK_LEAD_NS) && !self.skips(Check::Clock) {
@@ -121,7 +125,7 @@ impl Rules<'_> {
         }
         // Without its target, a revocation would take effect only on clusters that happen to have the message.
         let needed = header.deps.iter().chain(&header.target).copied();
-        let missing: Vec<_> = needed.filter(|one| context.header(*one).is_none()).collect();
+        let missing: Vec<_> = needed.filter(|one| !context.contains(*one)).collect();
         if !missing.is_empty() && !self.skips(Check::Dependencies) {
             return Ok(Admission::Missing(missing));
         }

@@ -10,8 +10,8 @@ use tim_core::conversation::{
 };
 use tim_core::id::{ContentHash, DeviceClass, MessageKey, Mid};
 
-use crate::signature::{encode, first_half, sha256};
-use crate::{Address, ClusterId, Conversation, Error, Network, RoomName, Signer};
+use crate::signature::{decode, encode, first_half, sha256};
+use crate::{Address, ClusterId, Conversation, Error, MessageGroup, Network, RoomName, Signer};
 
 /// The maximum size of an encoded [`Transfer`].
 pub const MAX_EVENT_BYTES: usize = 1 << 20;
@@ -34,6 +34,39 @@ pub enum Scope {
     Direct(Address),
     /// A room.
     Room(RoomName),
+}
+
+impl Scope {
+    /// Returns the conversation in which `sender` has this scope.
+    #[must_use]
+    pub fn conversation(self, sender: Address) -> Conversation {
+        match self {
+            Self::Direct(peer) => Conversation::Direct(sender, peer),
+            Self::Room(name) => Conversation::Room(name),
+        }
+    }
+}
+
+impl Conversation {
+    /// Returns the name of a stored conversation, or `None` if it has no signed event. `state` must include the replica.
+    #[must_use]
+    pub fn of(state: &ConversationState) -> Option<Self> {
+        let replica = state.replica.as_ref().filter(|replica| replica.is_signed)?;
+        match (&state.room, &replica.parties) {
+            (Some(room), _) => RoomName::of(&room.id).map(Self::Room),
+            (None, Some((one, other))) => Some(Self::Direct(Address::of(one)?, Address::of(other)?)),
+            (None, None) => None,
+        }
+    }
+
+    /// Returns the conversation as one of its participants sees it.
+    #[must_use]
+    pub fn scope(self, sender: Address) -> Scope {
+        match self {
+            Self::Direct(one, other) => Scope::Direct(if one == sender { other } else { one }),
+            Self::Room(name) => Scope::Room(name),
+        }
+    }
 }
 
 /// What an origin signs. The event's ID is the first 16 bytes of the signed digest.
@@ -108,7 +141,7 @@ impl Class {
         })
     }
 
-    fn has_body(self) -> bool {
+    pub(crate) fn has_body(self) -> bool {
         matches!(self, Self::Content | Self::Grants | Self::MemberList)
     }
 }
@@ -123,21 +156,21 @@ impl Header {
         origin: ClusterId,
         scope: Scope,
         submission: &Submission,
-        decided: &EventRecord,
+        decided: &EventHeader,
     ) -> Result<(Self, Bytes), Error> {
-        let class = Class::of(submission.operation, decided.header.kind).ok_or(UNSUPPORTED)?;
+        let class = Class::of(submission.operation, decided.kind).ok_or(UNSUPPORTED)?;
         let body = Some(&submission.body).filter(|_| class.has_body());
         let body = body.cloned().unwrap_or_default();
         let header = Self {
             origin,
             sender: Address::of(&submission.sender).ok_or(Error::Address)?,
             scope,
-            mid: decided.header.mid,
-            deps: decided.header.deps.clone(),
+            mid: decided.mid,
+            deps: decided.deps.clone(),
             operation: submission.operation,
-            kind: decided.header.kind,
-            target: decided.header.target,
-            writes: decided.header.writes.clone(),
+            kind: decided.kind,
+            target: decided.target,
+            writes: decided.writes.clone(),
             sender_class: submission.sender_class,
             client_id: submission.client_id.filter(|_| class == Class::Content),
             body_hash: Self::hash_body(&body),
@@ -158,13 +191,16 @@ impl Header {
         network.sign(PURPOSE, self, origin)
     }
 
+    /// Decodes a signed header that this cluster has verified before. It does not check the signature.
+    pub(crate) fn from_stored(signed: &[u8]) -> Result<Self, Error> {
+        let (_signature, payload) = signed.split_first_chunk::<64>().ok_or(Error::Encoding)?;
+        decode(payload)
+    }
+
     /// Returns the event's conversation.
     #[must_use]
     pub fn conversation(&self) -> Conversation {
-        match self.scope {
-            Scope::Direct(peer) => Conversation::Direct(self.sender, peer),
-            Scope::Room(name) => Conversation::Room(name),
-        }
+        self.scope.conversation(self.sender)
     }
 
     /// Returns whether both events are one message that a client sent to both of its hosts.
@@ -172,6 +208,15 @@ impl Header {
     pub fn is_twin_of(&self, other: &Self) -> bool {
         let identity = |one: &Self| (one.sender, one.scope, one.client_id, one.operation, one.body_hash);
         self.client_id.is_some() && identity(self) == identity(other)
+    }
+
+    /// Returns a value that only the event `id` with this header and its twins have.
+    pub(crate) fn group(&self, id: MessageKey) -> MessageGroup {
+        let identity = (self.sender, self.scope, self.client_id, self.operation, self.body_hash);
+        match self.client_id {
+            Some(_) => first_half(sha256(&[&encode(&identity)])),
+            None => id.0,
+        }
     }
 
     pub(crate) fn class(&self) -> Option<Class> {
@@ -237,14 +282,19 @@ impl Header {
             sender_class: self.sender_class,
             operation: self.operation,
             client_id: self.client_id,
-            content_hash: ContentHash(first_half(sha256(&[&self.body_hash, &encode(&self.operation)]))),
+            content_hash: content_hash(&self.body_hash, self.operation),
             attempt: 1,
             vouched: false,
             key_epoch: None,
             body,
             replicated: Some(Arc::new(Replicated::Event(header))),
+            federated: None,
         }
     }
+}
+
+pub(crate) fn content_hash(body_hash: &[u8; 32], operation: Operation) -> ContentHash {
+    ContentHash(first_half(sha256(&[body_hash, &encode(&operation)])))
 }
 
 const UNSUPPORTED: MalformedEvent = MalformedEvent("the operation is not supported between clusters");
@@ -263,6 +313,28 @@ impl Transfer {
     #[must_use]
     pub fn encode(&self) -> Bytes {
         encode(self).into()
+    }
+
+    /// Returns the origin of an encoded event that this cluster has verified before.
+    #[must_use]
+    pub fn origin_of(encoded: &[u8]) -> Option<ClusterId> {
+        // The header comes first, so the body is not decoded.
+        let (header, _body) = postcard::take_from_bytes::<&[u8]>(encoded.get(1..)?).ok()?;
+        Some(Header::from_stored(header).ok()?.origin)
+    }
+
+    /// Returns a stored event as a shipper reads it: the submission that was merged, with the encoded transfer as its body.
+    ///
+    /// # Errors
+    /// If the header is damaged.
+    pub fn shipped(&self, record: &EventRecord) -> Result<Submission, Error> {
+        let header = Header::from_stored(&self.header)?;
+        Ok(Submission {
+            operation: record.operation,
+            peer: record.peer.clone(),
+            replicated: Some(Arc::new(Replicated::Event(record.header.clone()))),
+            ..header.submission(record.id, header.kind, self.encode())
+        })
     }
 }
 

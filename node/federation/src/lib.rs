@@ -1,29 +1,40 @@
-//! Addresses, signed events and admission rules for clusters that do not trust each other. No I/O; nodes do not use it yet.
+//! Addresses, signed events and admission rules for clusters that do not trust each other. No I/O.
 //!
 //! A received event passes [`Quotas::charge`], [`Rules::verify`] and [`Rules::admit`]. The resulting submission is merged by
 //! [`tim_core::conversation::decide`], like an event from another data centre.
 //!
 //! A local operation is first decided without being stored, because its ID is the hash of the decided header. The cluster
-//! signs [`Header::from_decision`], and then admits and merges the event like a received one.
+//! signs [`Header::from_decision`], and then admits and merges the event like a received one. [`Identity::decide`] does both
+//! for a batch, under the conversation's lock.
 
 mod address;
 mod admit;
+mod commit;
 mod error;
 mod event;
+mod join;
+mod holders;
 mod quota;
 mod record;
+mod restate;
 mod rings;
 mod rules;
 mod signature;
+mod submission;
 #[cfg(test)]
 mod tests;
 
 pub use address::{Address, ClusterId, Conversation, RoomName};
 pub use admit::{Admission, Admitted, Context, MAX_CLOCK_LEAD_NS, MAX_OPEN_REQUESTS, Void, may_hold};
+pub use commit::{Additions, Identity, Logged, MAX_HEADS, MessageGroup};
 pub use error::Error;
 pub use event::{Body, Erasure, Header, MAX_EVENT_BYTES, Scope, Transfer, initial_state};
+pub use join::JoinProof;
+pub use holders::{Holders, Participant};
 pub use quota::{Limits, OverQuota, Peer, Quotas};
 pub use record::{ClusterRecord, HostRecord, MAX_RECORD_BYTES, Record, Signed, next_version};
+pub use restate::Restate;
 pub use rings::Rings;
 pub use rules::{Check, Event, Rules};
 pub use signature::{Ed25519, Ed25519Key, Network, Signer, Verifier};
+pub use submission::{Arrival, mark_local, presented_accounts, restatement};

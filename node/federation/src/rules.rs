@@ -1,5 +1,6 @@
 //! The checks that need no state. They run before the conversation is locked.
 
+use bytes::Bytes;
 use tim_core::conversation::EventRef;
 use tim_core::id::MessageKey;
 
@@ -95,7 +96,7 @@ impl Check {
 #[derive(Clone, Copy)]
 pub struct Rules<'a> {
     network: Network<'a>,
-    is_ciphertext: fn(&[u8]) -> bool,
+    is_ciphertext: fn(&Header, &Bytes) -> bool,
     #[cfg(debug_assertions)]
     skipped: Option<Check>,
 }
@@ -124,6 +125,12 @@ impl Event {
         &self.header
     }
 
+    /// Returns the host record that it carries.
+    #[must_use]
+    pub fn record(&self) -> Option<&Signed<HostRecord>> {
+        self.record.as_ref()
+    }
+
     /// Returns it as it was received.
     #[must_use]
     pub fn transfer(&self) -> &Transfer {
@@ -132,9 +139,10 @@ impl Event {
 }
 
 impl<'a> Rules<'a> {
-    /// `is_ciphertext` returns whether a message body has the form of an encrypted one. Bodies are opaque to this crate.
+    /// `is_ciphertext` returns whether a message body has the form of an encrypted one and agrees with its header.
+    /// Bodies are opaque to this crate.
     #[must_use]
-    pub fn new(network: Network<'a>, is_ciphertext: fn(&[u8]) -> bool) -> Self {
+    pub fn new(network: Network<'a>, is_ciphertext: fn(&Header, &Bytes) -> bool) -> Self {
         Self {
             network,
             is_ciphertext,
@@ -187,7 +195,7 @@ impl<'a> Rules<'a> {
                     Header::hash_body(body) == header.body_hash,
                     Error::BodyHash,
                 )?;
-                let is_plain = header.class() == Some(Class::Content) && !(self.is_ciphertext)(body);
+                let is_plain = header.class() == Some(Class::Content) && !(self.is_ciphertext)(&header, body);
                 self.require(Check::Ciphertext, !is_plain, Error::Plaintext)?;
                 None
             }

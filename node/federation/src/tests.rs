@@ -103,9 +103,10 @@ fn largest_content_header_fits_300_bytes_and_is_bound_to_its_network() {
         body: Body::Present(body.clone()),
     };
     let bytes = transfer.encode();
+    println!("bytes beside the body: {}", bytes.len() - body.len());
     assert_eq!(bytes.len() - body.len(), 289);
     let verify = |name, bytes: &[u8]| {
-        let event = Rules::new(Network { name, ..NETWORK }, |_| true).verify(bytes);
+        let event = Rules::new(Network { name, ..NETWORK }, |_, _| true).verify(bytes);
         event.map(|event| event.header().clone())
     };
     assert_eq!(verify("example", &bytes), Ok(header));
