@@ -58,6 +58,7 @@ fn to_submit(stamp: &LaneStamp, submission: &Submission) -> peer::Submit {
         target: submission.operation.target().map_or(0, |target| target.0),
         vouched: submission.vouched,
         key_epoch: submission.key_epoch,
+        federated: submission.federated.clone().unwrap_or_default(),
         replicated: submission
             .replicated
             .as_deref()
@@ -191,6 +192,7 @@ fn submission(lane: LaneId, submit: peer::Submit) -> Option<Submission> {
         vouched: submit.vouched,
         key_epoch: submit.key_epoch,
         body: submit.body,
+        federated: Some(submit.federated).filter(|encoded| !encoded.is_empty()),
         replicated: match submit.replicated.as_ref() {
             [] => None,
             encoded => Some(Arc::new(Replicated::decode(encoded).ok()?)),

@@ -6,11 +6,13 @@
 pub mod coordinates;
 pub mod deliveries;
 pub mod envelope;
+pub mod federation;
 pub mod lanes;
 pub mod online;
 pub mod passwords;
 pub mod presence;
 pub mod relays;
+pub mod shipments;
 pub mod streams;
 #[cfg(test)]
 mod tests;
@@ -151,6 +153,11 @@ fn to_refusal(refusal: Option<Refusal>) -> peer::Refusal {
         Some(Refusal::NotEncryptable) => peer::Refusal::NotEncryptable,
         Some(Refusal::FounderOnly) => peer::Refusal::FounderOnly,
         Some(Refusal::InvalidKeys) => peer::Refusal::InvalidKeys,
+        Some(Refusal::NotFederated) => peer::Refusal::NotFederated,
+        Some(Refusal::NotHost) => peer::Refusal::NotHost,
+        Some(Refusal::Deferred) => peer::Refusal::Deferred,
+        Some(Refusal::TooManyRequests) => peer::Refusal::TooManyRequests,
+        Some(Refusal::EventTooLarge) => peer::Refusal::EventTooLarge,
     }
 }
 
@@ -187,5 +194,10 @@ fn refusal(refusal: peer::Refusal) -> Option<Refusal> {
         peer::Refusal::NotEncryptable => Refusal::NotEncryptable,
         peer::Refusal::FounderOnly => Refusal::FounderOnly,
         peer::Refusal::InvalidKeys => Refusal::InvalidKeys,
+        peer::Refusal::NotFederated => Refusal::NotFederated,
+        peer::Refusal::NotHost => Refusal::NotHost,
+        peer::Refusal::Deferred => Refusal::Deferred,
+        peer::Refusal::TooManyRequests => Refusal::TooManyRequests,
+        peer::Refusal::EventTooLarge => Refusal::EventTooLarge,
     })
 }

@@ -52,6 +52,7 @@ fn sample(client_id: Option<i64>) -> Submission {
         key_epoch: None,
         body: Bytes::from_static(b"body"),
         replicated: None,
+        federated: client_id.map(|_| Bytes::from_static(b"federated")),
     }
 }
 
@@ -171,6 +172,11 @@ fn answers() {
         Refusal::Muted,
         Refusal::RoomClosed,
         Refusal::TooManyAnnotations,
+        Refusal::NotFederated,
+        Refusal::NotHost,
+        Refusal::Deferred,
+        Refusal::TooManyRequests,
+        Refusal::EventTooLarge,
     ];
     let mut all: Vec<Answer> = refused.into_iter().map(Answer::Refused).collect();
     all.extend([Answer::Conflict, Answer::Busy]);

@@ -7,6 +7,7 @@ use crate::principal::Principal;
 use crate::service::Service;
 use std::collections::BTreeMap;
 use tim_core::id::MessageKey;
+use tim_peer::federation::REACTION_DATA_BYTES_MAX;
 use tim_wire::TimMessage;
 use tim_wire::extension::message::{
     ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, CONTENT_WITHHELD, EDIT, KEY_EPOCH,
@@ -16,8 +17,6 @@ use tim_wire::structs::operation::{BURN, NORMAL, REVOKE};
 
 /// An edit cannot change the keys of `extend` with this prefix.
 const RESERVED_PREFIX: &str = "tim.";
-/// The maximum size of an encrypted reaction's ciphertext in bytes.
-const REACTION_DATA_BYTES_MAX: usize = 1 << 10;
 
 /// Returns a message with the content of its edit.
 pub fn merge_edit(original: TimMessage, edit: TimMessage) -> TimMessage {

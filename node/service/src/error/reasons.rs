@@ -227,8 +227,28 @@ fn of_conversation(refusal: Refusal) -> Explanation {
             "the key material is empty or too large, or a box is for an account outside the conversation",
             "send 1 to 256 boxes, only for the members from conversationKeys",
         ),
+        Refusal::NotFederated => rule(
+            "not_federated",
+            "a conversation between addresses does not support this operation, or takes it only from an address",
+            "log in as the address, or use local accounts",
+        ),
+        Refusal::NotHost => rule(
+            "not_host",
+            "this cluster does not host the address, or the address is not a participant",
+            "request network for the address's hosts, and connect to one of them",
+        ),
+        Refusal::TooManyRequests => rule(
+            "too_many_requests",
+            "the recipient has 20 unanswered friend requests",
+            "retry after the recipient has answered some",
+        ),
+        Refusal::EventTooLarge => rule(
+            "event_too_large",
+            "between clusters, a message has at most 1 MiB and a room's profile less than 64 KiB",
+            "shorten it, or send the content as an attachment",
+        ),
         // Only the border gateway gets these, and it handles them itself.
-        Refusal::MissingDependency | Refusal::AlreadyReplicated => rule(
+        Refusal::MissingDependency | Refusal::AlreadyReplicated | Refusal::Deferred => rule(
             "replication",
             "an event from another data centre was not stored",
             "none: the other data centre sends it again if needed",
