@@ -8,16 +8,18 @@
 mod annotations;
 mod events;
 mod load;
+mod signed;
 mod write;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use tim_core::conversation::{
     BatchResult, ConversationBatch, ConversationOutcome, Decision, FenceRefusal, Found, KnownEntry,
     Operation, Replication, RoomMember, decide,
 };
-use tim_core::id::{ConversationId, Slot};
+use tim_core::id::{ConversationId, DataCenterNumber, Slot};
 use tim_core::placement;
+use tim_federation::Logged;
 use tracing::Instrument;
 
 use crate::dsn::Engine;
@@ -40,6 +42,8 @@ struct Prepared<'a> {
     slot: Slot,
     conversation: RowKey,
     messages: Vec<PreparedMessage>,
+    /// Whether a submission is to be signed or admitted.
+    is_signed: bool,
 }
 
 struct PreparedMessage {
@@ -183,7 +187,8 @@ impl Database {
 
     fn prepare_batch<'a>(&self, batch: &'a ConversationBatch) -> Result<Prepared<'a>, StoreError> {
         let conversation = self.keys().conversation(&batch.conversation);
-        let replicates = self.topology().is_some();
+        let is_signed = batch.submissions.iter().any(|one| one.federated.is_some());
+        let replicates = is_signed || self.topology().is_some();
         let messages = batch
             .submissions
             .iter()
@@ -210,6 +215,7 @@ impl Database {
             slot: placement::slot(&batch.conversation.0),
             conversation,
             messages,
+            is_signed,
         })
     }
 }
@@ -227,6 +233,11 @@ impl Transaction {
         let loaded = self.load(prepared, topology.is_some()).await?;
         let targets = self.targets_of(prepared, &loaded).await?;
         let members = self.members_of(prepared, &loaded.states).await?;
+        let has_signed = prepared.iter().any(|one| one.is_signed);
+        let mut logged = match has_signed {
+            true => Box::pin(self.logged(prepared, &loaded)).await?,
+            false => HashMap::new(),
+        };
         let mut writes = write::Writes::default();
         let mut outcomes = Vec::with_capacity(prepared.len());
         for (place, one) in prepared.iter().enumerate() {
@@ -237,7 +248,9 @@ impl Transaction {
                 members: at(&members, place),
                 topology: topology.as_deref(),
             };
-            outcomes.push(locked.decide(&self.database, one, now_ns, &mut writes)?);
+            let logged = (one.is_signed || loaded.signed.contains(&place))
+                .then(|| logged.remove(&place).unwrap_or_default());
+            outcomes.push(locked.decide(&self.database, (one, logged), now_ns, &mut writes)?);
         }
         let changed = !writes.is_empty();
         let annotations = std::mem::take(&mut writes.annotations);
@@ -247,6 +260,9 @@ impl Transaction {
             if submissions.any(|submission| submission.operation.on_keys().is_some()) {
                 Box::pin(self.write_key_material(one.batch, outcome, now_ns)).await?;
             }
+        }
+        if has_signed {
+            Box::pin(self.write_signed(std::mem::take(&mut writes.signed))).await?;
         }
         self.write_appended(writes).await?;
         Ok(Outcomes { outcomes, changed })
@@ -263,10 +279,11 @@ struct Locked<'a> {
 }
 
 impl Locked<'_> {
+    /// `logged` is set for a conversation between addresses.
     fn decide(
         &self,
         database: &Database,
-        one: &Prepared<'_>,
+        (one, logged): (&Prepared<'_>, Option<Logged>),
         now_ns: i64,
         writes: &mut write::Writes,
     ) -> Result<ConversationOutcome, StoreError> {
@@ -274,6 +291,7 @@ impl Locked<'_> {
         if let Err(refusal) = &loaded.admitted[place] {
             return Ok(ConversationOutcome::Fenced(refusal.clone()));
         }
+        let identity = logged.as_ref().and_then(|_| database.federation());
         let is_replicated = loaded.replicated.contains(&place)
             || one
                 .batch
@@ -283,8 +301,12 @@ impl Locked<'_> {
         let topology = self
             .topology
             .filter(|topology| topology.is_active || is_replicated);
-        if is_replicated && topology.is_none() {
-            // An entry without an event would never reach the other data centres.
+        let own = match logged {
+            Some(_) => identity.as_ref().map(|identity| identity.cluster().number()),
+            None => topology.map(|topology| topology.own),
+        };
+        if (is_replicated || logged.is_some()) && own.is_none() {
+            // An entry without an event would never reach the other data centres or clusters.
             return Ok(ConversationOutcome::Fenced(FenceRefusal::Closing));
         }
         let locked = loaded.states.get(&place);
@@ -295,27 +317,36 @@ impl Locked<'_> {
             known: at(&loaded.known, place),
             targets: &erasable,
             members: self.members,
-            replication: topology.map(|topology| Replication {
-                data_center: topology.own,
+            replication: own.map(|data_center| Replication {
+                data_center,
                 events: at(&loaded.events, place),
             }),
         };
-        let decision = decide(&locked.cloned().unwrap_or_default(), found, one.batch, now_ns);
+        let state = locked.cloned().unwrap_or_default();
+        let decision = match identity.zip(logged) {
+            Some((identity, logged)) => {
+                let (decision, additions) = identity.decide(&state, (found, logged), one.batch, now_ns);
+                writes.signed.add(database, one, additions, state.version.next())?;
+                decision
+            }
+            None => decide(&state, found, one.batch, now_ns),
+        };
         if let Decision::Apply { verdicts, state, .. } = &decision {
             writes
                 .notices
                 .add(database, one.batch, (verdicts, state), now_ns)?;
         }
-        self.record(database, one, decision, topology, writes)
+        let peers = own.map(|_| topology.map_or(&[][..], |topology| topology.peers.as_slice()));
+        self.record(database, one, decision, peers, writes)
     }
 
-    /// Adds the rows of a decision to `writes`.
+    /// Adds the rows of a decision to `writes`. `peers` are the other data centres, and `None` if entries are not events.
     fn record(
         &self,
         database: &Database,
         one: &Prepared<'_>,
         decision: Decision,
-        topology: Option<&Topology>,
+        peers: Option<&[DataCenterNumber]>,
         writes: &mut write::Writes,
     ) -> Result<ConversationOutcome, StoreError> {
         let (loaded, place) = (self.loaded, self.place);
@@ -338,14 +369,14 @@ impl Locked<'_> {
                         .add((place, one), annotations, self.targets, state.version);
                     writes.announce(database, one, &verdicts, &state)?;
                 }
-                if let Some(topology) = topology.filter(|_| changed) {
+                if let Some(peers) = peers.filter(|_| changed) {
                     let decided = Decided {
                         state: &state,
                         verdicts: &verdicts,
                         events: &events,
                         replica_version: loaded.replica_versions.get(&place).copied().unwrap_or(0),
                     };
-                    writes.replication.add(database, topology, one, &decided)?;
+                    writes.replication.add(database, peers, one, &decided)?;
                 }
                 Ok(ConversationOutcome::Done {
                     verdicts,

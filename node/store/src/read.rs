@@ -5,7 +5,7 @@ use tim_core::conversation::{ConversationState, Relations};
 use tim_core::id::{Seq, Version};
 
 use crate::keys::RowKey;
-use crate::schema::{ENCRYPTED, REPLICATED, ROOM_RELATIONS};
+use crate::schema::{ENCRYPTED, REPLICATED, ROOM_RELATIONS, SIGNED};
 
 /// The columns of an entry, in the order that [`crate::entry`] reads.
 pub(crate) const ENTRY_COLUMNS: &str = "m.seq, m.message, m.kind, m.timestamp_ns, m.sealed";
@@ -74,13 +74,17 @@ pub(crate) fn is_encrypted(row: &QueryResult, column: usize) -> Result<bool, DbE
 
 /// Returns the flags that the `relations` column has for a state.
 pub(crate) fn flags(state: &ConversationState) -> i16 {
-    let replicated = if state.replica.is_some() { REPLICATED } else { 0 };
+    let replicated = match &state.replica {
+        Some(replica) if replica.is_signed => REPLICATED | SIGNED,
+        Some(_) => REPLICATED,
+        None => 0,
+    };
     replicated | if state.key_epoch == 0 { 0 } else { ENCRYPTED }
 }
 
 /// [`relations`] of a stored value.
 pub(crate) fn decode_relations(stored: i16) -> Result<Option<Relations>, DbErr> {
-    let stored = stored & !(REPLICATED | ENCRYPTED);
+    let stored = stored & !(REPLICATED | ENCRYPTED | SIGNED);
     if stored == ROOM_RELATIONS {
         return Ok(None);
     }

@@ -14,6 +14,7 @@ pub mod digest;
 mod log;
 pub(crate) mod owed;
 pub(crate) mod rows;
+mod signed;
 pub mod snapshot;
 
 use std::sync::Arc;
@@ -25,8 +26,10 @@ use crate::store::{Database, Shared, Store};
 pub use baseline::{BaselineCursor, BaselinePage};
 pub use cursors::{CursorId, ForeignCursor};
 pub use owed::{
-    Backlog, MAX_OWED_LISTED, Owed, OwedKind, OwedOrder, OwedPosition, OwedQuery, Resend, Subject,
+    Backlog, MAX_OWED_LISTED, Owed, OwedKind, OwedOrder, OwedPeer, OwedPosition, OwedQuery, Resend, Routed,
+    Subject,
 };
+pub use signed::SignedLog;
 
 /// This data centre and its peers.
 #[derive(Debug, Clone, PartialEq, Eq)]

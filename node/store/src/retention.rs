@@ -6,6 +6,8 @@
 //!
 //! An entry stays while it is owed to another data centre. Its event is deleted with it and raises the replica's floor.
 //!
+//! Conversations between addresses are skipped, because a new host must be able to copy the whole log.
+//!
 //! A grant stays until the oldest retained entry is 8 days younger, because its session may still have messages.
 //!
 //! Rows stay where a repartition copies their range, as its other side would keep them: the next walk takes them.
@@ -21,7 +23,7 @@ use crate::grant::Retained;
 use crate::keys::RowKey;
 use crate::read;
 use crate::repartition::rows::{Behind, SlotRange, condition};
-use crate::schema::{CONVERSATION, EVENT, LANE, MEMBER, MESSAGE, ROOM_RELATIONS, TRIMMED};
+use crate::schema::{CONVERSATION, EVENT, LANE, MEMBER, MESSAGE, ROOM_RELATIONS, SIGNED, TRIMMED};
 use crate::statement::Cell;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -359,7 +361,11 @@ fn candidate(
     let Some(oldest) = row.try_get_by_index::<Option<i64>>(4)? else {
         return Ok((cursor, None));
     };
-    let is_room = row.try_get_by_index::<i16>(3)? & ROOM_RELATIONS != 0;
+    let relations = row.try_get_by_index::<i16>(3)?;
+    if relations & SIGNED != 0 {
+        return Ok((cursor, None));
+    }
+    let is_room = relations & ROOM_RELATIONS != 0;
     // Only the system writes to its conversations.
     let is_system = row.try_get_by_index::<i16>(6)? == EntryKind::System.to_code();
     let keep = match (is_room, is_system) {

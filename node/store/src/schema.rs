@@ -575,6 +575,109 @@ pub(crate) static PUSH: Table = Table {
     }],
 };
 
+/// The newest host record of each address, and local accounts' claims to addresses. `hosted` is 1 for an address that a local
+/// account owns.
+pub(crate) static HOST: Table = Table {
+    name: "tim_host",
+    code: 82,
+    columns: &[
+        column("slot", Kind::Int),
+        column("account", Kind::Key),
+        column("hosted", Kind::Small),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 2,
+    layout: Layout::ByKey,
+    unique: &[UniqueIndex {
+        name: "tim_host_hosted",
+        columns: &["hosted", "account", "slot"],
+        over: Over::Where("hosted = 1"),
+    }],
+};
+
+/// The other clusters of the network, and one row with the directory's peers.
+pub(crate) static PEER: Table = Table {
+    name: "tim_peer",
+    code: 83,
+    columns: &[
+        column("slot", Kind::Int),
+        column("peer", Kind::Key),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 2,
+    layout: Layout::ByKey,
+    unique: &[],
+};
+
+/// The queue of work for hosted addresses. `subject` is an address or a conversation. While a range is being copied, a finished
+/// task gets `kind` 0 instead of being deleted.
+pub(crate) static HOSTING_TASK: Table = Table {
+    name: "tim_hosting_task",
+    code: 85,
+    columns: &[
+        column("slot", Kind::Int),
+        column("subject", Kind::Key),
+        column("task", Kind::Key),
+        column("kind", Kind::Small),
+        column("due_ms", Kind::Big),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 3,
+    layout: Layout::ByKey,
+    unique: &[UniqueIndex {
+        name: "tim_hosting_task_due",
+        columns: &["due_ms", "task"],
+        over: Over::All,
+    }],
+};
+
+/// Set in `relations` once a conversation has a row in [`SIGNED_EVENT`]. Retention skips such a conversation.
+pub(crate) const SIGNED: i16 = 0x800;
+
+/// The events of conversations between addresses, as they are relayed. `message` is shared by the events that are erased together.
+/// `erased` is 1 once `body` holds the proof of erasure.
+pub(crate) static SIGNED_EVENT: Table = Table {
+    name: "tim_signed_event",
+    code: 80,
+    columns: &[
+        column("slot", Kind::Int),
+        column("conversation", Kind::Key),
+        column("event", Kind::Key),
+        column("message", Kind::Key),
+        column("erased", Kind::Small),
+        column("header", Kind::Sealed),
+        column("body", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 3,
+    layout: Layout::AsWritten,
+    // Without the slot, like the indexes of `MESSAGE`. It begins with `message`, so that no search by event can use it.
+    unique: &[UniqueIndex {
+        name: "tim_signed_event_message",
+        columns: &["message", "conversation", "erased", "event"],
+        over: Over::All,
+    }],
+};
+
+/// The last host record of each sender in a conversation's log. It decides which clusters may sign for the sender there.
+pub(crate) static LOGGED_RECORD: Table = Table {
+    name: "tim_logged_record",
+    code: 81,
+    columns: &[
+        column("slot", Kind::Int),
+        column("conversation", Kind::Key),
+        column("account", Kind::Key),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 3,
+    layout: Layout::ByKey,
+    unique: &[],
+};
+
 /// The change table: what was written in a part of a range that is being copied. A set of keys, not a log.
 pub(crate) static CHANGE: Table = Table {
     name: "tim_change",
@@ -591,7 +694,7 @@ pub(crate) static CHANGE: Table = Table {
 };
 
 /// Every table that moves with its slots, in the order in which a repartition copies them.
-pub(crate) static MOVING: [&Table; 22] = [
+pub(crate) static MOVING: [&Table; 27] = [
     &ACCOUNT,
     &TOKEN,
     &ACCOUNT_CONVERSATION,
@@ -614,6 +717,11 @@ pub(crate) static MOVING: [&Table; 22] = [
     &KEY_EPOCH,
     &ACCOUNT_KEYS,
     &PUSH,
+    &SIGNED_EVENT,
+    &LOGGED_RECORD,
+    &HOST,
+    &PEER,
+    &HOSTING_TASK,
 ];
 
 /// The only lane: entries from other data centres are appended to the same log.

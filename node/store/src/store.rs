@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, RwLock};
+use std::sync::{Arc, OnceLock, RwLock};
 
 use sea_orm::{DatabaseBackend, DbErr, Statement, Value};
 use tim_core::feature::FeatureGate;
 use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::map::HomePlacement;
+use tim_federation::Identity;
 use tracing::Span;
 
 use crate::connection::{Connections, Limits};
@@ -53,6 +54,7 @@ pub(crate) struct Shared {
     pub(crate) ticket_key: AtomicU32,
     pub(crate) skipped_entries: AtomicU64,
     pub(crate) topology: RwLock<Option<Arc<Topology>>>,
+    pub(crate) federation: OnceLock<Arc<Identity>>,
 }
 
 /// One database. Cloning is cheap.
@@ -129,6 +131,7 @@ impl Store {
             ticket_key: AtomicU32::new(1),
             skipped_entries: AtomicU64::default(),
             topology: RwLock::default(),
+            federation: OnceLock::new(),
         };
         Self {
             shared: Arc::new(shared),

@@ -27,6 +27,8 @@ mod support;
 mod account_keys;
 #[path = "plans/encryption.rs"]
 mod encryption;
+#[path = "plans/federation.rs"]
+mod federation;
 #[path = "plans/forgetting.rs"]
 mod forgetting;
 #[path = "plans/inbox.rs"]
@@ -81,7 +83,8 @@ const WALKS: [&str; 3] = [
     "until_ms > ? AND version > ?",
 ];
 /// Searches that have to use these indexes: with another one they would read a conversation from its beginning.
-const SEARCHES: [(&str, &str); 5] = [
+const SEARCHES: [(&str, &str); 6] = [
+    ("message = ? AND erased", "tim_signed_event_message"),
     ("e.mid = k.mid", "tim_event_order"),
     ("e.mid <= ?", "tim_event_order"),
     ("WHERE peer = ? AND kind = ?", "tim_owed_order"),
@@ -132,6 +135,7 @@ async fn no_statement_of_the_hot_path_reads_a_whole_table() {
         let mut replicated = site.database.explained();
         replicated.retain(|one| explained.iter().all(|known| known.text != one.text));
         explained.extend(replicated);
+        explained.extend(federated(engine).await);
         assert!(explained.len() > 12, "{title}: {}", explained.len());
         offenders.extend(explained.iter().filter(|one| reads_too_much(one)).cloned());
         write_section(&mut page, title, &explained);
@@ -140,6 +144,18 @@ async fn no_statement_of_the_hot_path_reads_a_whole_table() {
         std::fs::write(PAGE, page).unwrap();
     }
     assert!(offenders.is_empty(), "{offenders:#?}");
+}
+
+/// Returns the statements of conversations between addresses. They need a database without data centres.
+async fn federated(engine: Engine) -> Vec<Explained> {
+    let fresh = Fresh::new(engine).await;
+    let cluster = federation::fill(&fresh).await;
+    analyze(&fresh).await;
+    cluster.site.database.explain_from_now_on();
+    federation::chat(&cluster).await;
+    let mut explained = cluster.site.database.explained();
+    explained.retain(|one| one.text.contains("tim_signed_event") || one.text.contains("tim_logged_record"));
+    explained
 }
 
 fn reads_too_much(explained: &Explained) -> bool {
@@ -248,7 +264,7 @@ async fn analyze(fresh: &Fresh) {
     match fresh.engine {
         Engine::Sqlite | Engine::Postgres => raw.run("ANALYZE").await,
         Engine::MariaDb => {
-            raw.run("ANALYZE TABLE tim_account, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed, tim_annotation, tim_member_state, tim_account_keys, tim_grant, tim_key_epoch")
+            raw.run("ANALYZE TABLE tim_account, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed, tim_annotation, tim_member_state, tim_account_keys, tim_grant, tim_key_epoch, tim_signed_event, tim_logged_record")
                 .await;
         }
     }
@@ -342,9 +358,9 @@ const HEAD: &str = "# Statements and their plans
 
 <!-- Generated: TIM_WRITE_PLANS=1 cargo test -p tim-store --test plans -->
 
-The query plans of the statements used for login, chat, webhooks, retention, account deletion and replication, on each engine. The
+The query plans of the statements used for login, chat, webhooks, retention, account deletion, replication and federation, on each engine. The
 databases hold 600 accounts, 300 direct conversations with 14,100 entries, 300 encrypted ones with 3,000 sessions, and 30 rooms of 61 members, with fresh statistics.
-For replication, they also hold 300 conversations with 7,080 events, each owed to seven peers.
+For replication, they also hold 300 conversations with 7,080 events, each owed to seven peers. For federation, another database holds 300 conversations with 2,400 signed events.
 
 A test checks that no statement scans a whole table or reads a conversation from its start. The exceptions are `tim_fence`
 (one row per range), `tim_storage_key` (one row), `tim_account_deletion` (one row per deletion in progress), and periodic scans of login tokens and blocked accounts.

@@ -38,12 +38,18 @@ mod erase;
 mod failover;
 #[path = "suite/failures.rs"]
 mod failures;
+#[path = "suite/federation.rs"]
+mod federation;
 #[path = "suite/figures.rs"]
 mod figures;
 #[path = "suite/foreign.rs"]
 mod foreign;
 #[path = "suite/history.rs"]
 mod history;
+#[path = "suite/host.rs"]
+mod host;
+#[path = "suite/hosting_task.rs"]
+mod hosting_task;
 #[path = "suite/inbox.rs"]
 mod inbox;
 #[path = "suite/level.rs"]

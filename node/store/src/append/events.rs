@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use sea_orm::QueryResult;
 use tim_core::conversation::{ConversationState, EventRecord, EventRef, KnownEvent, Verdict};
-use tim_core::id::{Mid, Seq, Slot};
+use tim_core::id::{DataCenterNumber, Mid, Seq, Slot};
 
 use super::Prepared;
 use crate::error::StoreError;
@@ -15,7 +15,7 @@ use crate::keys::RowKey;
 use crate::queries::Query;
 use crate::replication::owed::Marks;
 use crate::replication::rows::{KNOWN_COLUMNS, signed};
-use crate::replication::{Subject, Topology};
+use crate::replication::{OwedPeer, Subject};
 use crate::schema::{EVENT, REPLICA};
 use crate::statement::{KeyRows, Row};
 use crate::store::Database;
@@ -52,7 +52,7 @@ impl EventWrites {
     pub(super) fn add(
         &mut self,
         database: &Database,
-        topology: &Topology,
+        peers: &[DataCenterNumber],
         one: &Prepared<'_>,
         decided: &Decided<'_>,
     ) -> Result<(), StoreError> {
@@ -86,7 +86,13 @@ impl EventWrites {
                 });
             }
         }
-        let owed = topology.peers.iter().filter_map(|peer| {
+        let subject = Subject::Conversation(*id);
+        if replica.is_signed {
+            let ends = decided.events.first().zip(decided.events.last());
+            let owed = ends.map(|(first, last)| (OwedPeer::Router, first.seq, last.seq));
+            return self.marks.add(database, &subject, owed);
+        }
+        let owed = peers.iter().filter_map(|peer| {
             let mut lacking = decided
                 .events
                 .iter()
@@ -94,7 +100,7 @@ impl EventWrites {
             let first = lacking.next()?;
             Some((*peer, first.seq, lacking.next_back().unwrap_or(first).seq))
         });
-        self.marks.add(database, &Subject::Conversation(*id), owed)
+        self.marks.add(database, &subject, owed)
     }
 }
 

@@ -7,6 +7,7 @@ use tim_core::conversation::{
     Annotations, ConversationState, KnownEntry, KnownEvent, MemberCursor, Operation, RoomMember, concerned,
 };
 use tim_core::id::{AccountId, DeviceClass, Mid, Seq, Version};
+use tim_federation::presented_accounts;
 
 use super::Prepared;
 use crate::admit::{Admitted, BY_CONVERSATION};
@@ -18,7 +19,7 @@ use crate::projection::{Projection, Selected};
 use crate::queries::Query;
 use crate::read;
 use crate::replication::rows::{BY_SEQ, signed};
-use crate::schema::{ENCRYPTED, LANE, REPLICA, REPLICATED};
+use crate::schema::{ENCRYPTED, LANE, REPLICA, REPLICATED, SIGNED};
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::transaction::{Transaction, summary};
 
@@ -77,6 +78,8 @@ pub(super) struct Loaded {
     pub(super) replicated: HashSet<usize>,
     /// The versions of their replicas.
     pub(super) replica_versions: ByPlace<i64>,
+    /// The conversations whose row says that their events are signed.
+    pub(super) signed: HashSet<usize>,
     /// The conversations whose row says that they are encrypted.
     encrypted: Vec<usize>,
     /// The stored events that submissions look up.
@@ -118,7 +121,7 @@ impl Transaction {
                 let (by_message, by_client) = transaction.known_queries(prepared, is_read);
                 let conversations = transaction.conversation_query(prepared, is_read);
                 let cursors = transaction.cursor_query(prepared, is_read);
-                let may_have_events = |place: usize| replicates && is_read(place);
+                let may_have_events = |place: usize| (replicates || prepared[place].is_signed) && is_read(place);
                 let places = (0..prepared.len()).filter(|place| may_have_events(*place));
                 let replicas = transaction.replica_query(conversation_keys(prepared, places));
                 let events = transaction.event_query(prepared, &may_have_events);
@@ -220,6 +223,9 @@ impl Transaction {
             if relations & REPLICATED != 0 {
                 loaded.replicated.insert(place);
             }
+            if relations & SIGNED != 0 {
+                loaded.signed.insert(place);
+            }
             if relations & ENCRYPTED != 0 {
                 loaded.encrypted.push(place);
             }
@@ -254,7 +260,7 @@ impl Transaction {
                 .batch
                 .submissions
                 .iter()
-                .flat_map(|submission| concerned(submission))
+                .flat_map(|submission| concerned(submission).into_iter().chain(presented_accounts(submission)))
                 .collect();
             accounts.sort_unstable();
             accounts.dedup();

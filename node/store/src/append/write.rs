@@ -7,6 +7,7 @@ use super::Prepared;
 use super::annotations::AnnotationWrites;
 use super::events::EventWrites;
 use super::load::Target;
+use super::signed::SignedWrites;
 use crate::error::StoreError;
 use crate::grant::key_epoch_row;
 use crate::keys::RowKey;
@@ -31,6 +32,7 @@ pub(super) struct Writes {
     events: Vec<Row>,
     pub(super) annotations: AnnotationWrites,
     pub(super) replication: EventWrites,
+    pub(super) signed: SignedWrites,
     pub(super) notices: NoticeWrites,
 }
 

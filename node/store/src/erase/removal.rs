@@ -1,14 +1,15 @@
 //! Rows that go for good, where no repartition copies their range.
 
-use tim_core::id::{AccountId, ConversationId, Epoch, Slot};
+use tim_core::id::{AccountId, ConversationId, Epoch, Seq, Slot};
 use tim_core::placement;
 
 use crate::erase::DeletedId;
 use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
+use crate::roster::{DEVICE_CLASS, DEVICES};
 use crate::schema::{
     ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, CONVERSATION, KEY_EPOCH,
-    LANE, MEMBER, MEMBER_STATE, MESSAGE, OWED, PUSH, REPLICA, ROOM_MEMBER, TRIMMED,
+    LANE, LOGGED_RECORD, MEMBER, MEMBER_STATE, MESSAGE, OWED, PUSH, REPLICA, ROOM, ROOM_MEMBER, TRIMMED,
 };
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -94,7 +95,7 @@ impl Database {
         .await
     }
 
-    /// Removes a whole conversation, a piece at a time.
+    /// Removes a whole conversation, a piece at a time. Of rooms, it removes only those between addresses.
     ///
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it is done again.
@@ -110,6 +111,31 @@ impl Database {
                 }
                 let removed = transaction.remove_conversation(conversation).await?;
                 Ok((transaction, removed))
+            })
+        })
+        .await
+    }
+
+    /// Removes the devices and push registrations of an address that this cluster no longer hosts.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    pub async fn remove_devices(&self, epoch: Epoch, account: &AccountId) -> Result<Removal, StoreError> {
+        let key = &self.keys().account(account);
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                if !transaction.may_remove(account.as_bytes(), epoch).await? {
+                    return Ok((transaction, Removal::Copying));
+                }
+                let devices = format!(" AND listed IN ({DEVICE_CLASS}, {DEVICES})");
+                for (table, only) in [(&ACCOUNT_CONVERSATION, devices.as_str()), (&PUSH, "")] {
+                    let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?{only}", table.name);
+                    let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
+                    transaction
+                        .run(summary("DELETE", table.name), &text, values)
+                        .await?;
+                }
+                Ok((transaction, Removal::Done))
             })
         })
         .await
@@ -181,6 +207,7 @@ impl Transaction {
         let Some((state, _)) = self.lock_conversation(conversation).await? else {
             return Ok(Removal::Done);
         };
+        let is_signed = state.replica.as_ref().is_some_and(|replica| replica.is_signed);
         let key = || self.conversation_key(conversation);
         let text = format!(
             "SELECT MAX(seq) FROM (SELECT seq FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} \
@@ -194,6 +221,10 @@ impl Transaction {
             let slot = placement::slot(&conversation.0);
             let key = self.database.keys().conversation(conversation);
             self.delete_annotations(slot, &key, last).await?;
+            if is_signed {
+                self.delete_signed_events(slot, &key, Seq(last.unsigned_abs()))
+                    .await?;
+            }
             if state.replica.is_some() {
                 self.delete_events(slot, &key, last).await?;
             }
@@ -214,7 +245,8 @@ impl Transaction {
                 self.run(summary("DELETE", table.name), &text, key()).await?;
             }
         }
-        for table in [&MEMBER, &MEMBER_STATE, &TRIMMED, &KEY_EPOCH, &CONVERSATION] {
+        let of_addresses = [&LOGGED_RECORD, &ROOM_MEMBER, &ROOM].into_iter().filter(|_| is_signed);
+        for table in of_addresses.chain([&MEMBER, &MEMBER_STATE, &TRIMMED, &KEY_EPOCH, &CONVERSATION]) {
             let text = format!("DELETE FROM {} WHERE slot = ? AND conversation = ?", table.name);
             self.run(summary("DELETE", table.name), &text, key()).await?;
         }

@@ -1,7 +1,7 @@
 //! Stores the key material of a group commit. A batch without any runs no statement.
 
 use tim_core::conversation::{
-    ConversationBatch, ConversationOutcome, Entry, Grants, KeyOperation, MemberList, RoomBody, Verdict,
+    ConversationBatch, ConversationOutcome, Entry, EntryKind, Grants, KeyOperation, MemberList, RoomBody, Verdict,
 };
 use tim_core::id::ConversationId;
 
@@ -79,6 +79,10 @@ impl Transaction {
             let Verdict::Store { entry, .. } = verdict else {
                 continue;
             };
+            // A void event has no effect.
+            if submission.federated.is_some() && entry.kind == EntryKind::Tombstone {
+                continue;
+            }
             // An event has no body if its key material was replaced or deleted before it was sent.
             match submission.operation.on_keys() {
                 Some(KeyOperation::Grants) => {

@@ -32,6 +32,7 @@ pub(super) const STEPS: &[Step] = &[
     step!("m0005_replication"),
     step!("m0006_messenger"),
     step!("m0007_privacy"),
+    step!("m0008_federation"),
 ];
 
 impl Step {

@@ -19,7 +19,7 @@ use crate::keys::RowKey;
 use crate::page::SMALL_BYTES;
 use crate::queries::Query;
 use crate::read;
-use crate::schema::{CONVERSATION, EVENT, LANE};
+use crate::schema::{CONVERSATION, EVENT, LANE, MESSAGE, SIGNED_EVENT};
 use crate::seal::MAX_SEALED_BYTES;
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
@@ -75,6 +75,7 @@ type Selected<'a> = (usize, &'a Log, u64);
 
 impl Database {
     /// Reads the first events of each range: at most 1,024 in all, and about `max_bytes`. The first event is always read.
+    /// With federation, each submission's body is the event's encoded [`tim_federation::Transfer`].
     ///
     /// # Errors
     /// Any of the database.
@@ -111,7 +112,7 @@ impl Database {
 }
 
 impl Transaction {
-    /// Decodes an event, and puts its grants or member list back into its body.
+    /// Decodes an event, and puts its grants or member list back into its body. A signed event's body is its encoded transfer.
     async fn log_event(
         &self,
         id: ConversationId,
@@ -119,6 +120,9 @@ impl Transaction {
         row: &QueryResult,
     ) -> Result<LogEvent, StoreError> {
         let record = self.database.event_record(&log.key, row, RECORD)?;
+        if self.database.is_federated() {
+            return self.database.signed_log_event(&log.key, record, row, ENTRY);
+        }
         let (entry, hash) = self.database.hashed_entry(&log.key, row, ENTRY)?;
         let mut submission = record.to_submission(id, &entry, hash);
         if let Some(KeyOperation::Grants | KeyOperation::MemberList) = record.operation.on_keys()
@@ -284,20 +288,16 @@ impl Transaction {
         }
         let query = Query::over(keys, summary("SELECT", EVENT.name), || {
             let columns = [&BY_SEQ[..], &[KeyColumn::Number("trimmed")]].concat();
-            let holds_content = format!(
-                "m.slot = e.slot AND m.conversation = e.conversation AND m.lane = {LANE} \
-                 AND m.seq = CASE WHEN e.content > k.trimmed THEN e.content ELSE e.seq END"
-            );
+            let (table, selected, holds_content) = self.content_source(inline_bytes);
             let entry = match self.engine() {
                 // In a plain join, PostgreSQL reads the whole conversation for each event and then compares `seq`.
                 Engine::Postgres => format!(
-                    "CROSS JOIN LATERAL (SELECT * FROM tim_message m WHERE {holds_content} LIMIT 1) m"
+                    "CROSS JOIN LATERAL (SELECT * FROM {table} m WHERE {holds_content} LIMIT 1) m"
                 ),
-                engine => format!("{} tim_message m ON {holds_content}", join(engine)),
+                engine => format!("{} {table} m ON {holds_content}", join(engine)),
             };
             format!(
-                "SELECT k.place, m.seq, m.message, m.kind, m.timestamp_ns, \
-                 CASE WHEN LENGTH(m.sealed) <= {inline_bytes} THEN m.sealed END, LENGTH(m.sealed), {RECORD_COLUMNS} \
+                "SELECT k.place, {selected}, {RECORD_COLUMNS} \
                  FROM {keys} {join} tim_event e ON e.slot = k.slot AND e.conversation = k.conversation AND e.seq = k.seq \
                  {entry}",
                 keys = key_rows(self.engine(), &columns),
@@ -307,6 +307,32 @@ impl Transaction {
         let rows = self.rows_found(query).await?.into_iter();
         rows.map(|row| Ok((selected[self.database.index_of(&row)?], row)))
             .collect()
+    }
+
+    /// Returns the table `m` that holds the content of an event `e`, its columns from [`ENTRY`] to [`LENGTH`], and the join condition.
+    fn content_source(&self, inline_bytes: usize) -> (&'static str, String, String) {
+        let same_conversation = "m.slot = e.slot AND m.conversation = e.conversation";
+        if self.database.is_federated() {
+            let length = "LENGTH(m.header) + LENGTH(m.body)";
+            let inline = |column| format!("CASE WHEN {length} <= {inline_bytes} THEN m.{column} END");
+            let (header, body) = (inline("header"), inline("body"));
+            return (
+                SIGNED_EVENT.name,
+                format!("m.event, m.message, {header}, {body}, m.erased, {length}"),
+                format!("{same_conversation} AND m.event = e.event"),
+            );
+        }
+        (
+            MESSAGE.name,
+            format!(
+                "m.seq, m.message, m.kind, m.timestamp_ns, \
+                 CASE WHEN LENGTH(m.sealed) <= {inline_bytes} THEN m.sealed END, LENGTH(m.sealed)"
+            ),
+            format!(
+                "{same_conversation} AND m.lane = {LANE} \
+                 AND m.seq = CASE WHEN e.content > k.trimmed THEN e.content ELSE e.seq END"
+            ),
+        )
     }
 
     async fn event_after(&self, log: &Log, seq: u64) -> Result<Option<u64>, StoreError> {

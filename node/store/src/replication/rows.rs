@@ -60,7 +60,7 @@ impl Database {
         replica: &Replica,
         version: i64,
     ) -> Result<Row, StoreError> {
-        let fields = (id, replica, replica.registers.settings);
+        let fields = (id, replica, replica.registers.settings, replica.is_signed);
         Ok(vec![
             Cell::Number(i64::from(placement::slot(&id.0).0)),
             Cell::bytes(key),
@@ -80,6 +80,7 @@ impl Database {
         let (conversation, mut replica): (ConversationId, Replica) =
             fields.required().map_err(undecodable)?;
         replica.registers.settings = fields.added().map_err(undecodable)?;
+        replica.is_signed = fields.added().map_err(undecodable)?;
         Ok(StoredReplica {
             conversation,
             replica,

@@ -285,9 +285,13 @@ mod tests {
             left_out,
             [
                 "tim_attachment",
+                "tim_host",
+                "tim_logged_record",
                 "tim_outbox",
                 "tim_owed",
+                "tim_peer",
                 "tim_push",
+                "tim_signed_event",
                 "tim_token"
             ]
         );

@@ -5,6 +5,8 @@
 
 #[path = "upgrade/account_keys.rs"]
 mod account_keys;
+#[path = "upgrade/federation.rs"]
+mod federation;
 #[path = "upgrade/levels.rs"]
 mod levels;
 #[path = "upgrade/messenger.rs"]
@@ -54,6 +56,9 @@ const SCHEMA_OF_MESSENGER: usize = 6;
 
 /// The first schema that knows end-to-end encryption and push.
 const SCHEMA_OF_PRIVACY: usize = 7;
+
+/// The first schema that knows federation.
+const SCHEMA_OF_FEDERATION: usize = 8;
 
 fn folder(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
@@ -161,11 +166,14 @@ async fn every_older_database_is_taken_over(engine: Engine) {
             push::is_as_filled(&fresh).await;
             account_keys::is_as_filled(&fresh).await;
         }
+        if schema >= SCHEMA_OF_FEDERATION {
+            federation::is_as_filled(&fresh).await;
+        }
     }
 }
 
 /// Every table that may hold rows, the record of the migrations aside.
-const TABLES: [&str; 27] = [
+const TABLES: [&str; 32] = [
     "binding",
     "bootstrap",
     "fence",
@@ -193,6 +201,11 @@ const TABLES: [&str; 27] = [
     "key_epoch",
     "account_keys",
     "push",
+    "host",
+    "peer",
+    "hosting_task",
+    "signed_event",
+    "logged_record",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {
@@ -384,6 +397,9 @@ async fn fill_a_database_of_each_new_schema() {
             privacy::fill(&fresh).await;
             push::fill(&fresh).await;
             account_keys::fill(&fresh).await;
+        }
+        if schema >= SCHEMA_OF_FEDERATION {
+            federation::fill(&fresh).await;
         }
         let mut text = format!("{}\n", mark_of(steps));
         for table in TABLES.into_iter().filter(|table| is_made_by(steps, table)) {

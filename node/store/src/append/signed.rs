@@ -1,0 +1,161 @@
+//! The additional reads and writes of a group commit in conversations between addresses.
+//!
+//! It reads the senders' logged host records and the headers of targets, and writes signed events and records. Each of these is
+//! one statement for the whole batch. A batch without such a conversation runs none.
+
+use std::collections::{BTreeSet, HashMap};
+
+use tim_core::conversation::{KnownEvent, Submission};
+use tim_core::id::{AccountId, MessageKey, Version};
+use tim_federation::{Additions, Conversation, Erasure, HostRecord, Logged, MessageGroup, Signed};
+
+use super::Prepared;
+use super::load::{Loaded, at};
+use crate::error::StoreError;
+use crate::keys::RowKey;
+use crate::queries::Query;
+use crate::read;
+use crate::replication::rows::{place, signed};
+use crate::schema::{LOGGED_RECORD, SIGNED_EVENT, Table};
+use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// The signed rows of all conversations of a batch.
+#[derive(Default)]
+pub(super) struct SignedWrites {
+    events: Vec<Row>,
+    records: Vec<Row>,
+    /// The groups to erase, by conversation. Without a proof, a group is erased only if it already has one.
+    erasures: Vec<(RowKey, MessageGroup, Option<Erasure>)>,
+    restatements: Vec<Conversation>,
+}
+
+impl SignedWrites {
+    pub(super) fn add(
+        &mut self,
+        database: &Database,
+        one: &Prepared<'_>,
+        additions: Additions,
+        version: Version,
+    ) -> Result<(), StoreError> {
+        let (conversation, version) = (one.conversation, signed(version.0));
+        for (id, group, transfer) in &additions.events {
+            let row = database.signed_event_row((one.slot, &conversation), (&id.0, group), transfer, version)?;
+            self.events.push(row);
+        }
+        for (address, record) in &additions.records {
+            let account = database.keys().account(&address.account());
+            let sealed = database.encrypt(place(&LOGGED_RECORD, &[&conversation, &account]), &record.to_stored())?;
+            self.records.push(vec![
+                Cell::Number(i64::from(one.slot.0)),
+                Cell::bytes(&conversation),
+                Cell::bytes(&account),
+                Cell::Bytes(sealed),
+                Cell::Number(version),
+            ]);
+        }
+        let proven = additions.erasures.into_iter();
+        let proven = proven.map(|(group, proof)| (conversation, group, Some(proof)));
+        let late = additions.late.into_iter().map(|group| (conversation, group, None));
+        self.erasures.extend(proven.chain(late));
+        self.restatements.extend(additions.restate);
+        Ok(())
+    }
+}
+
+/// Returns the events that a submission may erase, edit or react to. A local one names only a `mid`.
+fn targets(submission: &Submission, known: &[KnownEvent]) -> Vec<MessageKey> {
+    if let Some((_, header)) = submission.event() {
+        return header.target.iter().map(|target| target.id).collect();
+    }
+    let mid = submission.operation.target();
+    let candidates = known.iter().filter(|known| Some(known.event.mid) == mid);
+    candidates.map(|known| known.event.id).collect()
+}
+
+impl Transaction {
+    /// Reads what admission needs of the stored conversations between addresses, by their place in the batch.
+    pub(super) async fn logged(
+        &self,
+        prepared: &[Prepared<'_>],
+        loaded: &Loaded,
+    ) -> Result<HashMap<usize, Logged>, StoreError> {
+        let (mut senders, mut events) = (KeyRows::new(), KeyRows::new());
+        let is_stored = |(index, _): &(usize, &Prepared<'_>)| loaded.signed.contains(index);
+        for (index, one) in prepared.iter().enumerate().filter(is_stored) {
+            let add = |keys: &mut KeyRows, wanted: &RowKey| {
+                let row = keys.row().number(index as i64).number(i64::from(one.slot.0));
+                row.bytes(&one.conversation).bytes(wanted);
+            };
+            let submissions = || one.batch.submissions.iter();
+            let accounts: BTreeSet<&AccountId> = submissions().map(|one| &one.sender).collect();
+            for account in accounts {
+                add(&mut senders, &self.database.keys().account(account));
+            }
+            let known = at(&loaded.events, index);
+            let ids: BTreeSet<MessageKey> = submissions().flat_map(|one| targets(one, known)).collect();
+            for id in ids {
+                add(&mut events, &id.0);
+            }
+        }
+        let mut logged: HashMap<usize, Logged> = HashMap::new();
+        let records = self.signed_query(&LOGGED_RECORD, "t.account, t.sealed", senders);
+        for row in self.rows_found(records).await? {
+            let (index, error) = (self.database.index_of(&row)?, |error| self.database.error(error));
+            let account = read::key(&row, 1).map_err(error)?;
+            let keys = [&prepared[index].conversation, &account];
+            let sealed = row.try_get_by_index(2).map_err(error)?;
+            let stored: Vec<u8> = self.database.decrypt(place(&LOGGED_RECORD, &keys), sealed)?;
+            let record = Signed::<HostRecord>::from_stored(&stored);
+            let record = record.map_err(|_| self.database.undecodable(&LOGGED_RECORD))?;
+            logged.entry(index).or_default().records.insert(record.address, record);
+        }
+        let headers = self.signed_query(&SIGNED_EVENT, "t.event, t.message, t.header", events);
+        for row in self.rows_found(headers).await? {
+            let index = self.database.index_of(&row)?;
+            let (id, _, header) = self.database.signed_header(&prepared[index].conversation, &row, 1)?;
+            logged.entry(index).or_default().headers.insert(MessageKey(id), header);
+        }
+        Ok(logged)
+    }
+
+    /// Selects `k.place` and `columns` by key rows of the place and the table's primary key.
+    fn signed_query(&self, table: &'static Table, columns: &str, keys: KeyRows) -> Option<Query> {
+        let engine = self.engine();
+        let by_key = [
+            KeyColumn::Number("place"),
+            KeyColumn::Number("slot"),
+            KeyColumn::Bytes("conversation"),
+            KeyColumn::Bytes("wanted"),
+        ];
+        Query::over(keys, summary("SELECT", table.name), || {
+            format!(
+                "SELECT k.place, {columns} FROM {keys} {join} {name} t \
+                 ON t.slot = k.slot AND t.conversation = k.conversation AND t.{last} = k.wanted",
+                keys = key_rows(engine, &by_key),
+                join = join(engine),
+                name = table.name,
+                last = table.columns[2].name,
+            )
+        })
+    }
+
+    pub(super) async fn write_signed(&mut self, writes: SignedWrites) -> Result<(), StoreError> {
+        self.insert_new(&SIGNED_EVENT, writes.events).await?;
+        self.upsert(&LOGGED_RECORD, writes.records).await?;
+        for (conversation, group, proof) in writes.erasures {
+            let proof = match proof {
+                None => self.proof_of_erasure(&conversation, &group).await?,
+                proof => proof,
+            };
+            if let Some(proof) = proof {
+                self.erase_bodies(&conversation, &group, proof).await?;
+            }
+        }
+        for conversation in writes.restatements {
+            self.queue_restatement(conversation).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,255 @@
+//! Conversations between addresses: the signed form of their events, and the host records that their logs contain.
+//!
+//! | table | one row per | changes when |
+//! |---|---|---|
+//! | `tim_signed_event` | event, void or not | an erasure replaces the body with its proof |
+//! | `tim_logged_record` | sender | an event carries a newer record |
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use sea_orm::{QueryResult, Value};
+use tim_core::border::shipping::LogEvent;
+use tim_core::conversation::{ConversationState, EventRecord, EventRef};
+use tim_core::id::{ConversationId, Epoch, Seq, Slot};
+use tim_federation::{Body, Conversation, Erasure, Identity, MessageGroup, Transfer};
+
+use super::rows::signed;
+use crate::admit::Admitted;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::read;
+use crate::schema::SIGNED_EVENT;
+use crate::seal::Place;
+use crate::statement::{Cell, KeyRows, Row};
+use crate::store::{Database, Store};
+use crate::transaction::{Transaction, summary};
+
+// Indexes into the columns of `SIGNED_EVENT`.
+const EVENT_ID: usize = 2;
+const ERASED: usize = 4;
+const BODY: usize = 6;
+const VERSION: usize = 7;
+
+/// The extent of a signed log.
+#[derive(Debug, Clone)]
+pub struct SignedLog {
+    /// The conversation.
+    pub name: Conversation,
+    /// Its newest entry.
+    pub head: Seq,
+    /// The events that no other event depends on.
+    pub heads: Vec<EventRef>,
+}
+
+/// `keys` are the conversation, the event and its group.
+fn place<'a>(column: &'static str, keys: &'a [&'a RowKey; 3]) -> Place<'a> {
+    Place {
+        table: &SIGNED_EVENT,
+        column,
+        keys,
+    }
+}
+
+impl Store {
+    /// Lets all databases sign and admit events. Call it before the first commit; later calls have no effect.
+    pub fn set_federation(&self, identity: Identity) {
+        self.shared.federation.get_or_init(|| Arc::new(identity));
+    }
+}
+
+impl Database {
+    /// Returns this cluster's identity, or `None` without federation.
+    #[must_use]
+    pub fn federation(&self) -> Option<Arc<Identity>> {
+        self.inner.shared.federation.get().cloned()
+    }
+
+    /// Returns whether federation is configured.
+    #[must_use]
+    pub fn is_federated(&self) -> bool {
+        self.inner.shared.federation.get().is_some()
+    }
+
+    /// Returns the extent of each conversation's log, or `None` if it has no signed event.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn signed_logs(
+        &self,
+        conversations: &[(ConversationId, Epoch)],
+    ) -> Result<Vec<Admitted<Option<SignedLog>>>, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let logs = transaction.signed_logs(conversations).await?;
+                Ok((transaction, logs))
+            })
+        })
+        .await
+    }
+
+    pub(crate) fn signed_event_row(
+        &self,
+        (slot, conversation): (Slot, &RowKey),
+        (event, group): (&RowKey, &MessageGroup),
+        transfer: &Transfer,
+        version: i64,
+    ) -> Result<Row, StoreError> {
+        let keys = [conversation, event, group];
+        Ok(vec![
+            Cell::Number(i64::from(slot.0)),
+            Cell::bytes(conversation),
+            Cell::bytes(event),
+            Cell::bytes(group),
+            Cell::Number(i64::from(matches!(transfer.body, Body::Erased(_)))),
+            Cell::Bytes(self.encrypt(place("header", &keys), &transfer.header)?),
+            Cell::Bytes(self.encrypt(place("body", &keys), &transfer.body)?),
+            Cell::Number(version),
+        ])
+    }
+
+    /// Reads `event`, `message` and `header` from `column` on. Returns the event's ID, its group and its signed header.
+    pub(crate) fn signed_header(
+        &self,
+        conversation: &RowKey,
+        row: &QueryResult,
+        column: usize,
+    ) -> Result<(RowKey, MessageGroup, Bytes), StoreError> {
+        let error = |error| self.error(error);
+        let event = read::key(row, column).map_err(error)?;
+        let group = read::key(row, column + 1).map_err(error)?;
+        let sealed = row.try_get_by_index(column + 2).map_err(error)?;
+        let header = self.decrypt(place("header", &[conversation, &event, &group]), sealed)?;
+        Ok((event, group, header))
+    }
+
+    /// Reads `event`, `message`, `header` and `body` from `column` on.
+    pub(super) fn signed_log_event(
+        &self,
+        conversation: &RowKey,
+        record: EventRecord,
+        row: &QueryResult,
+        column: usize,
+    ) -> Result<LogEvent, StoreError> {
+        let (event, group, header) = self.signed_header(conversation, row, column)?;
+        let sealed = row.try_get_by_index(column + 3).map_err(|error| self.error(error))?;
+        let body = self.decrypt(place("body", &[conversation, &event, &group]), sealed)?;
+        let submission = Transfer { header, body }.shipped(&record);
+        Ok(LogEvent {
+            submission: submission.map_err(|_| self.undecodable(&SIGNED_EVENT))?,
+            seq: record.seq,
+            heads: record.heads,
+        })
+    }
+}
+
+impl Transaction {
+    async fn signed_logs(
+        &mut self,
+        conversations: &[(ConversationId, Epoch)],
+    ) -> Result<Vec<Admitted<Option<SignedLog>>>, StoreError> {
+        let logs = self.logs(conversations.to_vec()).await?;
+        let keys: Vec<RowKey> = logs
+            .iter()
+            .map(|log| log.as_ref().map(|log| log.key).unwrap_or_default())
+            .collect();
+        let (mut states, mut rooms) = (Vec::with_capacity(logs.len()), KeyRows::new());
+        for (index, log) in logs.into_iter().enumerate() {
+            states.push(match log {
+                Err(refusal) => Err(refusal),
+                Ok(log) => {
+                    let replica = log.replica?;
+                    if replica.as_ref().is_some_and(|replica| replica.parties.is_none()) {
+                        let row = rooms.row().number(index as i64);
+                        row.number(i64::from(log.slot.0)).bytes(&log.key);
+                    }
+                    Ok(ConversationState {
+                        head: log.head,
+                        replica: replica.map(Arc::new),
+                        ..ConversationState::default()
+                    })
+                }
+            });
+        }
+        for (index, room) in self.rooms_by(rooms, |index| keys[index]).await? {
+            if let Ok(state) = &mut states[index] {
+                state.room = Some(Arc::new(room));
+            }
+        }
+        let extent = |state: ConversationState| {
+            Some(SignedLog {
+                name: Conversation::of(&state)?,
+                head: state.head,
+                heads: state.replica?.heads.clone(),
+            })
+        };
+        Ok(states.into_iter().map(|state| state.map(extent)).collect())
+    }
+
+    /// Returns the proof that has replaced the bodies of a group, if it is erased.
+    pub(crate) async fn proof_of_erasure(
+        &self,
+        conversation: &RowKey,
+        group: &MessageGroup,
+    ) -> Result<Option<Erasure>, StoreError> {
+        let text = "SELECT event, body FROM tim_signed_event WHERE conversation = ? AND message = ? AND erased = 1 \
+            ORDER BY event LIMIT 1";
+        let values = vec![conversation.to_vec().into(), group.to_vec().into()];
+        let rows = self.rows(summary("SELECT", SIGNED_EVENT.name), text, values).await?;
+        let Some(row) = rows.first() else {
+            return Ok(None);
+        };
+        let error = |error| self.database.error(error);
+        let event = read::key(row, 0).map_err(error)?;
+        let sealed = row.try_get_by_index(1).map_err(error)?;
+        let body: Body = self
+            .database
+            .decrypt(place("body", &[conversation, &event, group]), sealed)?;
+        Ok(match body {
+            Body::Erased(proof) => Some(proof),
+            Body::Present(_) => None,
+        })
+    }
+
+    /// Replaces the bodies of a group with the proof of their erasure. The caller holds the conversation's lock.
+    pub(crate) async fn erase_bodies(
+        &mut self,
+        conversation: &RowKey,
+        group: &MessageGroup,
+        proof: Erasure,
+    ) -> Result<(), StoreError> {
+        let (body, condition) = (Body::Erased(proof), "conversation = ? AND message = ? AND erased = 0");
+        loop {
+            let values = vec![conversation.to_vec().into(), group.to_vec().into()];
+            let mut piece = self.read_where(&SIGNED_EVENT, condition, "event", values).await?;
+            for row in &mut piece.rows {
+                let event = RowKey::try_from(row[EVENT_ID].as_bytes());
+                let event = event.map_err(|_| self.database.damaged(SIGNED_EVENT.name))?;
+                let keys = [conversation, &event, group];
+                row[ERASED] = Cell::Number(1);
+                row[BODY] = Cell::Bytes(self.database.encrypt(place("body", &keys), &body)?);
+                row[VERSION] = Cell::Number(row[VERSION].as_number() + 1);
+            }
+            self.upsert(&SIGNED_EVENT, piece.rows).await?;
+            if piece.last {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Deletes the signed form of a conversation's events up to `seq`. It finds them through their rows in `tim_event`.
+    pub(crate) async fn delete_signed_events(
+        &self,
+        slot: Slot,
+        conversation: &RowKey,
+        seq: Seq,
+    ) -> Result<(), StoreError> {
+        let text = "DELETE FROM tim_signed_event WHERE slot = ? AND conversation = ? AND event IN \
+            (SELECT event FROM tim_event WHERE slot = ? AND conversation = ? AND seq <= ?)";
+        let key: [Value; 2] = [slot.0.cast_signed().into(), conversation.to_vec().into()];
+        let values = [key.to_vec(), key.to_vec(), vec![signed(seq.0).into()]].concat();
+        self.run(summary("DELETE", SIGNED_EVENT.name), text, values).await?;
+        Ok(())
+    }
+}

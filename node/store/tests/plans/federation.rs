@@ -1,0 +1,42 @@
+//! Conversations between addresses.
+
+#[path = "../suite/federation/cluster.rs"]
+mod cluster;
+
+use tim_core::conversation::Operation;
+use tim_federation::Address;
+use tim_store::Removal;
+
+use crate::site::Site;
+use crate::support::{EPOCH, Engine, Fresh};
+pub(crate) use cluster::Cluster;
+use cluster::{Request, user};
+
+const EVENTS: usize = 8;
+
+/// Returns a cluster whose user has sent several friend requests to each of many addresses.
+pub(crate) async fn fill(fresh: &Fresh) -> Cluster {
+    let (own, alice) = (Cluster::open(fresh, 1).await, user(11, 1, &[1]));
+    for number in 0..crate::PAIRS {
+        let mut address = Address([0; 32]);
+        address.0[..8].copy_from_slice(&(number as u64).to_be_bytes());
+        let request = Request::direct(&alice, address);
+        let submissions = (0..EVENTS).map(|_| request.submission(Operation::AddFriend, b"", 1));
+        own.site.submit(submissions.collect()).await;
+    }
+    own
+}
+
+pub(crate) async fn chat(own: &Cluster) {
+    let empty = Fresh::new(Engine::Sqlite).await;
+    let (other, alice, bob) = (Cluster::open(&empty, 2).await, user(11, 1, &[1]), user(12, 1, &[2]));
+    let (chat, both) = (own.befriend(&alice, &other, &bob).await, [&alice, &bob]);
+    let request = Request::direct(&alice, bob.address);
+    let mid = own.send(&request, Operation::Message, b"text").await.mid();
+    own.ship(&other, chat, &both).await;
+    let reply = Request::direct(&bob, alice.address);
+    other.send(&reply, Operation::React(mid), b"reaction").await;
+    own.send(&request, Operation::Revoke(mid), b"").await;
+    other.ship(own, chat, &both).await;
+    while own.site.database.remove_conversation(EPOCH, &chat.id()).await.unwrap() != Removal::Done {}
+}
