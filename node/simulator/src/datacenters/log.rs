@@ -40,13 +40,15 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// Decides submissions and writes the result. Loads only the rows that the store loads.
-    pub(crate) fn commit(&mut self, submissions: &[Arc<Submission>], context: Context) -> Vec<Verdict> {
-        let Some(first) = submissions.first() else {
-            return Vec::new();
-        };
+    /// Loads only the rows that the store loads for these submissions, and passes them to `decide`.
+    pub(crate) fn load<T>(
+        &self,
+        submissions: &[Arc<Submission>],
+        context: Context,
+        decide: impl FnOnce(Found<'_>, &ConversationBatch) -> T,
+    ) -> Option<T> {
         let batch = ConversationBatch {
-            conversation: first.conversation,
+            conversation: submissions.first()?.conversation,
             expected_version: self.state.version,
             epoch: Epoch(1),
             room_members_max: ROOM_MEMBERS_MAX,
@@ -72,14 +74,22 @@ impl Log {
                 events: &events,
             }),
         };
-        let Decision::Apply {
+        Some(decide(found, &batch))
+    }
+
+    /// Decides submissions and writes the result.
+    pub(crate) fn commit(&mut self, submissions: &[Arc<Submission>], context: Context) -> Vec<Verdict> {
+        let decision = self.load(submissions, context, |found, batch| {
+            decide(&self.state, found, batch, context.now_ns)
+        });
+        let Some(Decision::Apply {
             verdicts,
             state,
             members,
             events,
             annotations,
             ..
-        } = decide(&self.state, found, &batch, context.now_ns)
+        }) = decision
         else {
             return Vec::new();
         };
@@ -95,7 +105,7 @@ impl Log {
         }
         let mut events = events;
         if context.mutation == Some(Mutation::FriendshipAsOneRegister) {
-            self.replace_friendship(before, &mut events, first.replicated.is_none());
+            self.replace_friendship(before, &mut events, submissions[0].replicated.is_none());
         }
         self.records
             .extend(events.into_iter().map(|record| (record.seq, record)));

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
-use tim_core::conversation::{ConversationState, EventRef, RoomMember, Submission, Verdict};
+use tim_core::conversation::{ConversationState, Decision, EventRef, Refusal, RoomMember, Submission, Verdict};
 use tim_core::id::ConversationId;
 use tim_federation::{
-    Address, Body, ClusterId, Context, Conversation, Erasure, Header, HostRecord, Network, Signed, Signer,
+    Address, Body, ClusterId, Context, Conversation, Erasure, Header, HostRecord, Identity, Logged, Network, Signed, Signer,
     Transfer, Verifier, Void, initial_state,
 };
 
@@ -105,6 +105,31 @@ impl Replica {
         row.is_some_and(|row| row.standing.is_member())
     }
 
+    /// Returns the event that a node's commit signs for a local submission, without storing it.
+    pub(super) fn sign(&self, submission: Submission, origin: ClusterId, now_ns: i64) -> Result<Transfer, Refusal> {
+        let identity = Identity {
+            network: NETWORK.name.to_owned(),
+            key: Arc::new(Key(origin.0)),
+        };
+        let is_target = |one: &&Stored| Some(one.id.mid) == submission.operation.target();
+        let targets = self.events.iter().filter(is_target);
+        let logged = Logged {
+            headers: targets.map(|one| (one.id.id, one.transfer.header.clone())).collect(),
+            records: self.records.clone(),
+        };
+        let decided = self.log.load(&[Arc::new(submission)], context(origin, now_ns), |found, batch| {
+            identity.decide(&self.log.state, (found, logged), batch, now_ns)
+        });
+        let Some((Decision::Apply { verdicts, .. }, mut additions)) = decided else {
+            return Err(Refusal::Malformed);
+        };
+        match (additions.events.pop(), verdicts.as_slice()) {
+            (Some((_, _, transfer)), _) => Ok(transfer),
+            (None, [Verdict::Refuse(refusal)]) => Err(*refusal),
+            (None, _) => Err(Refusal::AlreadyReplicated),
+        }
+    }
+
     /// Replaces the bodies that an accepted revocation or burn erases with the proof.
     pub(super) fn strip(&mut self, eraser: EventRef) -> Option<()> {
         let eraser = self.get(eraser)?;
@@ -126,14 +151,20 @@ impl Replica {
     }
 }
 
-/// Runs `decide` and returns whether it stored the submission.
-pub(super) fn commit(log: &mut Log, submission: Submission, cluster: ClusterId, now_ns: i64) -> bool {
-    let context = log::Context {
+fn context(cluster: ClusterId, now_ns: i64) -> log::Context {
+    log::Context {
         data_center: Some(cluster.number()),
         now_ns,
         mutation: None,
-    };
-    let verdicts = log.commit(&[Arc::new(submission)], context);
+    }
+}
+
+/// Runs `decide` and returns whether it stored the submission.
+pub(super) fn commit(log: &mut Log, submission: Submission, cluster: ClusterId, now_ns: i64) -> bool {
+    let verdicts = log.commit(&[Arc::new(submission)], context(cluster, now_ns));
+    if let Some(replica) = &mut log.state.replica {
+        Arc::make_mut(replica).is_signed = true;
+    }
     matches!(verdicts.as_slice(), [Verdict::Store { .. }])
 }
 

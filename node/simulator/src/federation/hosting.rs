@@ -2,18 +2,15 @@
 
 use bytes::Bytes;
 use rand::Rng as _;
-use tim_core::conversation::{EntryKind, Operation, Part, Relation, RoomOperation, Side, Write};
+use tim_core::conversation::{EntryKind, Operation, RoomOperation, Write};
 use tim_core::id::{DeviceClass, Mid};
-use tim_federation::{Address, Conversation, Header, HostRecord, Record as _, Scope, Signed, next_version};
+use tim_federation::{Address, Conversation, Header, HostRecord, Record as _, Restate, Scope, Signed, next_version};
 
 use super::cluster::{Chat, Key, NETWORK};
 use super::world::{ACCOMPLICE, LIAR, World};
 
 pub(super) fn scope(chat: Chat, sender: Address) -> Scope {
-    match chat.conversation {
-        Conversation::Direct(one, other) => Scope::Direct(if one == sender { other } else { one }),
-        Conversation::Room(name) => Scope::Room(name),
-    }
+    chat.conversation.scope(sender)
 }
 
 impl World {
@@ -154,36 +151,14 @@ impl World {
     /// Returns the current values of the registers that a user owns, as the writes of one or more events.
     fn own_registers(&self, host: usize, chat: Chat, user: Address) -> Vec<Vec<Write>> {
         let log = &self.replica(host, chat).log;
-        match scope(chat, user) {
-            Scope::Direct(peer) => {
-                let side = Side::of(&user.account(), &peer.account());
-                let is = |relation| log.state.relations.get(side) == relation;
-                vec![vec![
-                    Write::Added(side, is(Relation::Added)),
-                    Write::Blocked(side, is(Relation::Blocked)),
-                ]]
-            }
-            Scope::Room(name) if name.founder == user => {
-                let rows = self.users[1..].iter().map(Address::account).map(|account| {
-                    let row = log.members.get(&account);
-                    let standing = row.map(|row| row.standing).unwrap_or_default();
-                    vec![
-                        Write::Part(
-                            account.clone(),
-                            if standing.is_member() {
-                                Part::Member
-                            } else {
-                                Part::None
-                            },
-                        ),
-                        Write::Banned(account.clone(), standing.is_banned()),
-                        Write::Muted(account, row.map_or(0, |row| row.muted_until_ms)),
-                    ]
-                });
-                rows.collect()
-            }
-            Scope::Room(_) => Vec::new(),
-        }
+        let scope = scope(chat, user);
+        let members = self.users[1..].iter().map(|member| {
+            let row = log.members.get(&member.account());
+            Restate::Member(*member).writes(user, scope, &log.state, row)
+        });
+        let own = Restate::Own.writes(user, scope, &log.state, None);
+        let all = std::iter::once(own).chain(members);
+        all.filter(|writes| !writes.is_empty()).collect()
     }
 
     fn restate(&mut self, host: usize, chat: Chat, user: Address, writes: Vec<Write>) {

@@ -169,10 +169,16 @@ impl World {
             header: header.sign(NETWORK, &Key(header.origin.0)),
             body: Body::Present(body),
         };
+        self.store_own(origin, chat, &transfer)
+    }
+
+    /// Stores a signed local event if the cluster's own admission accepts it.
+    pub(super) fn store_own(&mut self, origin: usize, chat: Chat, transfer: &Transfer) -> Option<Event> {
         let event = self.rules.verify(&transfer.encode());
         let event = event
-            .inspect_err(|error| self.violate("format", format!("{error}: {header:?}")))
+            .inspect_err(|error| self.violate("format", format!("{error}: {transfer:?}")))
             .ok()?;
+        let header = event.header();
         match self.rules.admit(
             &event,
             header.origin,

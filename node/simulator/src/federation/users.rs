@@ -3,13 +3,13 @@
 use bytes::Bytes;
 use rand::Rng as _;
 use tim_core::conversation::{
-    Grants, MemberList, Operation, RoomBody as _, RoomCreation, RoomMute, RoomOperation, RoomProfile,
+    Grants, MemberList, Operation, Refusal, RoomBody as _, RoomCreation, RoomMute, RoomOperation, RoomProfile,
     Submission,
 };
 use tim_core::id::{ContentHash, DeviceClass, MessageKey, Mid};
-use tim_federation::{Address, Conversation, Event, Header, RoomName, Scope};
+use tim_federation::{Address, Conversation, Event, RoomName, Scope, mark_local};
 
-use super::cluster::{Chat, commit};
+use super::cluster::Chat;
 use super::hosting::scope;
 use super::world::{ACCOMPLICE, CIPHERTEXT, LIAR, World};
 
@@ -155,11 +155,12 @@ impl World {
         }
     }
 
-    /// Decides the request on a copy of the log, and turns the decision into an event.
+    /// Lets the node's commit decide and sign the request.
     fn submit(&mut self, host: usize, chat: Chat, request: &Request, client_id: i64) -> Option<Event> {
-        let (origin, mut log) = (self.clusters[host].id, self.replica(host, chat).log.clone());
-        let submission = Submission {
-            key: MessageKey(self.random.random()),
+        let key = MessageKey(self.random.random());
+        let (origin, replica) = (self.clusters[host].id, self.replica(host, chat));
+        let mut submission = Submission {
+            key,
             conversation: chat.id,
             sender: request.sender.account(),
             peer: request.peer.account(),
@@ -171,14 +172,18 @@ impl World {
             vouched: false,
             body: request.body.clone(),
             replicated: None,
-            key_epoch: Some(log.state.key_epoch),
+            federated: None,
+            key_epoch: Some(replica.log.state.key_epoch),
         };
-        commit(&mut log, submission.clone(), origin, self.clock_ns(host)).then_some(())?;
-        let decided = log.records.values().next_back()?;
-        let draft = Header::from_decision(origin, scope(chat, request.sender), &submission, decided);
-        let (header, body) = draft
-            .inspect_err(|error| self.violate("format", format!("{error}: {decided:?}")))
-            .ok()?;
-        self.originate(host, chat, header, body)
+        let record = self.clusters[host].records.get(&request.sender)?;
+        mark_local(&mut submission, scope(chat, request.sender), record).ok()?;
+        match replica.sign(submission, origin, self.clock_ns(host)) {
+            Ok(transfer) => self.store_own(host, chat, &transfer),
+            Err(refusal @ (Refusal::NotFederated | Refusal::Malformed)) => {
+                self.violate("format", format!("{refusal}: {:?}", request.operation));
+                None
+            }
+            Err(_) => None,
+        }
     }
 }

@@ -47,7 +47,7 @@ pub(super) struct World {
 impl World {
     pub(super) fn new(seed: u64, skipped: Option<Check>) -> Self {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
-        let rules = Rules::new(NETWORK, |body| body.first() == Some(&CIPHERTEXT));
+        let rules = Rules::new(NETWORK, |_, body| body.first() == Some(&CIPHERTEXT));
         #[cfg(debug_assertions)]
         let rules = rules.skipping(skipped);
         assert!(
