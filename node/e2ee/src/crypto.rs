@@ -67,10 +67,15 @@ pub(crate) fn decrypt(key: &[u8; 32], nonce: &[u8; 24], aad: &[u8], msg: &[u8]) 
 pub(crate) struct Signature(#[serde(with = "unpadded")] pub [u8; 64]);
 
 fn verify(key: Key, purpose: &str, bytes: &[u8], signature: &[u8]) -> Option<()> {
+    verify_message(key, &labelled(purpose, bytes), signature)
+}
+
+/// Verifies a message that already starts with its label.
+pub(crate) fn verify_message(key: Key, message: &[u8], signature: &[u8]) -> Option<()> {
     let signature = Ed25519Signature::from_slice(signature).ok()?;
     Ed25519PublicKey::from_slice(&key.0)
         .ok()?
-        .verify(&labelled(purpose, bytes), &signature)
+        .verify(message, &signature)
         .ok()
 }
 

@@ -2,6 +2,7 @@
 
 mod contacts;
 mod identity;
+mod names;
 mod receive;
 mod rooms;
 mod send;

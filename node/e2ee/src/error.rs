@@ -107,6 +107,43 @@ pub enum Error {
     /// A downloaded file fails its integrity check.
     #[error("the file is incomplete or was altered; download it again")]
     DamagedFile,
+    /// A private name breaks a rule.
+    #[error("a name has at most 64 characters and no control characters, and is not an address")]
+    InvalidName,
+    /// Another account has this private name.
+    #[error("you have given this name to account {0}; choose another one")]
+    NameTaken(String),
+    /// The vault has no room for another private name.
+    #[error("you have named 1,000 contacts; remove a name first")]
+    TooManyNames,
+    /// The text is neither an address nor an invitation.
+    #[error("the address is incomplete or mistyped; it starts with tim1 and has 56 characters")]
+    MalformedAddress,
+    /// The address has not signed the host record that the server returned.
+    #[error("the server returned an invalid host record for {0}; report this to its administrator")]
+    InvalidHostRecord(String),
+    /// The account owns another address than the recovery key's.
+    #[error("this account already has the address {0}; use its recovery key, or another account")]
+    OtherAddress(String),
+    /// The account has no address on this cluster.
+    #[error("this account has no address on this cluster; join the network first")]
+    NotJoined,
+    /// The address has a host, but the lookup found none.
+    #[error(
+        "this cluster cannot find your address's hosts; retry later or with your invitation, or make it the only host"
+    )]
+    HostsNotFound,
+    /// The address already has two other hosts.
+    #[error(
+        "your address already has two hosts; leave one of them first, or make this cluster the only host"
+    )]
+    TooManyHosts,
+    /// The address has no other host.
+    #[error("this cluster is your address's only host; join another cluster first")]
+    LastHost,
+    /// The export is of a local account.
+    #[error("the export holds a local account; use an export of the address")]
+    LocalExport,
 }
 
 impl Error {
@@ -142,6 +179,17 @@ impl Error {
             Self::OutdatedMemberList(_) => "outdatedMemberList",
             Self::InvalidContent => "invalidContent",
             Self::DamagedFile => "damagedFile",
+            Self::InvalidName => "invalidName",
+            Self::NameTaken(_) => "nameTaken",
+            Self::TooManyNames => "tooManyNames",
+            Self::MalformedAddress => "malformedAddress",
+            Self::InvalidHostRecord(_) => "invalidHostRecord",
+            Self::OtherAddress(_) => "otherAddress",
+            Self::NotJoined => "notJoined",
+            Self::HostsNotFound => "hostsNotFound",
+            Self::TooManyHosts => "tooManyHosts",
+            Self::LastHost => "lastHost",
+            Self::LocalExport => "localExport",
         }
     }
 
@@ -154,6 +202,9 @@ impl Error {
             | Self::FingerprintMismatch(account)
             | Self::InvalidRecord(account)
             | Self::OutdatedRecord(account)
+            | Self::NameTaken(account)
+            | Self::InvalidHostRecord(account)
+            | Self::OtherAddress(account)
             | Self::OutdatedMemberList(account) => Some(account),
             _ => None,
         }
@@ -167,6 +218,11 @@ impl Error {
             Self::Server { code, .. } => *code >= 5000,
             _ => false,
         }
+    }
+
+    /// Whether a lookup has succeeded and found nothing.
+    pub(crate) const fn is_unknown_address(&self) -> bool {
+        matches!(self, Self::Server { code: 4109, .. })
     }
 
     /// Whether the key epoch or the account's keys changed after they were read.

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::encoding::{Bytes, from_json, to_json_text};
+use crate::network::Network;
 use crate::{Chat, Error};
 
 /// A network or storage failure.
@@ -66,6 +67,20 @@ pub(crate) enum Request<'a> {
     RemoveDevice {
         device: &'a str,
     },
+    Network,
+    FindAddress {
+        peer: &'a str,
+    },
+    JoinNetwork {
+        record: &'a Bytes,
+        proof: &'a Bytes,
+        accounts: &'a [String],
+        rooms: &'a [String],
+    },
+    LeaveNetwork {
+        record: &'a Bytes,
+    },
+    AddressToken,
 }
 
 #[derive(Serialize)]
@@ -94,6 +109,7 @@ pub(crate) struct Response {
     pub member_list: Option<Bytes>,
     pub founder: Option<String>,
     pub grants: Option<Vec<Grant>>,
+    pub network: Option<Network>,
 }
 
 #[derive(Deserialize)]

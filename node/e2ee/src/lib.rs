@@ -19,6 +19,7 @@
 //! }
 //! ```
 
+mod address;
 mod crypto;
 mod device;
 mod encoding;
@@ -27,6 +28,7 @@ mod file;
 mod host;
 mod member_list;
 mod message;
+pub mod network;
 mod record;
 mod recovery;
 mod session;

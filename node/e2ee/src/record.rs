@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::address::master_of;
 use crate::crypto::{self, Address, Document, Olm, Signature, Signer, labelled};
 use crate::encoding::Key;
 use crate::{Error, RecoveryKey};
@@ -44,6 +45,7 @@ impl Record {
     pub(crate) fn parse(account: &str, signed: &[u8]) -> Result<Self, Error> {
         Self::open(signed)
             .filter(|record| record.account == account)
+            .filter(|record| master_of(account).is_none_or(|master| master == record.master))
             .ok_or_else(|| Error::InvalidRecord(account.to_owned()))
     }
 

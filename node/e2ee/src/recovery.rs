@@ -7,6 +7,7 @@ use vodozemac::Ed25519SecretKey;
 use zeroize::Zeroizing;
 
 use crate::Error;
+use crate::address::address_of;
 use crate::crypto::{self, Document, Secret, Signature, labelled};
 use crate::encoding::{Key, from_hex, to_hex};
 
@@ -29,6 +30,12 @@ impl RecoveryKey {
         crypto::fingerprint(self.master())
     }
 
+    /// Returns this key's address in a [network](crate::network) of clusters.
+    #[must_use]
+    pub fn address(&self) -> String {
+        address_of(self.master())
+    }
+
     fn master_secret(&self) -> Ed25519SecretKey {
         Ed25519SecretKey::from_slice(&crypto::derive(&self.0, None, "master"))
     }
@@ -42,11 +49,12 @@ impl RecoveryKey {
     }
 
     pub(crate) fn certify(&self, device: Key) -> Signature {
-        Signature(
-            self.master_secret()
-                .sign(&labelled("device", &device.0))
-                .to_bytes(),
-        )
+        self.sign_message(&labelled("device", &device.0))
+    }
+
+    /// Signs a message that already starts with its label.
+    pub(crate) fn sign_message(&self, message: &[u8]) -> Signature {
+        Signature(self.master_secret().sign(message).to_bytes())
     }
 
     pub(crate) fn vault_key(&self, salt: Key) -> Secret {

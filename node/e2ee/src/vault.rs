@@ -1,4 +1,4 @@
-//! What an account's devices share: readers, device names and pins.
+//! What an account's devices share: readers, pins, and the names of devices and contacts.
 
 mod pin;
 
@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
+use crate::address::master_of;
 use crate::crypto::{self, Olm, Secret, labelled};
 use crate::encoding::{Bytes, Key, from_json, to_json};
 use crate::record::Record;
@@ -27,6 +28,16 @@ pub(crate) struct Vault {
     /// The lowest encrypted `mid` of each encrypted direct conversation.
     pub peers: BTreeMap<String, Option<i64>>,
     pub rooms: BTreeMap<String, RoomPin>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub names: BTreeMap<String, ContactName>,
+}
+
+/// A private name. The greater one wins a merge, and an empty one records a removal.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ContactName {
+    pub version: u64,
+    pub name: String,
 }
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -46,7 +57,7 @@ pub(crate) struct RoomPin {
 }
 
 impl Vault {
-    /// Adds what `other` knows. Where the two conflict, this copy stays as it is.
+    /// Adds what `other` knows. Where the two conflict and neither is newer, this copy stays as it is.
     pub(crate) fn merge(&mut self, other: &Self) {
         for (key, pickle) in &other.readers {
             self.readers.entry(*key).or_insert_with(|| pickle.clone());
@@ -66,13 +77,19 @@ impl Vault {
                 ours.clone_from(theirs);
             }
         }
+        for (account, theirs) in &other.names {
+            let ours = self.names.entry(account.clone()).or_default();
+            if *ours < *theirs {
+                ours.clone_from(theirs);
+            }
+        }
     }
 
-    /// Returns the pin of `account`. On first use, pins `master`.
+    /// Returns the pin of `account`. On first use, pins `master`, or the key of an address.
     pub(crate) fn pin(&mut self, account: &str, master: Key) -> &mut Pin {
         self.contacts
             .entry(account.to_owned())
-            .or_insert_with(|| Pin::new(master))
+            .or_insert_with(|| Pin::new(master_of(account).unwrap_or(master)))
     }
 
     /// Checks a record against its account's pin, and raises the pin.
@@ -114,6 +131,7 @@ impl Vault {
         }
         if to_json(self).len() > PLAINTEXT_BYTES_MAX {
             self.contacts.values_mut().for_each(|pin| pin.removed.clear());
+            self.names.retain(|_, entry| !entry.name.is_empty());
         }
     }
 

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::Device;
+use crate::address::is_address;
 use crate::crypto;
 use crate::encoding::from_hex;
 use crate::host::{Request, SignedRecord};
@@ -27,7 +28,7 @@ pub struct Contact {
 pub enum Trust {
     /// It was pinned on first use, or accepted.
     Unverified,
-    /// The user has compared its fingerprint.
+    /// The user has compared its fingerprint, or the account is an address, which contains the key.
     Verified,
     /// Another identity is pinned. Nothing is sent to the account until the user accepts or verifies this one.
     Changed,
@@ -48,6 +49,7 @@ impl<H: Host> Device<H> {
             }
         } else {
             match self.state.vault.observe(&record) {
+                Ok(()) if is_address(account) => Trust::Verified,
                 Ok(()) if self.state.vault.pin(account, record.master).verified => Trust::Verified,
                 Ok(()) => Trust::Unverified,
                 Err(Error::IdentityChanged(_)) => Trust::Changed,

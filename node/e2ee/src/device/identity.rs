@@ -3,12 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 use super::{ATTEMPTS_MAX, Device, Stored, unless_permanent};
+use crate::address::master_of;
 use crate::crypto::{self, Olm};
 use crate::encoding::{Bytes, Key, from_json, to_json_text};
 use crate::host::Request;
 use crate::record::{DEVICES_MAX, Record};
 use crate::vault::{DeviceName, Vault};
-use crate::{Error, Host, RecoveryKey, Status};
+use crate::{Error, Host, RecoveryKey, State, Status};
 
 const NAME_CHARS_MAX: usize = 64;
 
@@ -33,6 +34,39 @@ struct Export {
     vault: Bytes,
 }
 
+fn open_export(key: &RecoveryKey, exported: &str) -> Result<(Record, Vault), Error> {
+    let export: Export = from_json(exported.as_bytes()).ok_or(Error::DamagedExport)?;
+    let record = Record::parse(&export.account, &export.record.0).map_err(|_| Error::DamagedExport)?;
+    if record.master != key.master() {
+        return Err(Error::WrongRecoveryKey);
+    }
+    let vault = Vault::decrypt(&key.vault_key(record.salt), &export.vault.0).ok_or(Error::DamagedExport)?;
+    Ok((record, vault))
+}
+
+impl State {
+    /// Merges the readers, contacts and rooms of an address's [exported identity](Device::export_identity).
+    ///
+    /// The state can then be the source of a [forced move](crate::network::JoinMode::Only).
+    pub fn restore(&mut self, key: &RecoveryKey, exported: &str) -> Result<(), Error> {
+        let (record, vault) = open_export(key, exported)?;
+        if record.account != key.address() {
+            return Err(Error::LocalExport);
+        }
+        if *self.account.get_or_insert_with(|| key.address()) != record.account {
+            return Err(Error::ForeignState);
+        }
+        self.vault.merge(&vault);
+        Ok(())
+    }
+
+    /// Returns whether the state holds a key that reads messages.
+    #[must_use]
+    pub fn has_readers(&self) -> bool {
+        !self.vault.readers.is_empty()
+    }
+}
+
 /// A record and a vault that this device is about to upload.
 struct Draft<'a> {
     record: Record,
@@ -51,6 +85,14 @@ impl<H: Host> Device<H> {
     /// Creates the account's identity with this device, or adds the device if `key` has already created it.
     pub async fn create(&mut self, key: &RecoveryKey, name: &str) -> Result<(), Error> {
         self.create_after(key, name, None).await
+    }
+
+    /// Adds this device to the address that is logged in. If the host has no keys, they start from this device's copy of the vault.
+    pub async fn set_up_address(&mut self, key: &RecoveryKey, name: &str) -> Result<(), Error> {
+        match self.create(key, name).await {
+            Err(Error::AlreadySetUp) => Err(Error::WrongRecoveryKey),
+            result => result,
+        }
     }
 
     /// Replaces the account's identity, and with it all other devices. Contacts must accept it, unless `key` is the current one.
@@ -143,20 +185,16 @@ impl<H: Host> Device<H> {
         name: &str,
         exported: &str,
     ) -> Result<(), Error> {
-        let export: Export = from_json(exported.as_bytes()).ok_or(Error::DamagedExport)?;
-        let record = Record::parse(&export.account, &export.record.0).map_err(|_| Error::DamagedExport)?;
-        if record.master != key.master() {
-            return Err(Error::WrongRecoveryKey);
-        }
-        let old = Vault::decrypt(&key.vault_key(record.salt), &export.vault.0).ok_or(Error::DamagedExport)?;
+        let (record, old) = open_export(key, exported)?;
         self.create_after(key, name, Some(&record)).await?;
         // Conversations and the order of records belong to the other server.
         let mut vault = Vault {
             readers: old.readers,
             contacts: old.contacts,
+            names: old.names,
             ..Vault::default()
         };
-        vault.contacts.remove(&export.account);
+        vault.contacts.remove(&record.account);
         vault.contacts.remove(&self.account);
         vault
             .contacts
@@ -317,6 +355,9 @@ impl<H: Host> Device<H> {
             rotate,
             token,
         } = draft;
+        if master_of(&self.account).is_some_and(|master| master != record.master) {
+            return Err(Error::WrongRecoveryKey);
+        }
         self.replace_removed_keys(&record);
         let mut vault = self.state.vault.clone();
         if rotate {

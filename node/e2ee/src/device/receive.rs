@@ -2,6 +2,7 @@
 
 use super::contacts::find_record;
 use super::{Device, unless_permanent};
+use crate::address::is_address;
 use crate::crypto;
 use crate::host::{Grant, Request, SessionName, SignedRecord};
 use crate::member_list::Membership;
@@ -67,7 +68,9 @@ impl<H: Host> Device<H> {
         }
         // Plain messages come last, because the encrypted ones can lower the boundary.
         for (result, incoming) in results.iter_mut().zip(batch) {
-            if incoming.data.is_none() && !self.state.vault.allows_plain(chat, incoming.mid) {
+            if incoming.data.is_none()
+                && (is_address(&self.account) || !self.state.vault.allows_plain(chat, incoming.mid))
+            {
                 *result = Decrypted::Unreadable {
                     reason: Unreadable::NotEncrypted,
                 };
@@ -206,7 +209,8 @@ impl<H: Host> Device<H> {
             .contacts
             .get(&id.sender)
             .ok_or(Unreadable::UnknownIdentity)?;
-        let verified = signer.master == pin.master && (pin.verified || id.sender == self.account);
+        let verified = signer.master == pin.master
+            && (pin.verified || id.sender == self.account || is_address(&id.sender));
         let mut retired = match pin.standing(&signer) {
             Standing::Current => false,
             Standing::Retired if live => return Err(Unreadable::RemovedDevice),

@@ -5,6 +5,7 @@ use serde::Serialize;
 use super::contacts::find_record;
 use super::send::Audience;
 use super::{ATTEMPTS_MAX, Device, Own, unless_permanent};
+use crate::address::founder_of;
 use crate::crypto::{self, Document as _, Signer};
 use crate::encoding::{Bytes, Key};
 use crate::host::{Request, Response};
@@ -104,7 +105,7 @@ impl<H: Host> Device<H> {
 
     pub(super) fn pin_room(&mut self, room: &str, founder: &str) -> &mut RoomPin {
         let first = || RoomPin {
-            founder: founder.to_owned(),
+            founder: founder_of(room).unwrap_or(founder).to_owned(),
             ..RoomPin::default()
         };
         self.state

@@ -1,6 +1,7 @@
 //! Enabling encryption, starting sessions and encrypting.
 
 use super::{ATTEMPTS_MAX, Access, Device, Member, Own};
+use crate::address::is_address;
 use crate::encoding::Bytes;
 use crate::host::{KeyBox, Request, Response};
 use crate::record::Record;
@@ -75,7 +76,7 @@ impl<H: Host> Device<H> {
 
     /// Whether a conversation is encrypted. Asks the server unless it is known to be.
     pub async fn is_encrypted(&mut self, chat: &Chat) -> Result<bool, Error> {
-        if !self.known_encrypted(chat) {
+        if !self.state.vault.is_encrypted(chat) {
             let result = match chat {
                 Chat::Peer(_) => self.conversation_keys(chat).await.map(drop),
                 Chat::Room(room) => self.room_keys(room).await.map(drop),
@@ -91,7 +92,7 @@ impl<H: Host> Device<H> {
 
     /// Whether this device knows a conversation to be encrypted. If so, never send plain text to it.
     pub fn known_encrypted(&self, chat: &Chat) -> bool {
-        self.state.vault.is_encrypted(chat)
+        is_address(&self.account) || self.state.vault.is_encrypted(chat)
     }
 
     /// Encrypts a message. The first one of a session also stores its grants.
@@ -122,6 +123,11 @@ impl<H: Host> Device<H> {
     /// Ends the conversation's session. Call it when the server refuses a message with `TIM-P118`, and encrypt again.
     pub fn invalidate(&mut self, chat: &Chat) {
         self.outbound.remove(chat);
+    }
+
+    /// Ends all sessions. Call it after a failover to an address's other host, which may lack their grants.
+    pub fn invalidate_all(&mut self) {
+        self.outbound.clear();
     }
 
     /// Records the `mid` of an encrypted message that this device has sent, so that later plain ones are refused.

@@ -5,10 +5,13 @@
     reason = "tests stop at the first failure"
 )]
 
+mod addresses;
 mod devices;
 mod files;
 mod lies;
 mod messages;
+mod names;
+mod network;
 mod rooms;
 mod server;
 mod user;

@@ -1,0 +1,268 @@
+//! Joining and leaving a network of clusters, as specified in `docs/clients/network.md`.
+//!
+//! A user's *address* is their master key, and an account of its own. Its *hosts* are the one or two clusters that its
+//! *host record* names. To join:
+//!
+//! 1. Call [`join`] in the local account's session.
+//! 2. Poll [`status`] until the state is [`Hosting::Active`].
+//! 3. Log in with a [`token`], and call [`Device::set_up_address`](crate::Device::set_up_address) in that session.
+//!
+//! Use one [`State`] per address, on both of its hosts.
+
+mod documents;
+
+use serde::{Deserialize, Serialize};
+
+use crate::address::{founder_of, master_of};
+use crate::encoding::{Bytes, Key};
+use crate::host::{self, Request, Response};
+use crate::{Error, Host, RecoveryKey, State};
+use documents::{HOSTS_MAX, HostRecord};
+
+pub use crate::address::{is_address, parse_address};
+
+/// The server's limit of contacts, and of rooms, per request.
+const SOURCES_MAX: usize = 256;
+
+/// A cluster's view of the network, and of one address in it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Network {
+    /// The network's name.
+    pub name: String,
+    /// The cluster that responded.
+    pub cluster: Cluster,
+    /// The address, unless the account has not joined.
+    pub address: Option<String>,
+    /// The clusters in its host record, whose signature has been verified.
+    #[serde(default, deserialize_with = "or_empty")]
+    pub hosts: Vec<Cluster>,
+    /// The own address with a route to this cluster.
+    pub invitation: Option<String>,
+    /// How this cluster hosts the own address.
+    pub state: Option<Hosting>,
+    /// While copying or leaving, the number of conversations to transfer.
+    pub conversations: Option<u32>,
+    /// How many of them have been transferred.
+    pub copied: Option<u32>,
+    #[serde(skip_serializing)]
+    record: Option<Bytes>,
+}
+
+/// A cluster in the network.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Cluster {
+    /// Its ID.
+    pub id: String,
+    /// The WebSocket URL that it advertises. Untrusted: never send a password to it without asking the user.
+    pub client_url: Option<String>,
+    #[serde(skip_serializing)]
+    key: Key,
+}
+
+/// How a cluster hosts an address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Hosting {
+    /// It is copying the keys and conversations.
+    Copying,
+    /// It acts for the address.
+    Active,
+    /// It waits for the remaining host to catch up.
+    Leaving,
+}
+
+/// What happens to an address's other hosts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum JoinMode {
+    /// The recovery key was just generated, so there are none. Needs no lookup.
+    New,
+    /// They stay. Fails if they cannot be looked up.
+    #[default]
+    Add,
+    /// They are dropped without being asked.
+    Only,
+}
+
+/// The options of [`join`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Join<'a> {
+    /// What happens to other hosts.
+    pub mode: JoinMode,
+    /// The address or its invitation, if it is known to have a host. [`JoinMode::Add`] then fails unless it finds one.
+    pub known: Option<&'a str>,
+    /// The state of one of the address's devices. If no other host remains, the hosts of its contacts restore the conversations.
+    pub source: Option<&'a State>,
+}
+
+impl Network {
+    /// Returns the verified host record.
+    fn host_record(&self) -> Result<Option<HostRecord>, Error> {
+        let (Some(address), Some(signed)) = (&self.address, &self.record) else {
+            return Ok(None);
+        };
+        let record = master_of(address).and_then(|master| HostRecord::open(&self.name, master, &signed.0));
+        record
+            .map(Some)
+            .ok_or_else(|| Error::InvalidHostRecord(address.clone()))
+    }
+
+    fn verified(response: Response) -> Result<Self, Error> {
+        let mut network = response.network.ok_or(Error::InvalidResponse)?;
+        let named = network.host_record()?.map(|record| record.hosts);
+        if network.address.is_some() && named.is_none() && network.state.is_some() {
+            return Err(Error::InvalidResponse);
+        }
+        let named = named.unwrap_or_default();
+        network.hosts.retain(|host| named.contains(&host.key));
+        Ok(network)
+    }
+
+    fn require_owner(&self, key: &RecoveryKey) -> Result<(), Error> {
+        match &self.address {
+            Some(address) if *address != key.address() => Err(Error::OtherAddress(address.clone())),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn or_empty<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Cluster>, D::Error> {
+    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
+}
+
+/// Returns the network, with the caller's address if it has one. Works in both sessions.
+pub async fn status<H: Host>(host: &H) -> Result<Network, Error> {
+    Network::verified(host::call(host, &Request::Network).await?)
+}
+
+/// Returns the hosts of an address or invitation, or `None` if the network has no such address. Works in both sessions.
+pub async fn find<H: Host>(host: &H, text: &str) -> Result<Option<Network>, Error> {
+    let address = parse_address(text).ok_or(Error::MalformedAddress)?;
+    let network = match host::call(host, &Request::FindAddress { peer: text }).await {
+        Err(error) if error.is_unknown_address() => return Ok(None),
+        response => Network::verified(response?)?,
+    };
+    if network.record.is_none() {
+        Ok(None)
+    } else if network.address.as_deref() == Some(address) {
+        Ok(Some(network))
+    } else {
+        Err(Error::InvalidHostRecord(address.to_owned()))
+    }
+}
+
+/// Returns a single-use login token for the caller's address.
+pub async fn token<H: Host>(host: &H) -> Result<String, Error> {
+    let response = host::call(host, &Request::AddressToken).await?;
+    response.token.ok_or(Error::InvalidResponse)
+}
+
+/// Makes the cluster a host of the address of `key`, owned by the local `account` that is logged in. Repeating it is safe.
+pub async fn join<H: Host>(
+    host: &H,
+    account: &str,
+    key: &RecoveryKey,
+    options: Join<'_>,
+) -> Result<Network, Error> {
+    let here = status(host).await?;
+    here.require_owner(key)?;
+    let current = match here.host_record()? {
+        None => look_up(host, key, options).await?,
+        record => record,
+    };
+    let mut hosts = match (&current, options.mode) {
+        (Some(current), JoinMode::New | JoinMode::Add) => current.hosts.clone(),
+        _ => Vec::new(),
+    };
+    if !hosts.contains(&here.cluster.key) {
+        hosts.push(here.cluster.key);
+    }
+    if hosts.len() > HOSTS_MAX {
+        return Err(Error::TooManyHosts);
+    }
+    let source = options.source.filter(|_| hosts.len() == 1);
+    let (accounts, rooms) = source.map(|state| sources(state, key)).unwrap_or_default();
+    let is_unchanged = matches!(here.state, Some(Hosting::Copying | Hosting::Active))
+        && current.as_ref().is_some_and(|current| current.hosts == hosts);
+    let record = match here.record {
+        Some(record) if is_unchanged => record,
+        _ => Bytes(next_record(host, current.as_ref(), hosts).sign(&here.name, key)),
+    };
+    let proof = Bytes(documents::join_proof(&here.name, here.cluster.key, account, key));
+    let (mut accounts, mut rooms) = (accounts.chunks(SOURCES_MAX), rooms.chunks(SOURCES_MAX));
+    loop {
+        let request = Request::JoinNetwork {
+            record: &record,
+            proof: &proof,
+            accounts: accounts.next().unwrap_or_default(),
+            rooms: rooms.next().unwrap_or_default(),
+        };
+        let response = host::call(host, &request).await?;
+        if accounts.len() == 0 && rooms.len() == 0 {
+            return Network::verified(response);
+        }
+    }
+}
+
+/// Hands the caller's address over to its other host. Poll [`status`] until the state is `None`. Repeating it until then is safe.
+pub async fn leave<H: Host>(host: &H, key: &RecoveryKey) -> Result<Network, Error> {
+    let here = status(host).await?;
+    here.require_owner(key)?;
+    let current = here.host_record()?.ok_or(Error::NotJoined)?;
+    if here.state == Some(Hosting::Leaving) {
+        return Ok(here);
+    }
+    let mut hosts = current.hosts.clone();
+    hosts.retain(|other| *other != here.cluster.key);
+    if hosts.is_empty() {
+        return Err(Error::LastHost);
+    }
+    let record = Bytes(next_record(host, Some(&current), hosts).sign(&here.name, key));
+    Network::verified(host::call(host, &Request::LeaveNetwork { record: &record }).await?)
+}
+
+/// Returns the record that a join replaces, if there is one.
+async fn look_up<H: Host>(
+    host: &H,
+    key: &RecoveryKey,
+    options: Join<'_>,
+) -> Result<Option<HostRecord>, Error> {
+    if options.mode == JoinMode::New {
+        return Ok(None);
+    }
+    let address = key.address();
+    let known = options.known.unwrap_or(&address);
+    if parse_address(known).ok_or(Error::MalformedAddress)? != address {
+        return Err(Error::WrongRecoveryKey);
+    }
+    match find(host, known).await {
+        Ok(Some(found)) => found.host_record(),
+        // The new record's version is the time, which normally exceeds that of a record that cannot be found.
+        _ if options.mode == JoinMode::Only => Ok(None),
+        Ok(None) if options.known.is_some() => Err(Error::HostsNotFound),
+        other => other.map(|_| None),
+    }
+}
+
+fn next_record<H: Host>(host: &H, current: Option<&HostRecord>, hosts: Vec<Key>) -> HostRecord {
+    let lowest = current.map_or(0, |current| current.version.saturating_add(1));
+    HostRecord {
+        version: lowest.max(host.now_ms()),
+        hosts,
+    }
+}
+
+/// Returns the other addresses and the rooms that a device knows.
+fn sources(state: &State, key: &RecoveryKey) -> (Vec<String>, Vec<String>) {
+    let (vault, own) = (&state.vault, key.address());
+    let rooms = vault.rooms.keys().filter(|room| founder_of(room).is_some());
+    let mut accounts: Vec<String> = Vec::new();
+    for account in vault.peers.keys().chain(vault.contacts.keys()) {
+        if is_address(account) && *account != own && !accounts.contains(account) {
+            accounts.push(account.clone());
+        }
+    }
+    (accounts, rooms.cloned().collect())
+}
