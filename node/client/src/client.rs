@@ -16,6 +16,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::connection::LoginKeys;
 use crate::driver::{self, DISCONNECTED, Order};
+use crate::login::Login;
 use crate::session::Outgoing;
 use crate::{
     Address, Confirmation, ConnectError, Events, Options, RequestError, SendError, Sent, Server, route,
@@ -34,7 +35,8 @@ pub struct Client {
     connected: Arc<AtomicUsize>,
     /// The data centre's name for each address, where known.
     data_centers: Arc<[Option<String>]>,
-    pub(crate) server: Arc<Server>,
+    server: Arc<Server>,
+    login: Login,
     node: Arc<str>,
     pub(crate) encoding: Encoding,
     sent_frame_bytes_max: usize,
@@ -46,17 +48,17 @@ impl Client {
     /// # Errors
     /// What the last address answered; at once when the login is refused for good.
     pub async fn connect(options: Options) -> Result<(Self, Events), ConnectError> {
-        Self::start(options, None).await
+        Self::start(options, Login::default()).await
     }
 
-    pub(crate) async fn start(options: Options, keys: LoginKeys) -> Result<(Self, Events), ConnectError> {
+    pub(crate) async fn start(options: Options, login: Login) -> Result<(Self, Events), ConnectError> {
         let server = Arc::new(options.server.clone());
         let limits = options.limits;
         let encoding = options.encoding;
         let (orders, order_queue) = mpsc::channel(limits.commands_max.max(1));
         let (event_queue, events) = mpsc::channel(limits.events_max.max(1));
         let connected = Arc::new(AtomicUsize::new(DISCONNECTED));
-        let node = driver::start(options, keys, order_queue, event_queue, connected.clone()).await?;
+        let node = driver::start(options, login.clone(), order_queue, event_queue, connected.clone()).await?;
         let client = Self {
             orders,
             in_flight: Arc::new(Semaphore::new(
@@ -65,6 +67,7 @@ impl Client {
             connected,
             data_centers: Arc::default(),
             server,
+            login,
             node: node.into(),
             encoding,
             sent_frame_bytes_max: limits.sent_frame_bytes_max,
@@ -90,7 +93,7 @@ impl Client {
         let name = options.credentials.auth().name.unwrap_or_default();
         let listed = Box::pin(route(&options.server, &name)).await;
         let data_centers = route::extend(&mut options.server, listed.unwrap_or_default()).into();
-        let (client, events) = Self::start(options, keys).await?;
+        let (client, events) = Self::start(options, Login::new(keys)).await?;
         Ok((
             Self {
                 data_centers,
@@ -108,9 +111,17 @@ impl Client {
             .as_deref()
     }
 
-    /// The address of the current connection.
-    pub(crate) fn address(&self) -> Option<&Address> {
-        self.server.addresses.get(self.connected.load(Ordering::Relaxed))
+    /// The server and address of the current connection.
+    pub(crate) fn address(&self) -> Option<(&Server, &Address)> {
+        let index = self.connected.load(Ordering::Relaxed);
+        let address = self.server.addresses.get(index)?;
+        Some((self.login.server(index).unwrap_or(&self.server), address))
+    }
+
+    /// The number of the host of the current connection. Only an address has more than one.
+    pub(crate) fn host(&self) -> Option<usize> {
+        let index = self.connected.load(Ordering::Relaxed);
+        (index != DISCONNECTED).then(|| self.login.host_of(index))
     }
 
     /// The account id that was logged in to.

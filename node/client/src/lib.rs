@@ -13,7 +13,8 @@
 //! about a failure.
 //!
 //! [`messenger`] adds TimCluster's extensions: the conversation list, read positions, edits, reactions, attachments and
-//! moderation, push registration and account deletion. [`encryption`] adds end-to-end encryption.
+//! moderation, push registration and account deletion. [`encryption`] adds end-to-end encryption, and [`network`]
+//! conversations across clusters.
 
 mod account;
 mod address;
@@ -25,7 +26,9 @@ pub mod encryption;
 mod error;
 mod event;
 mod http;
+mod login;
 pub mod messenger;
+pub mod network;
 mod options;
 mod requests;
 mod rooms;

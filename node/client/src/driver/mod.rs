@@ -14,7 +14,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use self::serve::Ended;
 use crate::backoff::{Attempt, Backoff};
-use crate::connection::{self, LoginKeys, Socket};
+use crate::connection::Socket;
+use crate::login::Login;
 use crate::session::{Outgoing, Session, Waiting};
 use crate::{CloseReason, Confirmation, ConnectError, Event, Options, RequestError};
 
@@ -55,23 +56,30 @@ pub(crate) enum Order {
 /// Logs in, starts the task, and gives the account id.
 pub(crate) async fn start(
     options: Options,
-    login_keys: LoginKeys,
+    login: Login,
     orders: mpsc::Receiver<Order>,
     events: mpsc::Sender<Event>,
     connected: Arc<AtomicUsize>,
 ) -> Result<String, ConnectError> {
     let mut last = ConnectError::NoAddress;
-    for (address, place) in options.server.addresses.iter().enumerate() {
-        match Box::pin(connection::open(&options, &login_keys, place)).await {
+    let mut refused = vec![false; login.host_count()];
+    for address in 0..options.server.addresses.len() {
+        let host = login.host_of(address);
+        if refused[host] {
+            continue;
+        }
+        match Box::pin(login.open(&options, address)).await {
             Ok((socket, node)) => {
                 connected.store(address, Ordering::Relaxed);
-                let mut driver = Driver::new(options, login_keys, address, orders, events, connected);
+                let mut driver = Driver::new(options, login, address, orders, events, connected);
                 driver.session.connected(node.clone());
                 tokio::spawn(driver.run(socket));
                 return Ok(node);
             }
-            Err(error) if error.may_heal() => last = error,
-            Err(error) => return Err(error),
+            Err(error) => {
+                refused[host] = !error.may_heal();
+                last = error;
+            }
         }
     }
     Err(last)
@@ -79,7 +87,7 @@ pub(crate) async fn start(
 
 struct Driver {
     options: Options,
-    login_keys: LoginKeys,
+    login: Login,
     session: Session,
     /// Index of the address in use.
     address: usize,
@@ -96,7 +104,7 @@ struct Driver {
 impl Driver {
     fn new(
         options: Options,
-        login_keys: LoginKeys,
+        login: Login,
         address: usize,
         orders: mpsc::Receiver<Order>,
         events: mpsc::Sender<Event>,
@@ -105,7 +113,7 @@ impl Driver {
         let session = Session::new(&options);
         Self {
             options,
-            login_keys,
+            login,
             session,
             address,
             orders,
@@ -141,7 +149,13 @@ impl Driver {
     async fn find_another(&mut self, ended: Ended) -> Result<Socket, CloseReason> {
         let (reason, draining) = match ended {
             Ended::ByApplication => return Err(CloseReason::ByApplication),
-            Ended::ForcedLogout => return Err(CloseReason::ForcedLogout),
+            Ended::ForcedLogout => {
+                if !Box::pin(self.login.has_moved(&self.options, self.address)).await {
+                    return Err(CloseReason::ForcedLogout);
+                }
+                self.session.output.forced_logout = false;
+                ("the cluster no longer hosts the address".to_owned(), true)
+            }
             Ended::Lost { reason, draining } => (reason, draining),
         };
         let Some(policy) = self.options.reconnect else {
@@ -153,7 +167,12 @@ impl Driver {
             // One may happen to anybody.
             .after_quick_breaks(self.quick_breaks.saturating_sub(1));
         let mut reason = reason;
+        let mut refused = vec![false; self.login.host_count()];
         while let Some(attempt) = backoff.next(rand::random()) {
+            let host = self.login.host_of(attempt.address);
+            if refused[host] {
+                continue;
+            }
             self.tell_reconnecting(&attempt, &reason);
             match self.attempt(attempt).await? {
                 Ok((socket, node)) => {
@@ -161,8 +180,10 @@ impl Driver {
                     self.session.connected(node);
                     return Ok(socket);
                 }
-                Err(error) if error.may_heal() => reason = error.to_string(),
-                Err(error) => return Err(CloseReason::Lost(error.to_string())),
+                Err(error) => (refused[host], reason) = (!error.may_heal(), error.to_string()),
+            }
+            if !refused.contains(&false) {
+                break;
             }
         }
         Err(CloseReason::Lost(reason))
@@ -185,13 +206,10 @@ impl Driver {
         &mut self,
         attempt: Attempt,
     ) -> Result<Result<(Socket, String), ConnectError>, CloseReason> {
-        let (options, login_keys) = (self.options.clone(), self.login_keys.clone());
+        let (options, login) = (self.options.clone(), self.login.clone());
         let mut opening = Box::pin(async move {
             tokio::time::sleep(attempt.wait).await;
-            match options.server.addresses.get(attempt.address) {
-                Some(address) => connection::open(&options, &login_keys, address).await,
-                None => Err(ConnectError::NoAddress),
-            }
+            login.open(&options, attempt.address).await
         });
         loop {
             let deadline = self.session.deadline().unwrap_or_else(|| Instant::now() + IDLE);

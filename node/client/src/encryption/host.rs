@@ -24,8 +24,12 @@ pub(super) struct Retries {
 
 impl Retries {
     pub(super) fn new() -> Self {
+        Self::within(RETRY_MAX)
+    }
+
+    fn within(limit: Duration) -> Self {
         Self {
-            deadline: Instant::now() + RETRY_MAX,
+            deadline: Instant::now() + limit,
             backoff: BACKOFF_MIN,
         }
     }
@@ -47,9 +51,9 @@ pub(super) async fn call(
     client: &Client,
     requests: &AtomicU64,
     request: &TimRequest,
+    mut retries: Retries,
 ) -> Result<TimResponse, RequestError> {
     requests.fetch_add(1, Ordering::Relaxed);
-    let mut retries = Retries::new();
     loop {
         let error = match client.call(request.clone()).await {
             Ok(response) => return Ok(response),
@@ -72,6 +76,7 @@ pub struct ClientHost {
     client: Client,
     file: Option<Arc<StateFile>>,
     requests: Arc<AtomicU64>,
+    retry_max: Duration,
 }
 
 impl ClientHost {
@@ -80,6 +85,15 @@ impl ClientHost {
             client,
             file,
             requests,
+            retry_max: RETRY_MAX,
+        }
+    }
+
+    /// Returns a host for requests that need no device.
+    pub(crate) fn without_state(client: Client, retry_max: Duration) -> Self {
+        Self {
+            retry_max,
+            ..Self::new(client, None, Arc::default())
         }
     }
 }
@@ -87,7 +101,8 @@ impl ClientHost {
 impl Host for ClientHost {
     async fn call(&self, request: String) -> Result<String, HostError> {
         let request = TimRequest::decode_payload(&request.into(), Encoding::Json)?;
-        match Box::pin(call(&self.client, &self.requests, &request)).await {
+        let retries = Retries::within(self.retry_max);
+        match Box::pin(call(&self.client, &self.requests, &request, retries)).await {
             Ok(response) => Ok(String::from_utf8(response.encode_payload(Encoding::Json).into())?),
             Err(RequestError::Rejected(rejection)) => {
                 let error = serde_json::json!({"error": {"code": rejection.number, "info": rejection.info}});

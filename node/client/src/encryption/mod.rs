@@ -44,7 +44,7 @@ mod store;
 
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use tim_e2ee::Device;
@@ -116,6 +116,8 @@ struct Shared {
     /// One lock per conversation with a message in flight.
     senders: Mutex<HashMap<Chat, Weak<Mutex<()>>>>,
     requests: Arc<AtomicU64>,
+    /// The host that stored the grants of the outbound sessions.
+    grants_host: AtomicUsize,
 }
 
 impl fmt::Debug for Encryption {
@@ -164,6 +166,7 @@ impl Encryption {
             device,
             senders: Mutex::default(),
             requests,
+            grants_host: AtomicUsize::default(),
         })))
     }
 

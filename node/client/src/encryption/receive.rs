@@ -29,7 +29,8 @@ impl Encryption {
             limit: Some(limit.try_into().unwrap_or(i32::MAX)),
             ..chat.request(op::HISTORY)
         };
-        let page = Box::pin(host::call(self.client(), &self.0.requests, &request)).await?;
+        let retries = host::Retries::new();
+        let page = Box::pin(host::call(self.client(), &self.0.requests, &request, retries)).await?;
         let mut messages = page.messages.unwrap_or_default();
         let mut batch = Vec::new();
         messages.retain_mut(|item| {

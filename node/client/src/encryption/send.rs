@@ -1,5 +1,6 @@
 //! Sends encrypted messages, edits and reactions.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use tim_e2ee::{Content, Kind, Member};
@@ -98,6 +99,7 @@ impl Encryption {
         };
         let (name, mut retries) = (chat.into(), Retries::new());
         loop {
+            self.end_sessions_after_failover().await;
             let encrypted = self.device().await.encrypt(&name, &content).await?;
             let mut message = message::outgoing(chat, od_type, content.target, &encrypted);
             message.id = Some(new_message_id());
@@ -125,6 +127,15 @@ impl Encryption {
             if !retries.wait().await {
                 return Err(error.into());
             }
+        }
+    }
+
+    /// A host that fails may not have replicated the latest grants.
+    async fn end_sessions_after_failover(&self) {
+        if let Some(host) = self.client().host()
+            && self.0.grants_host.swap(host, Ordering::Relaxed) != host
+        {
+            self.device().await.invalidate_all();
         }
     }
 

@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tim_e2ee::State;
+use tim_e2ee::{RecoveryKey, State};
 
 /// A key file that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -80,6 +80,20 @@ impl DeviceStore {
     #[must_use]
     pub fn device_id(&self) -> &str {
         self.state.device_id()
+    }
+
+    /// The keys and contacts, as the source of a [forced move](crate::network::Join::source).
+    #[must_use]
+    pub const fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// Adds the keys and contacts of an address's exported identity. The device saves them on its next `sync`.
+    ///
+    /// # Errors
+    /// The export is damaged, or is not of the address of `key`.
+    pub fn restore(&mut self, key: &RecoveryKey, exported: &str) -> Result<(), tim_e2ee::Error> {
+        self.state.restore(key, exported)
     }
 
     /// Whether another process has the file open. This one can then send and read, but it saves nothing and logs in without

@@ -127,9 +127,8 @@ impl Client {
         let attachment = self.call(request).await?.attachment;
         let attachment = attachment.ok_or_else(|| interrupted("the response has no attachment"))?;
         // The path is valid only in the data centre that issued it.
-        let address = self.address().ok_or(RequestError::Disconnected)?;
+        let (server, address) = self.address().ok_or(RequestError::Disconnected)?;
         let path = format!("{}/{}", address.prefix(), attachment.path.trim_start_matches('/'));
-        let server = &self.server;
         Ok((
             attachment,
             Endpoint {

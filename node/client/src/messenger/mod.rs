@@ -45,6 +45,8 @@ use tim_wire::TimMessage;
 use tim_wire::extension::{TimConversation, TimRequest, login};
 use tim_wire::structs::message_kind;
 
+use crate::login::Login;
+use crate::network::AddressLogin;
 use crate::{Client, ConnectError, Events, Options};
 
 pub use attachments::TransferError;
@@ -122,6 +124,7 @@ fn request(op: &str) -> TimRequest {
 pub struct MessengerOptions {
     device: Option<String>,
     failover: bool,
+    address: Option<Box<AddressLogin>>,
 }
 
 impl MessengerOptions {
@@ -142,6 +145,15 @@ impl MessengerOptions {
             ..self
         }
     }
+
+    /// Logs in as the account's [address](crate::network). It then fails over between its hosts, not data centres.
+    #[must_use]
+    pub fn address(self, login: AddressLogin) -> Self {
+        Self {
+            address: Some(Box::new(login)),
+            ..self
+        }
+    }
 }
 
 impl Client {
@@ -150,15 +162,18 @@ impl Client {
     /// # Errors
     /// As [`Self::connect`].
     pub async fn connect_messenger(
-        options: Options,
+        mut options: Options,
         messenger: MessengerOptions,
     ) -> Result<(Self, Events), ConnectError> {
         let mut keys = BTreeMap::from([(login::EXTENSIONS.to_owned(), "1".to_owned())]);
         keys.extend(messenger.device.map(|id| (login::DEVICE.to_owned(), id)));
-        if messenger.failover {
+        if let Some(address) = messenger.address {
+            let login = Login::for_address(Some(keys), *address, &mut options);
+            Box::pin(Self::start(options, login)).await
+        } else if messenger.failover {
             Box::pin(Self::start_with_failover(options, Some(keys))).await
         } else {
-            Box::pin(Self::start(options, Some(keys))).await
+            Box::pin(Self::start(options, Login::new(Some(keys)))).await
         }
     }
 }

@@ -1,0 +1,194 @@
+//! How a client logs in at each of its server addresses: with its credentials, or as an address on one of two hosts.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use futures::{SinkExt as _, StreamExt as _};
+use tim_wire::extension::{self, TimRequest, TimResponse, op};
+use tim_wire::{Encoding, ServerFrame, Token, WireStruct as _};
+use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::Message;
+
+use crate::connection::{self, LoginKeys, Socket, message_bytes};
+use crate::network::AddressLogin;
+use crate::{Address, ConnectError, Credentials, Options, Rejection, Server};
+
+/// What a login needs beside the options.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Login {
+    keys: LoginKeys,
+    hosts: Option<Arc<Hosts>>,
+}
+
+/// An address's hosts. Their server addresses alternate, so that the first reconnect already tries the other host.
+struct Hosts {
+    address: String,
+    hosts: Vec<Host>,
+}
+
+struct Host {
+    server: Server,
+    owner: Credentials,
+    /// The latest token, which may resume its session.
+    token: Mutex<Option<String>>,
+}
+
+impl std::fmt::Debug for Hosts {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Hosts").finish_non_exhaustive()
+    }
+}
+
+impl Login {
+    pub(crate) const fn new(keys: LoginKeys) -> Self {
+        Self { keys, hosts: None }
+    }
+
+    /// Replaces the server addresses in `options` with those of both hosts.
+    pub(crate) fn for_address(keys: LoginKeys, login: AddressLogin, options: &mut Options) -> Self {
+        let first = (options.server.clone(), options.credentials.clone(), login.token);
+        let standby = login.standby.map(|(server, owner)| (server, owner, None));
+        let mut hosts = Vec::new();
+        for (server, owner, token) in [Some(first), standby].into_iter().flatten() {
+            let token = Mutex::new(token);
+            hosts.push(Host { server, owner, token });
+        }
+        let rounds = hosts.iter().map(|host| host.server.addresses.len());
+        // A host without server addresses leaves none, and the login fails.
+        let rounds = rounds.clone().max().filter(|_| rounds.min() > Some(0));
+        options.server.addresses = (0..rounds.unwrap_or(0))
+            .flat_map(|round| hosts.iter().map(move |host| (round, &host.server.addresses)))
+            .map(|(round, addresses)| addresses[round % addresses.len()].clone())
+            .collect();
+        let address = login.address;
+        Self {
+            keys,
+            hosts: Some(Arc::new(Hosts { address, hosts })),
+        }
+    }
+
+    pub(crate) fn host_count(&self) -> usize {
+        self.hosts.as_ref().map_or(1, |hosts| hosts.hosts.len())
+    }
+
+    /// Returns the number of the host that has the server address at `index`.
+    pub(crate) fn host_of(&self, index: usize) -> usize {
+        index % self.host_count()
+    }
+
+    /// Returns the TLS settings and timeouts for the server address at `index`, if they are not those of the options.
+    pub(crate) fn server(&self, index: usize) -> Option<&Server> {
+        Some(&self.hosts.as_ref()?.hosts[self.host_of(index)].server)
+    }
+
+    /// Logs in at the server address at `index`, and returns the socket and the account ID.
+    pub(crate) async fn open(&self, options: &Options, index: usize) -> Result<(Socket, String), ConnectError> {
+        let place = options.server.addresses.get(index).ok_or(ConnectError::NoAddress)?;
+        let Some(hosts) = &self.hosts else {
+            return Box::pin(connection::open(options, &self.keys, place)).await;
+        };
+        let host = &hosts.hosts[self.host_of(index)];
+        let earlier = host.token().clone();
+        let resumed = match earlier {
+            Some(token) => Some(Box::pin(host.log_in(options, &self.keys, place, token)).await),
+            None => None,
+        };
+        let (socket, node) = match resumed {
+            None | Some(Err(ConnectError::LoginRefused(_))) => {
+                let token = Box::pin(host.request_token(options, place)).await?;
+                *host.token() = Some(token.clone());
+                Box::pin(host.log_in(options, &self.keys, place, token)).await?
+            }
+            Some(outcome) => outcome?,
+        };
+        if node != hosts.address {
+            return Err(ConnectError::LoginRefused(Rejection {
+                number: tim_wire::ErrorCode::Account.number(),
+                info: format!("the account at {place} owns another address"),
+            }));
+        }
+        Ok((socket, node))
+    }
+
+    /// Whether the host at `index` has stopped hosting the address, and there is another one.
+    pub(crate) async fn has_moved(&self, options: &Options, index: usize) -> bool {
+        match (&self.hosts, options.server.addresses.get(index)) {
+            (Some(hosts), Some(place)) if hosts.hosts.len() > 1 => {
+                let token = Box::pin(hosts.hosts[self.host_of(index)].request_token(options, place)).await;
+                token.is_err_and(|error| !error.may_heal())
+            }
+            _ => false,
+        }
+    }
+}
+
+impl Host {
+    fn token(&self) -> MutexGuard<'_, Option<String>> {
+        self.token.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn options(&self, options: &Options, credentials: Credentials) -> Options {
+        Options {
+            server: self.server.clone(),
+            credentials,
+            ..options.clone()
+        }
+    }
+
+    async fn log_in(
+        &self,
+        options: &Options,
+        keys: &LoginKeys,
+        place: &Address,
+        token: String,
+    ) -> Result<(Socket, String), ConnectError> {
+        let credentials = Credentials::Token {
+            token: Token::Text(token),
+            name: None,
+            domain: None,
+        };
+        connection::open(&self.options(options, credentials), keys, place).await
+    }
+
+    /// Logs in as the owner for one request, and confirms none of its deliveries.
+    async fn request_token(&self, options: &Options, place: &Address) -> Result<String, ConnectError> {
+        let options = Options {
+            encoding: Encoding::Thrift,
+            ..self.options(options, self.owner.clone())
+        };
+        let (mut socket, _) = connection::open(&options, &None, place).await?;
+        let response = timeout(options.limits.request_timeout, call_for_token(&mut socket)).await;
+        // The server also notices a connection that ends without a close frame.
+        let _ = timeout(options.limits.close_timeout, socket.close(None)).await;
+        match response.ok().flatten().map(|response| (response.error, response.token)) {
+            Some((Some(error), _)) => Err(ConnectError::LoginRefused(Rejection::of_error(error))),
+            Some((None, Some(token))) => Ok(token),
+            _ => Err(ConnectError::Handshake {
+                address: place.clone(),
+                reason: "no response to the request for the address's token".to_owned(),
+            }),
+        }
+    }
+}
+
+async fn call_for_token(socket: &mut Socket) -> Option<TimResponse> {
+    let request = TimRequest {
+        id: 1,
+        op: op::ADDRESS_TOKEN.to_owned(),
+        ..TimRequest::default()
+    };
+    let payload = request.encode_payload(Encoding::Thrift);
+    let frame = [&[extension::COMMAND], &payload[..]].concat();
+    socket.send(Message::Binary(frame.into())).await.ok()?;
+    loop {
+        let Some(bytes) = message_bytes(socket.next().await?.ok()?) else {
+            continue;
+        };
+        let frame = ServerFrame::parse(bytes).ok()?;
+        if frame.number == extension::COMMAND {
+            let response = TimResponse::decode_payload(&frame.payload, Encoding::Thrift).ok()?;
+            if response.id == Some(request.id) {
+                return Some(response);
+            }
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Addresses in a network of clusters, specified in `docs/clients/network.md`.
+//!
+//! An address is a second account, whose ID is the user's master key. The local account that owns it joins the network
+//! and requests its login tokens. Addresses talk only to addresses, always encrypted.
+//!
+//! ```no_run
+//! use tim_client::encryption::{Content, DeviceStore, Encryption, RecoveryKey};
+//! use tim_client::messenger::{Chat, MessengerOptions};
+//! use tim_client::network::{AddressLogin, Join};
+//! use tim_client::{Client, Credentials, Options};
+//!
+//! # async fn run(friend: String, key: RecoveryKey) -> anyhow::Result<()> {
+//! let options = Options::new("ws://127.0.0.1:5080".parse()?, Credentials::password("alice", "secret", ""));
+//! let (owner, _) = Client::connect(options.clone()).await?;
+//! // On a second host, also poll `network` until the state is `Active`.
+//! owner.join_network(&key, Join::default()).await?;
+//! owner.close().await;
+//!
+//! let messenger = MessengerOptions::default().address(AddressLogin::new(key.address()));
+//! let store = DeviceStore::open("address.keys".as_ref())?;
+//! let (encryption, _events) = Encryption::connect(options, messenger, store).await?;
+//! encryption.device().await.set_up_address(&key, "laptop").await?;
+//!
+//! if encryption.client().find_address(&friend).await?.is_some() {
+//!     encryption.client().add_friend(&friend, "").await?;
+//!     // Succeeds once the friend has accepted.
+//!     encryption.send(&Chat::Peer(friend), Content::text("hello")).await?;
+//! }
+//! # Ok(())
+//! # }
+//! ```
+
+use std::fmt;
+use std::time::Duration;
+
+use tim_e2ee::{Error, RecoveryKey, network};
+
+use crate::encryption::ClientHost;
+use crate::{Client, Credentials, Server};
+
+pub use tim_e2ee::network::{Cluster, Hosting, Join, JoinMode, Network, is_address, parse_address};
+
+/// How long a request is retried after transient failures, such as a failed lookup.
+const RETRY_MAX: Duration = Duration::from_secs(10);
+
+/// How to log in as an address. The server and credentials in [`Options`](crate::Options) are those of its owner on one host.
+///
+/// To get a token, the client briefly logs in as the owner, which counts towards that account's session limit.
+#[derive(Clone)]
+pub struct AddressLogin {
+    pub(crate) address: String,
+    pub(crate) token: Option<String>,
+    pub(crate) standby: Option<(Server, Credentials)>,
+}
+
+impl AddressLogin {
+    /// Logs in as `address`, and refuses a server that logs in another account.
+    #[must_use]
+    pub fn new(address: impl Into<String>) -> Self {
+        Self {
+            address: address.into(),
+            token: None,
+            standby: None,
+        }
+    }
+
+    /// Tries this result of [`Client::address_token`] first, which saves the owner's login.
+    #[must_use]
+    pub fn token(self, token: String) -> Self {
+        Self {
+            token: Some(token),
+            ..self
+        }
+    }
+
+    /// Fails over to the address's other host, where `credentials` are its owner's. Each host gets only its own credentials.
+    #[must_use]
+    pub fn standby(self, server: Server, credentials: Credentials) -> Self {
+        Self {
+            standby: Some((server, credentials)),
+            ..self
+        }
+    }
+}
+
+impl fmt::Debug for AddressLogin {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("AddressLogin").finish_non_exhaustive()
+    }
+}
+
+/// The requests for addresses. They are retried for 10 s after transient failures, and are safe to repeat.
+impl Client {
+    /// Returns the network, with this account's address if it has one.
+    ///
+    /// # Errors
+    /// The cluster is not in a network.
+    pub async fn network(&self) -> Result<Network, Error> {
+        Box::pin(network::status(&self.network_host())).await
+    }
+
+    /// Returns the hosts of an address or invitation, or `None` if there is no such address. Call it before a friend request.
+    ///
+    /// # Errors
+    /// The text is malformed, or the lookup fails.
+    pub async fn find_address(&self, text: &str) -> Result<Option<Network>, Error> {
+        Box::pin(network::find(&self.network_host(), text)).await
+    }
+
+    /// Makes this cluster a host of the address of `key`, owned by this local account. Copying continues in the background.
+    ///
+    /// # Errors
+    /// The account owns another address, or the address has two other hosts.
+    pub async fn join_network(&self, key: &RecoveryKey, options: Join<'_>) -> Result<Network, Error> {
+        Box::pin(network::join(&self.network_host(), self.node(), key, options)).await
+    }
+
+    /// Starts to hand this local account's address over to its other host. Poll [`Self::network`] until its state is `None`.
+    ///
+    /// # Errors
+    /// There is no other host.
+    pub async fn leave_network(&self, key: &RecoveryKey) -> Result<Network, Error> {
+        Box::pin(network::leave(&self.network_host(), key)).await
+    }
+
+    /// Returns a single-use login token for this local account's address.
+    ///
+    /// # Errors
+    /// The account has no address on this cluster.
+    pub async fn address_token(&self) -> Result<String, Error> {
+        Box::pin(network::token(&self.network_host())).await
+    }
+
+    /// Whether the current connection is to the [standby](AddressLogin::standby).
+    #[must_use]
+    pub fn is_on_standby(&self) -> bool {
+        self.host().is_some_and(|host| host > 0)
+    }
+
+    fn network_host(&self) -> ClientHost {
+        ClientHost::without_state(self.clone(), RETRY_MAX)
+    }
+}
