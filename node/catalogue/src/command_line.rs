@@ -327,6 +327,18 @@ pub static EXPORT_INVALID: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// An address could not be hosted, found or used.
+pub static NETWORK_FAILED: Cause = Cause {
+    code: "TIM-L129",
+    name: "network_failed",
+    reason: "NetworkFailed",
+    what: "The request for an address did not succeed.",
+    why: "The cluster is not in a network, the address is unknown or belongs to another key, or its hosts cannot change as requested.",
+    meaning: "No message was sent. A join or leave that the cluster has already accepted continues.",
+    remedy: "fix the reported cause and run the command again; tim network find shows the current hosts",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &NOT_A_CLUSTER_DIRECTORY,
@@ -356,4 +368,5 @@ pub(crate) static ALL: &[&Cause] = &[
     &ENCRYPTION_FAILED,
     &EXPORT_FAILED,
     &EXPORT_INVALID,
+    &NETWORK_FAILED,
 ];

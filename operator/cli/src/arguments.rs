@@ -2,11 +2,13 @@
 
 mod bench;
 mod chat;
+mod network;
 mod repartition;
 mod verbs;
 
 pub use bench::{BenchArguments, BenchLoad};
 pub use chat::{ChatArguments, ExportArguments, ImportArguments, LoginArguments};
+pub use network::{FindArguments, JoinArguments, NetworkAction, NetworkArguments};
 pub use repartition::{
     ConfirmedArguments, ControlArguments, CutoverChoice, DatabaseAction, DatabaseArguments, DeleteArguments,
     MergeArguments, MoveArguments, RepartitionAction, RepartitionArguments, RepartitionStatusArguments,

@@ -9,6 +9,7 @@ mod command;
 mod conversation;
 mod export;
 mod keys;
+mod network;
 mod opening;
 mod password;
 mod people;
@@ -16,6 +17,7 @@ mod session;
 
 pub use accounts::Accounts;
 pub use export::{export, import};
+pub use network::{NetworkDocument, network};
 
 use crate::arguments::{ChatArguments, Global, LoginArguments};
 use crate::exit::Exit;
@@ -34,6 +36,8 @@ struct Place {
     accounts: Option<PathBuf>,
     /// The password that was given, of the account that talks.
     password: Option<String>,
+    /// The name of a local cluster.
+    cluster: Option<String>,
     shown: String,
 }
 
@@ -43,12 +47,10 @@ impl Place {
         if let Some(file) = &self.accounts {
             return (file.clone(), String::new());
         }
-        let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
-        let data = std::env::var_os("XDG_DATA_HOME").map_or_else(|| home.join(".local/share"), PathBuf::from);
         let first = self.server.addresses.first();
         let server = first.map(|address| format!("{}:{}", address.host(), address.port()));
         (
-            data.join("tim").join("chat-accounts.json"),
+            data_directory().join("chat-accounts.json"),
             server.unwrap_or_default(),
         )
     }
@@ -62,6 +64,13 @@ impl Place {
     }
 }
 
+/// The directory with the passwords and keys for servers that are not local clusters.
+fn data_directory() -> PathBuf {
+    let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
+    let data = std::env::var_os("XDG_DATA_HOME").map_or_else(|| home.join(".local/share"), PathBuf::from);
+    data.join("tim")
+}
+
 /// Escapes a name, so that it is one component of a path.
 fn file_name(name: &str) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
@@ -73,6 +82,9 @@ fn file_name(name: &str) -> String {
 /// # Errors
 /// No server answers, or it refuses the account.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments) -> Outcome {
+    if arguments.network || network::is_meant_as_address(&arguments.peer) {
+        return Box::pin(session::run_as_address(terminal, global, arguments)).await;
+    }
     let login = &arguments.login;
     if login.account == arguments.peer {
         return Err(Failure::usage("--as and PEER must be different accounts"));
@@ -92,6 +104,7 @@ async fn place(global: &Global, arguments: &LoginArguments) -> Outcome<Place> {
         return Ok(Place {
             server: servers::elsewhere(&arguments.url, authorities)?,
             accounts: None,
+            cluster: None,
             password,
             shown: arguments.url.join(", "),
         });
@@ -102,6 +115,7 @@ async fn place(global: &Global, arguments: &LoginArguments) -> Outcome<Place> {
         accounts: Some(found.accounts_file("chat-accounts.json")?),
         password,
         shown: format!("local cluster {}", found.cluster),
+        cluster: Some(found.cluster),
     })
 }
 

@@ -165,6 +165,7 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
         }
         Verb::Secret(secret) => verbs::secret::run(terminal, global, plugin, &secret).await,
         Verb::Chat(chat) => Box::pin(chat::run(terminal, global, &chat)).await,
+        Verb::Network(network) => Box::pin(chat::network(terminal, global, &network)).await,
         Verb::Export(export) => Box::pin(chat::export(terminal, global, &export)).await,
         Verb::Import(import) => Box::pin(chat::import(terminal, global, &import)).await,
         Verb::Url(url) => verbs::url::run(terminal, global, &url).await,

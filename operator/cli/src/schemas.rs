@@ -1,6 +1,7 @@
 //! The JSON Schemas of what `--output json` prints; `docs/reference/schemas` holds the generated files.
 
 use crate::bench::BenchDocument;
+use crate::chat::NetworkDocument;
 use crate::status::StatusDocument;
 use crate::verbs::accounts::AccountsDocument;
 use crate::verbs::explain::ExplainDocument;
@@ -15,6 +16,7 @@ pub fn all() -> Vec<(&'static str, Schema)> {
         ("accounts.schema.json", schemars::schema_for!(AccountsDocument)),
         ("bench.schema.json", schemars::schema_for!(BenchDocument)),
         ("explain.schema.json", schemars::schema_for!(ExplainDocument)),
+        ("network.schema.json", schemars::schema_for!(NetworkDocument)),
         (
             "repartition.schema.json",
             schemars::schema_for!(RepartitionDocument),

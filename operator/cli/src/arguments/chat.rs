@@ -4,7 +4,7 @@ use clap::Args;
 use std::path::PathBuf;
 
 /// A user's login.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub struct LoginArguments {
     /// Your account name
     #[arg(long = "as", value_name = "NAME")]
@@ -32,7 +32,7 @@ pub struct LoginArguments {
 /// `tim chat`.
 #[derive(Debug, Clone, Args)]
 pub struct ChatArguments {
-    /// Account to chat with
+    /// Account, address or invitation to chat with
     #[arg(value_name = "PEER")]
     pub peer: String,
     #[command(flatten)]
@@ -44,6 +44,9 @@ pub struct ChatArguments {
     /// Replace a lost recovery key; earlier encrypted messages become unreadable for you, and contacts are warned
     #[arg(long, requires = "encrypt")]
     pub reset_identity: bool,
+    /// Chat as your address, with the address that you have given the name PEER with /name
+    #[arg(long)]
+    pub network: bool,
 }
 
 /// `tim export`.
@@ -55,6 +58,9 @@ pub struct ExportArguments {
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
     pub login: LoginArguments,
+    /// Export your address instead of the local account
+    #[arg(long)]
+    pub network: bool,
 }
 
 /// `tim import`.

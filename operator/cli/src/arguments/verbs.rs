@@ -2,6 +2,7 @@
 
 use super::bench::BenchArguments;
 use super::chat::{ChatArguments, ExportArguments, ImportArguments};
+use super::network::NetworkArguments;
 use super::repartition::{
     DatabaseArguments, MergeArguments, MoveArguments, RepartitionArguments, SplitArguments,
 };
@@ -122,11 +123,19 @@ Examples
   tim chat --as alice bob              register alice if needed, add bob as a friend and chat
   tim chat --as bob alice              reply from a second terminal (or use a browser)
   tim chat --as alice bob --encrypt    use end-to-end encryption; bob needs it too
+  tim chat --as alice ADDRESS          chat with a user of any cluster, after tim network join
   tim chat --as alice bob --url ws://127.0.0.1:5080/tim
   tim chat --as alice bob --url wss://chat.example:5080/tim --ca ca.crt
 Each line is sent as a message; Ctrl-D exits. If the account was created elsewhere, such as
 on the chat page, tim prompts for its password. Scripts can set TIM_PASSWORD instead.")]
     Chat(ChatArguments),
+    /// Get an address that users of other clusters can reach, and choose its hosts
+    #[command(before_help = "\
+Examples
+  tim network join --cluster alpha --as alice      get an address, hosted by alpha
+  tim network find ADDRESS                         show the hosts of an address
+  tim network leave --cluster alpha --as alice --recovery-file alice.recovery")]
+    Network(NetworkArguments),
     /// Save an account's profile, contacts, rooms and messages to a file
     #[command(before_help = "\
 Examples

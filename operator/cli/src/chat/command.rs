@@ -8,12 +8,14 @@ pub(super) const HISTORY_MAX: u32 = 100;
 const ROOM_USAGE: &str = "/room new [--encrypt] TOPIC, join ID, add ACCOUNT, remove ACCOUNT, leave, or list";
 
 /// What `/help` says, a line each.
-pub(super) const HELP: [&str; 20] = [
+pub(super) const HELP: [&str; 22] = [
     "/back [NUMBER]        revoke one of your messages (default: the last one)",
     "/burn NUMBER          erase a message on both sides",
     "/history [COUNT]      show recent messages in this conversation (default: 10)",
     "/archive [ID]         list the imported conversations, or show one's last 100 messages",
     "/friends              list your friends",
+    "/name [ACCOUNT] NAME  name a contact or room, for your devices only; the name - removes it",
+    "/name                 list those names",
     "/status TEXT          send your status to online friends, for example: /status at lunch",
     "/room new TOPIC       create a public room and switch to it; with --encrypt TOPIC, an encrypted one",
     "/room join ID         join a room and switch to it; /room alone returns to the direct chat",
@@ -46,6 +48,8 @@ pub(super) enum Line {
     Archive(Option<String>),
     /// Manage encryption keys.
     Keys(KeysLine),
+    /// List or change private names.
+    Name(NameLine),
     /// Change the password.
     Password,
     /// Delete the account.
@@ -77,6 +81,14 @@ pub(super) enum KeysLine {
     Devices,
     /// Remove the device with this number in the list.
     RemoveDevice(i64),
+}
+
+/// A `/name` command.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum NameLine {
+    List,
+    /// Without an account it applies to the peer. An empty name removes the current one.
+    Set { account: Option<String>, name: String },
 }
 
 /// What of rooms a line asks for.
@@ -131,6 +143,7 @@ pub(super) fn read(line: &str) -> Line {
                 Line::Keys(KeysLine::RemoveDevice(number))
             })
         }
+        ("name", rest) => Line::Name(name(rest)),
         ("password", "") => Line::Password,
         ("delete-account", "") => Line::DeleteAccount,
         ("friends", "") => Line::Friends,
@@ -143,6 +156,16 @@ pub(super) fn read(line: &str) -> Line {
             "unknown command /{verb}; see /help, or use // to send a leading slash"
         )),
     }
+}
+
+fn name(rest: &str) -> NameLine {
+    let (account, name) = match rest.split_once(char::is_whitespace) {
+        Some((account, name)) => (Some(account.to_owned()), name.trim()),
+        None if rest.is_empty() => return NameLine::List,
+        None => (None, rest),
+    };
+    let name = if name == "-" { "" } else { name }.to_owned();
+    NameLine::Set { account, name }
 }
 
 fn room(rest: &str) -> Line {
@@ -199,6 +222,10 @@ mod tests {
         assert_eq!(read("/history"), Line::History(10));
         assert_eq!(read("/history 5000"), Line::History(100));
         assert_eq!(read("/status at lunch"), Line::Status("at lunch".into()));
+        let (account, name) = (Some("bob".into()), "Bob B".into());
+        assert_eq!(read("/name bob  Bob B"), Line::Name(NameLine::Set { account, name }));
+        let (account, name) = (None, String::new());
+        assert_eq!(read("/name -"), Line::Name(NameLine::Set { account, name }));
         assert_eq!(read("/quit"), Line::Quit);
         assert_eq!(
             read("/room new the garden"),

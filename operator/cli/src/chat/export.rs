@@ -7,5 +7,6 @@ mod record;
 mod restore;
 mod save;
 
+pub(super) use restore::exported_identity;
 pub use restore::import;
 pub use save::export;

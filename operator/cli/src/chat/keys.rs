@@ -12,6 +12,7 @@ use tim_local::file::{Readers, read_optional, write_atomically};
 
 /// The name in the account's list of devices.
 pub(super) const DEVICE_NAME: &str = "tim chat";
+const KEY_REMEDY: &str = "pass an existing file with --recovery-file";
 
 /// The files with an account's secrets.
 pub(super) struct KeyFiles {
@@ -32,6 +33,20 @@ pub(super) fn require_exclusive(is_shared: bool) -> Outcome<()> {
         return Err(failure.remedy("exit that process, or use another --device-file"));
     }
     Ok(())
+}
+
+/// Returns `stored`, or prompts for the recovery key.
+pub(super) async fn require_key(
+    terminal: &Terminal,
+    stored: Option<RecoveryKey>,
+    cause: &str,
+) -> Outcome<RecoveryKey> {
+    if let Some(key) = stored {
+        return Ok(key);
+    }
+    let typed = password::prompt(terminal, &format!("Recovery key ({cause}):")).await?;
+    let missing = || failure(format!("{cause}, and no recovery key was given")).remedy(KEY_REMEDY);
+    typed.ok_or_else(missing)?.trim().parse().map_err(failure)
 }
 
 impl KeyFiles {
@@ -97,19 +112,9 @@ impl KeyFiles {
             Status::Removed => "this device was removed from the account",
             _ => "the account already uses encryption on another device",
         };
-        let key = match stored {
-            Some(key) => key,
-            None => {
-                let typed = password::prompt(terminal, &format!("Recovery key ({cause}):")).await?;
-                let typed = typed.ok_or_else(|| {
-                    failure(format!("{cause}, and no recovery key was given")).remedy(
-                        "pass an existing file with --recovery-file; if the key is lost, use tim chat --encrypt \
-                         --reset-identity",
-                    )
-                })?;
-                typed.trim().parse().map_err(failure)?
-            }
-        };
+        let key = require_key(terminal, stored, cause).await.map_err(|failure| {
+            failure.remedy(format!("{KEY_REMEDY}; if the key is lost, use tim chat --encrypt --reset-identity"))
+        })?;
         let mut device = encryption.device().await;
         let added = Box::pin(device.add_device(&key, DEVICE_NAME)).await;
         added.map_err(failure)?;
@@ -138,7 +143,7 @@ impl KeyFiles {
     }
 
     /// Saves a new key before anything depends on it.
-    fn generate(&self, terminal: &Terminal) -> Outcome<RecoveryKey> {
+    pub(super) fn generate(&self, terminal: &Terminal) -> Outcome<RecoveryKey> {
         let key = RecoveryKey::generate();
         write_atomically(&self.recovery, format!("{key}\n").as_bytes(), Readers::Owner).map_err(|error| {
             failure(crate::failure::chain(&error)).remedy("name a writable file with --recovery-file")

@@ -23,6 +23,10 @@ pub(super) enum Purpose<'a> {
     Export,
     /// Confirms no delivery.
     Import,
+    /// Manages the account's address. Like `Export`.
+    Owner,
+    /// Gives the account an address. Like `Import`.
+    Join,
 }
 
 #[derive(Clone)]
@@ -71,7 +75,7 @@ pub(super) async fn open(
 
 impl Attempt<'_> {
     fn may_register(&self) -> bool {
-        !matches!(self.purpose, Purpose::Export)
+        !matches!(self.purpose, Purpose::Export | Purpose::Owner)
     }
 
     /// As an account that this program has made; nothing where the name is somebody else's.
@@ -133,10 +137,8 @@ impl Attempt<'_> {
     }
 
     async fn connect(&self, password: &str, is_generated: bool) -> Result<Login, Error> {
-        let credentials = Credentials::password(self.name, password, DOMAIN);
-        let mut options = Options::new(self.server.clone(), credentials);
-        options.resource = "tim chat".into();
-        if matches!(self.purpose, Purpose::Export | Purpose::Import) {
+        let mut options = options(self.server, self.name, password);
+        if !matches!(self.purpose, Purpose::Chat | Purpose::EncryptedChat(_)) {
             options.confirm = Confirm::ByApplication;
         }
         let messenger = MessengerOptions::default().failover();
@@ -156,6 +158,13 @@ impl Attempt<'_> {
             encryption,
             password: Password { text, is_generated },
         })
+    }
+}
+
+pub(super) fn options(server: &Server, name: &str, password: &str) -> Options {
+    Options {
+        resource: "tim chat".into(),
+        ..Options::new(server.clone(), Credentials::password(name, password, DOMAIN))
     }
 }
 

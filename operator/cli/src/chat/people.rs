@@ -5,6 +5,7 @@
 
 use super::Place;
 use super::accounts::{Accounts, DOMAIN};
+use tim_client::network::{is_address, parse_address};
 use tim_client::wire::IdScheme;
 
 /// Fewest characters of a text that is taken for an id: one account in a hundred thousand has a shorter one, but one short
@@ -20,12 +21,16 @@ enum Naming {
     Usual,
     /// By a secret of its own.
     Secret,
+    /// The account is an address, and so are its contacts.
+    Addresses,
 }
 
 impl Naming {
     fn seen_from(name: &str, id: &str) -> Self {
         if name == id {
             Self::Names
+        } else if is_address(id) {
+            Self::Addresses
         } else if IdScheme::default().account_id(name, DOMAIN) == id {
             Self::Usual
         } else {
@@ -41,7 +46,7 @@ impl Naming {
             // Nobody is given to others by taking a name that looks like somebody else's id.
             Self::Usual if name.len() >= ID_CHARACTERS_MIN && usual.is_valid(name) => Some(name.to_owned()),
             Self::Usual => Some(usual.account_id(name, DOMAIN)),
-            Self::Secret => None,
+            Self::Secret | Self::Addresses => None,
         }
     }
 }
@@ -66,6 +71,9 @@ impl<'a> People<'a> {
 
     /// The id of somebody; the text itself where nothing better is known yet.
     pub(super) fn id(&self, name: &str) -> String {
+        if self.naming == Naming::Addresses {
+            return parse_address(name).unwrap_or(name).to_owned();
+        }
         let derived = self.naming.id(name);
         let (file, server) = self.place.accounts_file();
         derived

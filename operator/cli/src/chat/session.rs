@@ -6,14 +6,17 @@
 //! ```
 
 mod account;
+mod address;
 mod arrived;
 mod encrypted;
 mod history;
 mod typed;
 
+pub(super) use address::run as run_as_address;
+
 use super::conversation::{Conversation, Outbox};
 use super::keys::KeyFiles;
-use super::opening::{self, Password, Purpose};
+use super::opening::{self, Login, Password, Purpose};
 use super::people::People;
 use super::{Place, ended};
 use crate::arguments::ChatArguments;
@@ -22,6 +25,7 @@ use crate::failure::{Failure, Outcome};
 use crate::servers;
 use crate::terminal::{Colour, Painted, Terminal, of_others};
 use account::Prompt;
+use address::AddressChat;
 use encrypted::Keys;
 use futures::future::{BoxFuture, FutureExt as _};
 use std::collections::HashMap;
@@ -67,6 +71,8 @@ struct Session<'a> {
     /// Set if this device uses end-to-end encryption.
     keys: Option<Keys>,
     key_files: KeyFiles,
+    /// Set if the session is that of the account's address.
+    address: Option<AddressChat>,
     /// The account's directory on this machine.
     directory: PathBuf,
     name: String,
@@ -88,26 +94,28 @@ struct Session<'a> {
 }
 
 /// Names of account ids.
-struct Names(Vec<(String, String)>);
+struct Names {
+    known: Vec<(String, String)>,
+    /// Those from the vault, which take precedence.
+    private: Vec<(String, String)>,
+}
 
 impl Names {
     fn learn(&mut self, node: &str, name: &str) {
-        if self.of(node) != name {
-            self.0.push((node.to_owned(), name.to_owned()));
+        if self.of(node) != name && self.node(name) != node {
+            self.known.push((node.to_owned(), name.to_owned()));
         }
     }
 
     fn of<'a>(&'a self, node: &'a str) -> &'a str {
-        self.0
-            .iter()
+        (self.private.iter().chain(&self.known))
             .find(|(known, _)| known == node)
             .map_or(node, |(_, name)| name)
     }
 
     /// The id of a name that is known; anything else is an id.
     fn node<'a>(&'a self, name: &'a str) -> &'a str {
-        self.0
-            .iter()
+        (self.private.iter().chain(&self.known))
             .find(|(_, known)| known == name)
             .map_or(name, |(node, _)| node)
     }
@@ -123,10 +131,9 @@ pub(super) async fn run(terminal: &Terminal, place: Place, arguments: &ChatArgum
     } else {
         Purpose::Chat
     };
-    let login = Box::pin(opening::open(terminal, &place, account, purpose)).await?;
-    let (client, events) = (login.client, login.events);
+    let mut login = Box::pin(opening::open(terminal, &place, account, purpose)).await?;
     let mut keys = None;
-    if let Some((encryption, is_shared)) = login.encryption {
+    if let Some((encryption, is_shared)) = login.encryption.take() {
         if arguments.reset_identity {
             Box::pin(key_files.reset(terminal, &encryption, is_shared)).await?;
         } else if must_set_up {
@@ -136,47 +143,77 @@ pub(super) async fn run(terminal: &Terminal, place: Place, arguments: &ChatArgum
         }
         keys = Some(Keys::new(encryption, arguments.encrypt));
     }
-    let people = People::seen_from(&place, account, client.node());
-    let peer_node = people.id(peer);
-    let accounts = Names(vec![
-        (peer_node.clone(), peer.to_owned()),
-        (client.node().to_owned(), account.to_owned()),
-    ]);
-    let chat_page = place.server.addresses.first().map(servers::chat_page);
-    let session = Session {
-        terminal,
-        client,
-        people,
+    let start = Start {
+        name: account,
         peer: peer.to_owned(),
-        peer_node,
-        peer_is_missing: false,
-        chat_page: chat_page.unwrap_or_default(),
-        room: None,
-        joining: None,
-        accounts,
-        outbox: Outbox::default(),
-        on_its_way: None,
-        keys,
+        peer_node: People::seen_from(&place, account, login.client.node()).id(peer),
+        login,
         key_files,
-        directory: place.account_directory(account),
-        name: account.to_owned(),
-        password: login.password,
-        prompt: None,
-        is_changing_password: false,
-        is_logged_out: false,
-        last_own: HashMap::new(),
-        shown: HashMap::new(),
-        input_ended: None,
-        offline_shown: false,
-        friends_said: false,
-        missing_said: false,
-        lost: None,
+        keys,
+        address: None,
     };
-    Box::pin(session.run(events)).await
+    Box::pin(Session::start(terminal, &place, start)).await
+}
+
+/// The login and peer that a session starts with.
+struct Start<'a> {
+    name: &'a str,
+    peer: String,
+    peer_node: String,
+    login: Login,
+    key_files: KeyFiles,
+    keys: Option<Keys>,
+    address: Option<AddressChat>,
+}
+
+impl<'a> Session<'a> {
+    async fn start(terminal: &'a Terminal, place: &'a Place, start: Start<'_>) -> Outcome {
+        let Start { name, login, .. } = start;
+        let accounts = Names {
+            known: vec![
+                (start.peer_node.clone(), start.peer.clone()),
+                (login.client.node().to_owned(), name.to_owned()),
+            ],
+            private: Vec::new(),
+        };
+        let chat_page = place.server.addresses.first().map(servers::chat_page);
+        let session = Self {
+            terminal,
+            people: People::seen_from(place, name, login.client.node()),
+            client: login.client,
+            peer: start.peer,
+            peer_node: start.peer_node,
+            peer_is_missing: false,
+            chat_page: chat_page.unwrap_or_default(),
+            room: None,
+            joining: None,
+            accounts,
+            outbox: Outbox::default(),
+            on_its_way: None,
+            keys: start.keys,
+            key_files: start.key_files,
+            address: start.address,
+            directory: place.account_directory(name),
+            name: name.to_owned(),
+            password: login.password,
+            prompt: None,
+            is_changing_password: false,
+            is_logged_out: false,
+            last_own: HashMap::new(),
+            shown: HashMap::new(),
+            input_ended: None,
+            offline_shown: false,
+            friends_said: false,
+            missing_said: false,
+            lost: None,
+        };
+        Box::pin(session.run(login.events)).await
+    }
 }
 
 impl Session<'_> {
     async fn run(mut self, mut events: Events) -> Outcome {
+        self.load_names().await;
         self.befriend().await;
         // What waited is asked for before anything is typed, so that it is read first.
         self.client.request_offline().await.ok();
@@ -259,7 +296,14 @@ impl Session<'_> {
 
     /// Who was not there, or has not agreed, may be and may have now.
     async fn ask_again(&mut self) {
-        if std::mem::take(&mut self.peer_is_missing) {
+        let is_missing = std::mem::take(&mut self.peer_is_missing);
+        if let Some(address) = &self.address {
+            if !address.has_asked {
+                self.befriend().await;
+            }
+            return self.outbox.try_again();
+        }
+        if is_missing {
             self.peer_node = self.people.id(&self.peer);
             self.accounts.learn(&self.peer_node, &self.peer);
         } else if !self.outbox.waits_for_friend() {
@@ -276,7 +320,9 @@ impl Session<'_> {
             return;
         }
         let (peer, own) = (&self.peer, self.accounts.of(self.client.node()));
-        if self.people.names_tell_nothing() {
+        if self.address.is_some() {
+            self.note(&format!("the hosts of {peer} do not know that address"));
+        } else if self.people.names_tell_nothing() {
             self.note(&format!(
                 "\"{peer}\" is not a known address, and this server has no lookup by name; your address is {}",
                 self.client.node()
@@ -290,9 +336,18 @@ impl Session<'_> {
         }
     }
 
-    async fn befriend(&self) {
+    async fn befriend(&mut self) {
+        // A friend request to another cluster cannot carry text.
+        let greeting = if self.address.is_some() { "" } else { "hello" };
         // Without a connection it is asked for again by the timer, or after the next connection.
-        self.client.add_friend(&self.peer_node, "hello").await.ok();
+        let sent = self.client.add_friend(&self.peer_node, greeting).await;
+        self.set_asked(sent.is_ok());
+    }
+
+    fn set_asked(&mut self, has_asked: bool) {
+        if let Some(address) = &mut self.address {
+            address.has_asked = has_asked;
+        }
     }
 
     async fn send_next(&mut self) {

@@ -2,7 +2,7 @@
 //! the cluster that happens to be in this directory would be the worst answer.
 
 use super::means_kubernetes;
-use crate::arguments::{Global, LoginArguments, Verb};
+use crate::arguments::{Global, LoginArguments, NetworkAction, Verb};
 use crate::failure::{Failure, Outcome};
 use std::path::PathBuf;
 use tim_crds::labels::LABEL_INSTANCE;
@@ -80,6 +80,11 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
             Some(("tim url", format!("{kubectl} get service {service}")))
         }
         Verb::Chat(chat) => without_url("tim chat", &chat.login),
+        Verb::Network(network) => match &network.action {
+            NetworkAction::Join(join) => without_url("tim network", &join.login),
+            NetworkAction::Leave(login) => without_url("tim network", login),
+            NetworkAction::Find(find) => without_url("tim network", &find.login()),
+        },
         Verb::Export(export) => without_url("tim export", &export.login),
         Verb::Import(import) => without_url("tim import", &import.login),
         Verb::Bench(bench) if bench.url.is_empty() => Some(("tim bench", to_clients(&bench.cluster))),

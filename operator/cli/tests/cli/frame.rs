@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Every verb, and more ways to call it than one.
-const CALLS: [&[&str]; 47] = [
+const CALLS: [&[&str]; 48] = [
     &[],
     &["--help"],
     &["--version"],
@@ -82,6 +82,7 @@ const CALLS: [&[&str]; 47] = [
         "--ca",
         "missing.pem",
     ],
+    &["network", "join", "--as", "alice"],
     &["export", "--as", "alice", "alice.jsonl"],
     &["import", "--as", "alice", "missing.jsonl"],
     &["url"],

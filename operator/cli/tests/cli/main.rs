@@ -5,6 +5,7 @@ mod another_server;
 mod cluster;
 mod common;
 mod data_centers;
+mod federation;
 mod frame;
 mod released;
 mod states;

@@ -100,6 +100,12 @@ pub async fn import(terminal: &Terminal, global: &Global, arguments: &ImportArgu
     Ok(Exit::Done)
 }
 
+/// Returns the identity in a complete export.
+pub(in crate::chat) fn exported_identity(path: &Path) -> Outcome<String> {
+    let identity = scan(path)?.1.identity;
+    Ok(identity.ok_or_else(|| file::invalid(path, "it holds no keys"))?.exported)
+}
+
 /// Checks the whole file.
 fn scan(path: &Path) -> Outcome<(Header, Contents)> {
     if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {

@@ -5,7 +5,8 @@ use super::queries::{Queries, failed};
 use super::record::{self, Contact, FORMAT, Flags, Header, Message, Record, Room, VERSION};
 use crate::arguments::{ExportArguments, Global};
 use crate::chat::keys::{self, KeyFiles};
-use crate::chat::opening::{self, Purpose};
+use crate::chat::network::Owner;
+use crate::chat::opening::{self, Login, Purpose};
 use crate::chat::place;
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
@@ -35,8 +36,7 @@ pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArgu
         return Err(failure.remedy("choose another name, or delete the file"));
     }
     let mut draft = Draft::create(path)?;
-    let place = place(global, &arguments.login).await?;
-    let login = Box::pin(opening::open(terminal, &place, name, Purpose::Export)).await?;
+    let (login, files) = Box::pin(log_in(terminal, global, arguments)).await?;
     let client = login.client.clone();
     let mut queries = Queries {
         client: login.client,
@@ -59,7 +59,6 @@ pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArgu
     // Unread events would block the responses.
     drop(queries);
 
-    let files = KeyFiles::of(&place, &arguments.login);
     let (encryption, is_ready) = Box::pin(load_keys(terminal, &client, &files)).await?;
     let mut exporter = Exporter {
         encryption,
@@ -87,6 +86,22 @@ pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArgu
         terminal.message(format!("{unreadable} messages could not be decrypted. {remedy}"));
     }
     Ok(Exit::Done)
+}
+
+/// Logs in as the account or its address.
+async fn log_in(terminal: &Terminal, global: &Global, arguments: &ExportArguments) -> Outcome<(Login, KeyFiles)> {
+    let login = &arguments.login;
+    if !arguments.network {
+        let place = place(global, login).await?;
+        let session = Box::pin(opening::open(terminal, &place, &login.account, Purpose::Export)).await?;
+        return Ok((session, KeyFiles::of(&place, login)));
+    }
+    let owner = Box::pin(Owner::at_any_host(terminal, global, login)).await?;
+    owner.require_keys()?;
+    let files = owner.key_files(global, login, owner.address()?);
+    let session = Box::pin(owner.log_in_for_export()).await?;
+    owner.close().await;
+    Ok((session, files))
 }
 
 /// Uses this machine's device, and adds it if a recovery key is given. Returns whether it can decrypt.

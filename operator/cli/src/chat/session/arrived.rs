@@ -1,6 +1,6 @@
 //! What an event of the client shows, and what it changes.
 
-use super::Session;
+use super::{MARK_READ_MAX, Session};
 use crate::terminal::{Colour, Painted, of_others};
 use std::time::{Duration, Instant};
 use tim_client::Event;
@@ -34,9 +34,10 @@ impl Session<'_> {
             }
             Event::Connected { .. } => {
                 if let Some(lost) = self.lost.take() {
-                    let place = self
-                        .client
-                        .data_center()
+                    let standby = usize::from(self.client.is_on_standby());
+                    let host = self.address.as_ref().map(|address| address.hosts[standby].as_str());
+                    let place = host
+                        .or(self.client.data_center())
                         .map(|name| format!(" to {}", of_others(name)));
                     self.note(&format!(
                         "reconnected{} after {:.1} s",
@@ -44,7 +45,9 @@ impl Session<'_> {
                         lost.elapsed().as_secs_f64()
                     ));
                     self.outbox.try_again();
+                    self.client.request_offline().await.ok();
                     // Requests of the lost connection get no acknowledgement.
+                    self.set_asked(false);
                     self.is_changing_password = false;
                     if let Some(keys) = &mut self.keys {
                         keys.new_rooms.clear();
@@ -77,6 +80,10 @@ impl Session<'_> {
     async fn message(&mut self, message: &TimMessage, waited: bool) {
         let from = message.from_node().unwrap_or_default().to_owned();
         if message.od_type == operation::BUSINESS {
+            if let (Some(_), Some(room)) = (&self.address, message.room_node()) {
+                // The first message from the room pins it if this fails.
+                tokio::time::timeout(MARK_READ_MAX, Box::pin(self.pin_room(room))).await.ok();
+            }
             return match message.room_node() {
                 Some(room) => self.room_notice(message.bn_type.unwrap_or_default(), room, &from),
                 None => self.notice(message.bn_type.unwrap_or_default(), &from).await,
@@ -113,7 +120,7 @@ impl Session<'_> {
             }
             Update::Reaction { chat, mid, text, .. } => {
                 let room = match chat {
-                    Chat::Room(room) => format!("[{room}] "),
+                    Chat::Room(room) => format!("[{}] ", self.accounts.of(&room)),
                     Chat::Peer(_) => String::new(),
                 };
                 self.note(&match text.as_str() {
@@ -131,7 +138,7 @@ impl Session<'_> {
         let number = message.mid.map_or_else(String::new, |mid| format!("#{mid} "));
         let room = message
             .room_node()
-            .map_or_else(String::new, |room| format!("[{room}] "));
+            .map_or_else(String::new, |room| format!("[{}] ", self.accounts.of(room)));
         let said = of_others(&format!("{room}{number}{name}: {text}"));
         self.terminal
             .result(format!("{said}{}", Painted::new(remark, Colour::Quiet)));
@@ -232,6 +239,10 @@ impl Session<'_> {
             return;
         }
         let error = ack.error.clone().unwrap_or_default();
+        let is_temporary = error.code.and_then(ErrorCode::from_number).is_some_and(ErrorCode::is_temporary);
+        if operation == Some(business::ADD_ROSTER) && is_temporary {
+            self.set_asked(false);
+        }
         match error.code.and_then(ErrorCode::from_number) {
             // Friends already.
             Some(ErrorCode::Repeated) => {}

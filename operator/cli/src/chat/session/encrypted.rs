@@ -116,7 +116,11 @@ impl Session<'_> {
                 return;
             }
         };
-        self.note(&format!("Encrypted with {}, {state}", self.peer));
+        self.note(&match self.address.as_ref().map(|address| address.peer_hosts) {
+            Some(1) => "Found at 1 host. Encrypted; the address is the key.".to_owned(),
+            Some(hosts) => format!("Found at {hosts} hosts. Encrypted; the address is the key."),
+            None => format!("Encrypted with {}, {state}", self.peer),
+        });
         if let Some(keys) = &mut self.keys {
             keys.is_started = true;
             keys.obstacle.clear();

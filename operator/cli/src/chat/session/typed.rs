@@ -30,6 +30,10 @@ impl Session<'_> {
             Line::History(count) => return Box::pin(self.history(count)).await,
             Line::Archive(id) => return self.archive(id.as_deref()),
             Line::Keys(line) => return Box::pin(self.keys_command(line)).await,
+            Line::Name(line) => return Box::pin(self.name_command(line)).await,
+            Line::Password | Line::DeleteAccount if self.address.is_some() => {
+                return self.note("this applies to your local account; use it in a chat with a local account");
+            }
             Line::Password => return self.ask_new_password(),
             Line::DeleteAccount => return self.ask_deletion(),
             Line::Friends => self.client.request_roster().await,
@@ -64,6 +68,10 @@ impl Session<'_> {
                 self.client.create_room(&topic, true).await
             }
             (RoomLine::Join(room), _) => {
+                let room = self.accounts.node(&room).to_owned();
+                if self.address.is_some() {
+                    return Box::pin(self.enter_room(&room)).await;
+                }
                 self.joining = Some(room.clone());
                 self.client.join_room(&room, "").await
             }

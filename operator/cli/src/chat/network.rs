@@ -1,0 +1,160 @@
+//! `tim network`: a user's address, and the clusters that host it.
+
+mod document;
+mod join;
+mod membership;
+mod owner;
+
+pub use document::NetworkDocument;
+pub(super) use owner::{Owner, set_up_device};
+
+use super::keys::{self, KeyFiles};
+use super::opening::Purpose;
+use crate::arguments::{FindArguments, Global, LoginArguments, NetworkAction, NetworkArguments};
+use crate::exit::Exit;
+use crate::failure::{Failure, Outcome};
+use crate::terminal::{Terminal, of_others};
+use membership::Membership;
+use std::fmt::Display;
+use std::time::{Duration, Instant};
+use tim_catalogue::command_line;
+use tim_client::Client;
+use tim_client::encryption::e2ee::Error;
+use tim_client::network::{Hosting, Network, parse_address};
+
+/// How long a transfer is awaited without `--timeout`.
+const TRANSFER_MAX: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+/// How long an unknown address is looked up again, because its host may still be publishing it.
+const PUBLICATION_MAX: Duration = Duration::from_secs(3);
+
+/// Runs a subcommand of `tim network`.
+///
+/// # Errors
+/// The login or a request fails, or a transfer does not finish in time.
+pub async fn network(terminal: &Terminal, global: &Global, arguments: &NetworkArguments) -> Outcome {
+    match &arguments.action {
+        NetworkAction::Join(join) => Box::pin(join::run(terminal, global, join)).await,
+        NetworkAction::Leave(login) => Box::pin(leave(terminal, global, login)).await,
+        NetworkAction::Find(arguments) => Box::pin(find(terminal, global, arguments)).await,
+    }
+}
+
+/// Whether the user meant an address or invitation, even if it is mistyped.
+pub(super) fn is_meant_as_address(text: &str) -> bool {
+    text.starts_with("tim:tim1") || (text.starts_with("tim1") && text.len() >= 48)
+}
+
+pub(super) fn failed(cause: impl Display) -> Failure {
+    Failure::new(&command_line::NETWORK_FAILED, of_others(&cause.to_string()))
+}
+
+/// Adds the command that resolves an error.
+pub(super) fn failure(error: Error) -> Failure {
+    let remedy = match error {
+        Error::MalformedAddress => return Failure::usage(error.to_string()),
+        Error::NotJoined | Error::LastHost => "run tim network join for the cluster that should host it",
+        Error::TooManyHosts => "run tim network leave on one of them, or add --only",
+        Error::HostsNotFound => "add --invitation INVITATION, or --only if its hosts are gone",
+        Error::OtherAddress(_) | Error::WrongRecoveryKey => "name the address's key with --recovery-file",
+        Error::LocalExport => "create it with tim export --network",
+        _ => return failed(error),
+    };
+    failed(error).remedy(remedy)
+}
+
+/// Returns the hosts of an address or invitation.
+pub(super) async fn look_up(client: &Client, text: &str) -> Outcome<Network> {
+    let started = Instant::now();
+    loop {
+        if let Some(found) = client.find_address(text).await.map_err(failure)? {
+            return Ok(found);
+        }
+        if started.elapsed() >= PUBLICATION_MAX {
+            let address = parse_address(text).unwrap_or(text);
+            return Err(failed(format!("the network has no address {address}"))
+                .remedy("check the address, or ask its owner for an invitation"));
+        }
+        tokio::time::sleep(POLL_INTERVAL * 2).await;
+    }
+}
+
+async fn find(terminal: &Terminal, global: &Global, arguments: &FindArguments) -> Outcome {
+    if arguments.address.as_deref().is_some_and(|text| parse_address(text).is_none()) {
+        return Err(failure(Error::MalformedAddress));
+    }
+    let mut login = arguments.login();
+    if arguments.account.is_none() {
+        let mut known = Membership::all(global);
+        known.retain(|membership| membership.is_at(&login));
+        let is_ambiguous = arguments.address.is_none() && known.iter().any(|other| other.address != known[0].address);
+        let Some(membership) = known.first().filter(|_| !is_ambiguous) else {
+            return Err(Failure::usage("name the account to log in with: --as NAME"));
+        };
+        let stored = membership.login();
+        login = LoginArguments {
+            password_file: login.password_file,
+            ca: login.ca.or(stored.ca),
+            ..stored
+        };
+    }
+    let owner = Box::pin(Owner::log_in(terminal, global, &login, Purpose::Owner)).await?;
+    let network = match &arguments.address {
+        Some(text) => Box::pin(look_up(&owner.client, text)).await?,
+        None => owner.address().map(|_| owner.network.clone())?,
+    };
+    owner.client.close().await;
+    let document = NetworkDocument::of(global, &network);
+    document.print(terminal, global.output, &document.summary())
+}
+
+async fn leave(terminal: &Terminal, global: &Global, login: &LoginArguments) -> Outcome {
+    let mut owner = Box::pin(Owner::log_in(terminal, global, login, Purpose::Owner)).await?;
+    owner.address()?;
+    let files = KeyFiles::of(&owner.place, login);
+    let key = keys::require_key(terminal, files.recovery_key()?, "your address changes hosts").await?;
+    let mut remaining = owner.network.clone();
+    remaining.hosts.retain(|host| host.id != remaining.cluster.id);
+    (remaining.state, remaining.invitation) = (None, None);
+    owner.network = owner.client.leave_network(&key).await.map_err(failure)?;
+    Box::pin(await_transfer(terminal, global, &mut owner, None)).await?;
+    owner.client.close().await;
+    Membership::forget_other_hosts(global, &remaining)?;
+    let document = NetworkDocument::of(global, &remaining);
+    let text = format!("Hosts: {}. Your address and contacts are unchanged.", document.host_names());
+    document.print(terminal, global.output, &text)
+}
+
+/// Polls until the cluster reports the state `wanted`, and shows the progress.
+async fn await_transfer(
+    terminal: &Terminal,
+    global: &Global,
+    owner: &mut Owner,
+    wanted: Option<Hosting>,
+) -> Outcome<()> {
+    let (started, limit) = (Instant::now(), global.timeout.unwrap_or(TRANSFER_MAX));
+    let (mut shown_at, mut shown) = (started, String::new());
+    while owner.network.state != wanted {
+        let progress = match (owner.network.state, owner.network.copied, owner.network.conversations) {
+            (Some(Hosting::Copying | Hosting::Leaving), Some(copied), Some(total)) => {
+                format!("{copied} of {total} conversations transferred")
+            }
+            (Some(Hosting::Copying | Hosting::Leaving), ..) => "waiting for the other host".to_owned(),
+            _ => return Err(failed("another device has changed the address's hosts meanwhile")),
+        };
+        if started.elapsed() >= limit {
+            let observed = format!("{progress} after {} s; the cluster continues", limit.as_secs());
+            return Err(Failure::new(&command_line::WAIT_RAN_OUT, observed)
+                .remedy("run this command again to keep waiting; if the other host is gone, use tim network join --only")
+                .exit(Exit::TimedOut));
+        }
+        if shown_at.elapsed() >= PROGRESS_INTERVAL && shown != progress {
+            terminal.message(format!("· {progress}"));
+            (shown_at, shown) = (Instant::now(), progress);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        owner.network = owner.client.network().await.map_err(failure)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,86 @@
+//! The output of `tim network`.
+
+use super::membership::Membership;
+use crate::arguments::Global;
+use crate::exit::Exit;
+use crate::failure::Outcome;
+use crate::output::{OutputFormat, write_document};
+use crate::terminal::{Terminal, of_others};
+use schemars::JsonSchema;
+use serde::Serialize;
+use tim_client::network::{Cluster, Network};
+
+const SCHEMA_VERSION: u32 = 1;
+
+/// Output of `tim network`.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NetworkDocument {
+    /// Schema version of this document.
+    pub schema_version: u32,
+    /// Name of the network.
+    pub network: String,
+    /// The user's address.
+    pub address: String,
+    /// The clusters that host it.
+    pub hosts: Vec<HostDocument>,
+    /// Your own address with a route to this cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub invitation: Option<String>,
+}
+
+/// A cluster that hosts an address.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HostDocument {
+    /// Cluster ID.
+    pub id: String,
+    /// The local cluster name or URL with which this machine has joined it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The WebSocket URL that it advertises.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_url: Option<String>,
+}
+
+impl NetworkDocument {
+    pub(super) fn of(global: &Global, network: &Network) -> Self {
+        let known = Membership::all(global);
+        let describe = |host: &Cluster| {
+            let membership = known.iter().find(|known| known.cluster_id == host.id);
+            HostDocument {
+                id: host.id.clone(),
+                name: membership.map(|known| known.host_name().to_owned()),
+                client_url: host.client_url.clone(),
+            }
+        };
+        Self {
+            schema_version: SCHEMA_VERSION,
+            network: network.name.clone(),
+            address: network.address.clone().unwrap_or_default(),
+            hosts: network.hosts.iter().map(describe).collect(),
+            invitation: network.invitation.clone(),
+        }
+    }
+
+    pub(super) fn host_names(&self) -> String {
+        let names = self.hosts.iter().map(|host| host.name.as_deref().unwrap_or(&host.id));
+        names.collect::<Vec<_>>().join(", ")
+    }
+
+    pub(super) fn summary(&self) -> String {
+        let invitation = self.invitation.as_ref().map(|text| format!(" Invitation: {text}"));
+        let (address, hosts) = (&self.address, self.host_names());
+        format!("Address {address}, hosted by {hosts}.{}", invitation.unwrap_or_default())
+    }
+
+    /// Prints the document, the address alone or `text`, as the format requires.
+    pub(super) fn print(&self, terminal: &Terminal, format: OutputFormat, text: &str) -> Outcome {
+        match format {
+            OutputFormat::Json | OutputFormat::Yaml => write_document(terminal, format, self)?,
+            OutputFormat::Name => terminal.result(&self.address),
+            OutputFormat::Table | OutputFormat::Wide => terminal.result(of_others(text)),
+        }
+        Ok(Exit::Done)
+    }
+}

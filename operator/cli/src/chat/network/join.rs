@@ -1,0 +1,145 @@
+//! `tim network join`: a first host, a standby, or the only host after a forced move.
+
+use super::membership::Membership;
+use super::{NetworkDocument, Owner, await_transfer, failed, failure, set_up_device};
+use crate::arguments::{Global, JoinArguments};
+use crate::chat::export::exported_identity;
+use crate::chat::keys::{self, KeyFiles};
+use crate::chat::opening::Purpose;
+use crate::failure::Outcome;
+use crate::terminal::Terminal;
+use tim_client::Confirm;
+use tim_client::encryption::{DeviceStore, RecoveryKey};
+use tim_client::messenger::ConversationList;
+use tim_client::network::{Hosting, Join, JoinMode};
+use tim_client::wire::extension::{TimRequest, op};
+
+pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinArguments) -> Outcome {
+    let login = &arguments.login;
+    let exported = arguments.from_export.as_deref().map(exported_identity).transpose()?;
+    let mut owner = Box::pin(Owner::log_in(terminal, global, login, Purpose::Join)).await?;
+    let (key, mode) = Box::pin(choose_key(terminal, &owner, arguments)).await?;
+    let address = key.address();
+    let files = owner.key_files(global, login, &address);
+    let mut store = DeviceStore::open(&files.device).map_err(keys::failure)?;
+    let is_shared = store.is_shared();
+    if let Some(exported) = &exported {
+        store.restore(&key, exported).map_err(failure)?;
+    }
+    let mut others = Membership::of(global, &address);
+    others.retain(|other| other.cluster_id != owner.network.cluster.id);
+    let known = others.iter().find_map(|other| other.invitation.as_deref());
+    let known = arguments.invitation.as_deref().or(known);
+    if mode != JoinMode::New && owner.network.state != Some(Hosting::Active) {
+        Box::pin(check_intent(&owner, arguments, &store, &address, known.is_some())).await?;
+    }
+
+    let source = (mode == JoinMode::Only).then(|| store.state());
+    let joined = owner.client.join_network(&key, Join { mode, known, source }).await;
+    owner.network = joined.map_err(|error| match mode {
+        JoinMode::Add if error.is_transient() => {
+            failed(error).remedy("retry later; if the address has no other host, add --only")
+        }
+        _ => failure(error),
+    })?;
+    owner.remember()?;
+    let has_standby = owner.network.hosts.len() > 1;
+    if has_standby {
+        Box::pin(await_transfer(terminal, global, &mut owner, Some(Hosting::Active))).await?;
+    }
+    let (encryption, _) = Box::pin(owner.log_in_as_address(store, None, Confirm::ByApplication)).await?;
+    Box::pin(set_up_device(terminal, &files, (&encryption, is_shared), Some(key))).await?;
+    Box::pin(await_transfer(terminal, global, &mut owner, Some(Hosting::Active))).await?;
+    Membership::forget_other_hosts(global, &owner.network)?;
+
+    let document = NetworkDocument::of(global, &owner.network);
+    let mut text = document.summary();
+    if has_standby || mode == JoinMode::Only {
+        let mut list = ConversationList::default();
+        encryption.client().sync_conversations(&mut list).await.map_err(failed)?;
+        // An active host has copied all that it lists.
+        let (hosts, count) = (document.host_names(), list.items().len());
+        text = format!("Hosts: {hosts}. Copied {count} of {count} conversations.");
+    }
+    encryption.client().clone().close().await;
+    owner.close().await;
+    document.print(terminal, global.output, &text)
+}
+
+/// Returns the address's recovery key. Generates one only if no option or earlier setup implies that one exists.
+async fn choose_key(
+    terminal: &Terminal,
+    owner: &Owner,
+    arguments: &JoinArguments,
+) -> Outcome<(RecoveryKey, JoinMode)> {
+    let files = KeyFiles::of(&owner.place, &arguments.login);
+    let (stored, path) = (files.recovery_key()?, files.recovery.display());
+    let mode = if arguments.only { JoinMode::Only } else { JoinMode::Add };
+    let cause = match (stored, &owner.network.address) {
+        (Some(_), _) if arguments.new => {
+            return Err(failed(format!("--new would overwrite {path}"))
+                .remedy("omit --new to use that key, or name a new file with --recovery-file"));
+        }
+        (Some(key), _) => return Ok((key, mode)),
+        (None, Some(address)) if arguments.new => {
+            return Err(failed(format!("this account already has the address {address}"))
+                .remedy("use another account for a new address"));
+        }
+        (None, None) if arguments.new => None,
+        (None, _) if arguments.login.recovery_file.is_some() => {
+            return Err(failed(format!("{path} does not exist"))
+                .remedy("check the name, or add --new to create an address"));
+        }
+        (None, Some(_)) => Some("this account already has an address"),
+        (None, None) if arguments.only || arguments.invitation.is_some() => Some("your address changes hosts"),
+        (None, None) => has_identity(owner).await?.then_some("this account already uses encryption"),
+    };
+    match cause {
+        Some(cause) => Ok((keys::require_key(terminal, None, cause).await?, mode)),
+        None => Ok((files.generate(terminal)?, JoinMode::New)),
+    }
+}
+
+/// Whether the local account has set up encryption, and therefore has a recovery key.
+async fn has_identity(owner: &Owner) -> Outcome<bool> {
+    let request = TimRequest {
+        op: op::KEYS.to_owned(),
+        ..TimRequest::default()
+    };
+    let response = Box::pin(owner.client.call(request)).await.map_err(failed)?;
+    Ok(response.records.is_some_and(|records| !records.is_empty()))
+}
+
+/// Refuses to change the hosts of an address by accident, or to drop the only copy of its keys.
+async fn check_intent(
+    owner: &Owner,
+    arguments: &JoinArguments,
+    store: &DeviceStore,
+    address: &str,
+    is_known: bool,
+) -> Outcome<()> {
+    let path = KeyFiles::of(&owner.place, &arguments.login).recovery;
+    let is_default_key = arguments.login.recovery_file.is_none() && path.exists();
+    let may_be_accident = is_default_key && !arguments.only && owner.network.address.is_none();
+    let loses_keys = arguments.only && !arguments.without_history && !store.state().has_readers();
+    if arguments.only {
+        keys::require_exclusive(store.is_shared())?;
+    }
+    if !may_be_accident && !loses_keys {
+        return Ok(());
+    }
+    // If the lookup fails, so does a join that keeps the other hosts. A forced one drops hosts that it cannot find.
+    if !is_known && !matches!(owner.client.find_address(address).await, Ok(Some(_))) {
+        return Ok(());
+    }
+    let path = path.display();
+    Err(if loses_keys {
+        failed("this machine has no keys for the address, so its earlier messages would become unreadable")
+            .remedy("run this on one of its devices, or add --from-export FILE or --without-history")
+    } else {
+        failed(format!("{path} is the key of {address}, which another cluster hosts")).remedy(format!(
+            "to add this cluster as a standby, pass --recovery-file {path}; for a separate address, pass --new \
+             --recovery-file OTHER_FILE"
+        ))
+    })
+}

@@ -1,0 +1,242 @@
+//! Logs in as a local account, and through it as the address that it owns.
+
+use super::failure;
+use super::membership::Membership;
+use crate::arguments::{Global, LoginArguments};
+use crate::chat::accounts::{Accounts, DOMAIN};
+use crate::chat::keys::{self, DEVICE_NAME, KeyFiles};
+use crate::chat::opening::{self, Login, Password, Purpose};
+use crate::chat::{Place, data_directory, password, place};
+use crate::failure::Outcome;
+use crate::target::parent_directory;
+use crate::terminal::Terminal;
+use std::time::Duration;
+use tim_catalogue::command_line;
+use tim_client::encryption::e2ee::Error;
+use tim_client::encryption::{DeviceStore, Encryption, RecoveryKey, Status};
+use tim_client::messenger::MessengerOptions;
+use tim_client::network::{AddressLogin, Hosting, Network};
+use tim_client::{Client, Confirm, Credentials, Options, Server};
+use tim_local::directory::LocalDirectory;
+
+/// With three unanswered pings, a client that has a standby leaves a silent host within 8 s.
+const STANDBY_PING_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The session of a local account on a cluster in a network.
+pub(in crate::chat) struct Owner {
+    pub(in crate::chat) place: Place,
+    pub(super) client: Client,
+    pub(super) network: Network,
+    login: LoginArguments,
+    password: Password,
+}
+
+/// The other host of an address.
+pub(in crate::chat) struct Standby {
+    pub(in crate::chat) name: String,
+    server: Server,
+    credentials: Credentials,
+}
+
+impl Owner {
+    pub(super) async fn log_in(
+        terminal: &Terminal,
+        global: &Global,
+        login: &LoginArguments,
+        purpose: Purpose<'_>,
+    ) -> Outcome<Self> {
+        let place = place(global, login).await?;
+        Box::pin(Self::log_in_at(terminal, place, login, purpose)).await
+    }
+
+    /// Logs in at the host that the options name or, if that is unreachable, at the address's other host.
+    pub(in crate::chat) async fn at_any_host(
+        terminal: &Terminal,
+        global: &Global,
+        login: &LoginArguments,
+    ) -> Outcome<Self> {
+        let unreachable = match Box::pin(Self::log_in(terminal, global, login, Purpose::Owner)).await {
+            Err(failure) if failure.code() == command_line::SERVER_UNREACHABLE.code => failure,
+            outcome => return outcome,
+        };
+        let all = Membership::all(global);
+        let named = all.iter().find(|known| known.account == login.account && known.is_at(login));
+        let other = named.and_then(|named| {
+            (all.iter()).find(|other| other.address == named.address && other.cluster_id != named.cluster_id)
+        });
+        let (Some(named), Some(other)) = (named, other) else {
+            return Err(unreachable);
+        };
+        terminal.message(format!("{} is unreachable; using {}", named.host_name(), other.host_name()));
+        let login = other.login();
+        // A password that was given belongs to the first host.
+        let place = Place {
+            password: None,
+            ..place(global, &login).await?
+        };
+        Box::pin(Self::log_in_at(terminal, place, &login, Purpose::Owner)).await
+    }
+
+    async fn log_in_at(
+        terminal: &Terminal,
+        place: Place,
+        login: &LoginArguments,
+        purpose: Purpose<'_>,
+    ) -> Outcome<Self> {
+        let Login { client, password, .. } =
+            Box::pin(opening::open(terminal, &place, &login.account, purpose)).await?;
+        let owner = Self {
+            network: client.network().await.map_err(failure)?,
+            login: login.clone(),
+            place,
+            client,
+            password,
+        };
+        owner.remember()?;
+        Ok(owner)
+    }
+
+    pub(super) fn remember(&self) -> Outcome<()> {
+        Membership::save(&self.place, &self.login, &self.network)
+    }
+
+    pub(in crate::chat) fn address(&self) -> Outcome<&str> {
+        self.network.address.as_deref().ok_or_else(|| failure(Error::NotJoined))
+    }
+
+    pub(in crate::chat) fn host_name(&self) -> String {
+        let name = self.place.cluster.as_ref().or(self.login.url.first());
+        name.cloned().unwrap_or_default()
+    }
+
+    /// Returns the key files of an address. Its device file serves both hosts, and outlives them.
+    pub(in crate::chat) fn key_files(&self, global: &Global, login: &LoginArguments, address: &str) -> KeyFiles {
+        let local = LocalDirectory::of(&parent_directory(global)).root().to_owned();
+        let [local, elsewhere] =
+            [local, data_directory()].map(|root| root.join("addresses.d").join(address).join("device.json"));
+        let is_local = local.exists() || (self.place.cluster.is_some() && !elsewhere.exists());
+        let default = if is_local { local } else { elsewhere };
+        KeyFiles {
+            device: login.device_file.clone().unwrap_or(default),
+            ..KeyFiles::of(&self.place, login)
+        }
+    }
+
+    /// Returns the address's other host if this machine can log in there, and otherwise reports why not.
+    pub(in crate::chat) async fn standby(&self, terminal: &Terminal, global: &Global) -> Outcome<Option<Standby>> {
+        let Some(host) = self.network.hosts.iter().find(|host| host.id != self.network.cluster.id) else {
+            return Ok(None);
+        };
+        let known = Membership::of(global, self.address()?);
+        let Some(known) = known.iter().find(|known| known.cluster_id == host.id) else {
+            terminal.message("No failover: run tim network find --as NAME once for your other host on this machine.");
+            return Ok(None);
+        };
+        let (name, account) = (known.host_name().to_owned(), &known.account);
+        let Ok(place) = place(global, &known.login()).await else {
+            terminal.message(format!("No failover: {name} is not available."));
+            return Ok(None);
+        };
+        let (file, server) = place.accounts_file();
+        let generated = Accounts::open(&file, &server)?.get(account).map(|own| own.password().to_owned());
+        let password = match generated {
+            Some(password) => Some(password),
+            None => password::prompt(terminal, &format!("Password for {account} at {name} (empty to skip):")).await?,
+        };
+        let Some(password) = password.filter(|password| !password.is_empty()) else {
+            terminal.message(format!("No failover: there is no password for {account} at {name}."));
+            return Ok(None);
+        };
+        Ok(Some(Standby {
+            credentials: Credentials::password(account, &password, DOMAIN),
+            server: place.server,
+            name,
+        }))
+    }
+
+    /// Fails while a new standby lacks the address's keys, because a device would create others.
+    pub(in crate::chat) fn require_keys(&self) -> Outcome<()> {
+        if self.network.state == Some(Hosting::Copying) && self.network.hosts.len() > 1 {
+            return Err(super::failed("this cluster is still copying your address")
+                .remedy("use your other host, or wait with tim network join"));
+        }
+        Ok(())
+    }
+
+    /// Logs in as the address, with the device in `store`.
+    pub(in crate::chat) async fn log_in_as_address(
+        &self,
+        store: DeviceStore,
+        standby: Option<Standby>,
+        confirm: Confirm,
+    ) -> Outcome<(Encryption, Login)> {
+        let (mut options, mut address) = Box::pin(self.address_login(confirm)).await?;
+        if let Some(standby) = standby {
+            options.ping_interval = STANDBY_PING_INTERVAL;
+            address = address.standby(standby.server, standby.credentials);
+        }
+        let messenger = MessengerOptions::default().address(address);
+        let connected = Box::pin(Encryption::connect(options, messenger, store)).await;
+        let (encryption, events) = connected.map_err(super::failed)?;
+        let login = Login {
+            client: encryption.client().clone(),
+            events,
+            encryption: None,
+            password: self.password.clone(),
+        };
+        Ok((encryption, login))
+    }
+
+    /// Logs in as the address without a device, and confirms no delivery.
+    pub(in crate::chat) async fn log_in_for_export(&self) -> Outcome<Login> {
+        let (options, address) = Box::pin(self.address_login(Confirm::ByApplication)).await?;
+        let messenger = MessengerOptions::default().address(address);
+        let connected = Box::pin(Client::connect_messenger(options, messenger)).await;
+        let (client, events) = connected.map_err(super::failed)?;
+        Ok(Login {
+            client,
+            events,
+            encryption: None,
+            password: self.password.clone(),
+        })
+    }
+
+    async fn address_login(&self, confirm: Confirm) -> Outcome<(Options, AddressLogin)> {
+        let address = AddressLogin::new(self.address()?);
+        let token = self.client.address_token().await.map_err(failure)?;
+        let options = Options {
+            confirm,
+            ..opening::options(&self.place.server, &self.login.account, &self.password.text)
+        };
+        Ok((options, address.token(token)))
+    }
+
+    /// Ends the local account's session.
+    pub(in crate::chat) async fn close(self) -> Place {
+        self.client.close().await;
+        self.place
+    }
+}
+
+/// Adds this device to the address unless it is ready. Without `key`, reads or prompts for the recovery key if needed.
+pub(in crate::chat) async fn set_up_device(
+    terminal: &Terminal,
+    files: &KeyFiles,
+    (encryption, is_shared): (&Encryption, bool),
+    key: Option<RecoveryKey>,
+) -> Outcome<()> {
+    let status = encryption.device().await.sync().await.map_err(keys::failure)?;
+    if status == Status::Ready {
+        return Ok(());
+    }
+    keys::require_exclusive(is_shared)?;
+    // A key file that happens to be here must not undo a removal.
+    let (stored, cause) = match (key, status) {
+        (Some(key), _) => (Some(key), ""),
+        (None, Status::Removed) if !files.are_named => (None, "this device was removed from the address"),
+        (None, _) => (files.recovery_key()?, "this device has no keys for the address"),
+    };
+    let key = keys::require_key(terminal, stored, cause).await?;
+    let mut device = encryption.device().await;
+    Box::pin(device.set_up_address(&key, DEVICE_NAME)).await.map_err(failure)
+}

@@ -1,0 +1,151 @@
+//! A chat as the account's address: finding the peer, and private names for addresses and rooms.
+
+use super::encrypted::{Keys, NO_KEYS};
+use super::{Session, Start};
+use crate::arguments::{ChatArguments, Global};
+use crate::chat::command::NameLine;
+use crate::chat::keys;
+use crate::chat::network::{self, Owner};
+use crate::failure::{Failure, Outcome};
+use crate::terminal::Terminal;
+use tim_client::Confirm;
+use tim_client::encryption::{DeviceStore, Encryption, e2ee};
+use tim_client::network::{is_address, parse_address};
+
+/// What a session knows if it is an address's.
+pub(super) struct AddressChat {
+    /// The names of the own hosts: the first, and the standby.
+    pub(super) hosts: [String; 2],
+    /// The number of the peer's hosts.
+    pub(super) peer_hosts: usize,
+    /// The friend request is stored or under way. A repetition would be a new event on every host.
+    pub(super) has_asked: bool,
+}
+
+pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments) -> Outcome {
+    let (login, text) = (&arguments.login, arguments.peer.as_str());
+    if network::is_meant_as_address(text) && parse_address(text).is_none() {
+        return Err(network::failure(e2ee::Error::MalformedAddress));
+    }
+    if arguments.reset_identity {
+        return Err(Failure::usage("an address is its key, so --reset-identity does not apply")
+            .remedy("create a new address with another account"));
+    }
+    let owner = Box::pin(Owner::at_any_host(terminal, global, login)).await?;
+    owner.require_keys()?;
+    let key_files = owner.key_files(global, login, owner.address()?);
+    let standby = Box::pin(owner.standby(terminal, global)).await?;
+    let standby_name = standby.as_ref().map(|standby| standby.name.clone());
+    let hosts = [owner.host_name(), standby_name.unwrap_or_default()];
+    let store = DeviceStore::open(&key_files.device).map_err(keys::failure)?;
+    let is_shared = store.is_shared();
+    let (encryption, session) = Box::pin(owner.log_in_as_address(store, standby, Confirm::OnReceipt)).await?;
+    let place = owner.close().await;
+    Box::pin(network::set_up_device(terminal, &key_files, (&encryption, is_shared), None)).await?;
+
+    let target = target(&encryption, text).await?;
+    let peer_node = parse_address(&target).unwrap_or_default().to_owned();
+    if peer_node == session.client.node() {
+        return Err(network::failed("PEER is your own address").remedy("give a contact's address"));
+    }
+    let found = Box::pin(network::look_up(&session.client, &target)).await?;
+    let own = abbreviate(session.client.node());
+    terminal.message(format!("{} · you are {own} · /help lists commands", place.shown));
+    let start = Start {
+        name: &login.account,
+        peer: abbreviate(&peer_node),
+        peer_node,
+        login: session,
+        key_files,
+        keys: Some(Keys::new(encryption, true)),
+        address: Some(AddressChat {
+            hosts,
+            peer_hosts: found.hosts.len(),
+            has_asked: false,
+        }),
+    };
+    Box::pin(Session::start(terminal, &place, start)).await
+}
+
+/// Returns the address or invitation that `text` is, or is the private name of.
+async fn target(encryption: &Encryption, text: &str) -> Outcome<String> {
+    if parse_address(text).is_some() {
+        return Ok(text.to_owned());
+    }
+    let device = encryption.device().await;
+    let mut names = device.names();
+    names.retain(|account, name| *name == text && is_address(account));
+    match names.into_keys().collect::<Vec<_>>()[..] {
+        [address] => Ok(address.to_owned()),
+        _ => Err(network::failed(format!("\"{text}\" is not the name of exactly one address"))
+            .remedy("chat with the address, and name it there with /name NAME")),
+    }
+}
+
+/// Keeps 60 bits of an address.
+fn abbreviate(address: &str) -> String {
+    let (start, end) = (address.get(..12), address.get(52..));
+    start.zip(end).map_or_else(|| address.to_owned(), |(start, end)| format!("{start}…{end}"))
+}
+
+impl Session<'_> {
+    /// Reads the private names from the device's copy of the vault.
+    pub(super) async fn load_names(&mut self) {
+        let Some(keys) = &self.keys else {
+            return;
+        };
+        let device = keys.encryption.device().await;
+        let names = device.names().into_iter();
+        self.accounts.private = names.map(|(id, name)| (id.to_owned(), name.to_owned())).collect();
+        if self.address.is_some() {
+            self.peer = self.accounts.of(&self.peer_node).to_owned();
+        }
+    }
+
+    pub(super) async fn name_command(&mut self, line: NameLine) {
+        let Some(encryption) = self.keys.as_ref().map(|keys| keys.encryption.clone()) else {
+            return self.note(NO_KEYS);
+        };
+        let NameLine::Set { account, name } = line else {
+            if self.accounts.private.is_empty() {
+                self.note("no names yet; /name NAME names the contact that you chat with");
+            }
+            let names = self.accounts.private.iter();
+            return names.for_each(|(id, name)| self.note(&format!("{name}: {id}")));
+        };
+        let id = match account {
+            Some(account) => self.resolve(&account),
+            None => self.peer_node.clone(),
+        };
+        // The ID of an address's room starts with its founder's address.
+        if self.address.is_some() && !id.get(..56).is_some_and(is_address) {
+            return self.note(&format!("{id} is not an address or a room; use /name [ACCOUNT] NAME"));
+        }
+        let result = Box::pin(encryption.device().await.set_name(&id, &name)).await;
+        self.load_names().await;
+        self.note(&match result {
+            Ok(()) if name.is_empty() => format!("removed the name of {id}"),
+            Ok(()) => format!("{id} is now shown as {name}, on your devices only"),
+            Err(error) => format!("/name: {error}"),
+        });
+    }
+
+    /// Switches to a room of an address, which only its founder can add members to.
+    pub(super) async fn enter_room(&mut self, room: &str) {
+        match self.pin_room(room).await {
+            Ok(()) => {
+                self.note(&format!("now chatting in room {}", self.accounts.of(room)));
+                self.room = Some(room.to_owned());
+            }
+            Err(error) => self.note(&format!("cannot enter the room; ask its founder to add you ({error})")),
+        }
+    }
+
+    /// Records a room and its members in the vault, from which a forced move restores it.
+    pub(super) async fn pin_room(&self, room: &str) -> Result<(), e2ee::Error> {
+        if let Some(keys) = &self.keys {
+            Box::pin(keys.encryption.device().await.members(room)).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,133 @@
+//! The session of the federation guide, on the example manifest.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::common::{Place, Running, await_that, ensure_node_program, schema};
+use serde_json::Value;
+
+const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/federation.yaml");
+const KEY: &str = "--as alice --recovery-file alice.recovery";
+
+/// Runs a command that must end with `code`, and returns its output, or its errors if it fails.
+#[track_caller]
+fn run(place: &Place, arguments: &str, code: i32) -> String {
+    let output = place.run(&arguments.split(' ').collect::<Vec<_>>());
+    let status = output.status.code();
+    assert_eq!(status, Some(code), "{arguments}: {output:?}\n{}", place.logs());
+    String::from_utf8(if code == 0 { output.stdout } else { output.stderr }).unwrap()
+}
+
+fn chat(place: &Place, arguments: &str) -> Running {
+    place.start(&format!("chat {arguments}").split(' ').collect::<Vec<_>>())
+}
+
+fn await_note(chat: &Running, text: &str) {
+    await_that(text, || chat.errors().contains(text));
+}
+
+/// Returns the word after `prefix`.
+fn word_after(text: &str, prefix: &str) -> String {
+    let rest = text.split_once(prefix).unwrap().1;
+    rest.split([' ', ',', ';', '\n']).next().unwrap().to_owned()
+}
+
+/// Returns the addresses of Alice, on alpha, and of Bob, on beta.
+fn join(place: &Place) -> (String, String) {
+    let joined = run(place, "network join --cluster alpha --as alice", 0);
+    let alice = word_after(&joined, "Address ");
+    let invitation = format!("{alice}, hosted by alpha. Invitation: tim:{alice}?via=");
+    assert!(joined.contains(&invitation), "{joined}");
+    assert_eq!(run(place, "network join --cluster alpha --as alice", 0), joined);
+    let bob = run(place, "network join --cluster beta --as bob -o json", 0);
+    let bob: Value = serde_json::from_str(&bob).unwrap();
+    let violations = schema::violations(&schema::committed("network.schema.json"), &bob);
+    assert_eq!(violations, Vec::<String>::new());
+    let bob = bob["address"].as_str().unwrap().to_owned();
+    let found = run(place, &format!("network find {bob}"), 0);
+    assert_eq!(found, format!("Address {bob}, hosted by beta.\n"));
+
+    let mistyped = format!("chat --cluster alpha --as alice {}", &bob[..55]);
+    let misnamed = format!("network join --cluster gamma {KEY}.txt");
+    for (arguments, code, cause) in [
+        (mistyped.as_str(), 2, "incomplete or mistyped"),
+        (misnamed.as_str(), 1, "does not exist"),
+        ("network join --cluster gamma --as alice", 1, "another cluster hosts"),
+        ("network leave --cluster alpha --as alice", 1, "only host"),
+    ] {
+        let errors = run(place, arguments, code);
+        assert!(errors.contains(cause), "{arguments}: {errors}");
+    }
+    (alice, bob)
+}
+
+/// Leaves Alice with a direct conversation and a room, and returns the room.
+fn first_contact(place: &Place, bob: &mut Running, address: &str) -> String {
+    let mut alice = chat(place, &format!("--cluster alpha --as alice {address}"));
+    alice.type_line("/name Bob");
+    alice.type_line("hello from alpha");
+    await_note(&alice, "Found at 1 host. Encrypted; the address is the key.");
+    bob.await_output("Alice: hello from alpha");
+    bob.type_line("hello from beta");
+    alice.await_output("Bob: hello from beta");
+
+    alice.type_line("/room new plans");
+    await_note(&alice, "(encrypted)");
+    let room = word_after(&alice.errors(), "now chatting in room ");
+    alice.type_line("/room add Bob");
+    await_note(bob, &format!("you joined room {room}"));
+    alice.type_line("in the room");
+    bob.await_output("Alice: in the room");
+    assert!(alice.finish().success(), "{}", alice.errors());
+    room
+}
+
+#[test]
+fn address_keeps_contacts_and_history_through_failover_and_moves() {
+    ensure_node_program();
+    let place = Place::empty();
+    let port = tim_test_support::free_port().unwrap();
+    run(&place, &format!("up {EXAMPLE} --detach --timeout=2m --port {port}"), 0);
+    let (alice_address, bob_address) = join(&place);
+    let mut bob = chat(&place, &format!("--cluster beta --as bob {alice_address}"));
+    bob.type_line("/name Alice");
+    await_note(&bob, "is now shown as Alice");
+    let room = first_contact(&place, &mut bob, &bob_address);
+
+    let joined = run(&place, &format!("network join --cluster gamma {KEY}"), 0);
+    assert_eq!(joined, "Hosts: alpha, gamma. Copied 2 of 2 conversations.\n");
+    let mut alice = chat(&place, "--cluster alpha --as alice --network Bob");
+    await_note(&alice, "Found at 1 host.");
+    run(&place, "down alpha", 0);
+    bob.type_line("alpha is down");
+    alice.await_output("Bob: alpha is down");
+    await_note(&alice, "reconnected to gamma");
+    assert!(alice.finish().success(), "{}", alice.errors());
+    let mut alice = chat(&place, "--cluster alpha --as alice --network Bob");
+    alice.type_line("from the standby");
+    bob.await_output("Alice: from the standby");
+    assert!(alice.finish().success(), "{}", alice.errors());
+
+    run(&place, "up --detach --timeout=2m", 0);
+    let left = run(&place, &format!("network leave --cluster alpha {KEY}"), 0);
+    assert_eq!(left, "Hosts: gamma. Your address and contacts are unchanged.\n");
+    run(&place, "export --cluster gamma --as alice --network alice.jsonl", 0);
+
+    // The only host and the only device are lost.
+    run(&place, "down gamma", 0);
+    let forced = format!("network join --cluster alpha {KEY} --only --device-file new.json");
+    assert!(run(&place, &forced, 1).contains("--from-export"));
+    let joined = run(&place, &format!("{forced} --from-export alice.jsonl"), 0);
+    assert_eq!(joined, "Hosts: alpha. Copied 2 of 2 conversations.\n");
+    let mut alice = chat(&place, "--cluster alpha --as alice --device-file new.json --network Bob");
+    for line in ["/history", &format!("/room join {room}"), "/history", "after the move"] {
+        alice.type_line(line);
+    }
+    bob.await_output("Alice: after the move");
+    let history = alice.await_output("you: after the move");
+    for text in ["alice: hello from alpha", "Bob: alpha is down", "alice: in the room"] {
+        assert_eq!(history.matches(&format!("{text}   (history)")).count(), 1, "{history}");
+    }
+    bob.type_line("welcome back");
+    alice.await_output("Bob: welcome back");
+    assert_eq!(bob.output().matches("Alice: ").count(), 4, "{}", bob.output());
+}
