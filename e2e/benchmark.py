@@ -13,6 +13,7 @@ from pathlib import Path
 from benchmarks.databases import DATABASES
 from benchmarks.datacenters import datacenters
 from benchmarks.encryption import encryption
+from benchmarks.federation import federation
 from benchmarks.messenger import messenger
 from benchmarks.node import fresh_site
 from benchmarks.push import push
@@ -158,6 +159,12 @@ def parse() -> argparse.Namespace:
     part.set_defaults(part=datacenters)
     part.add_argument("--messages", nargs="+", type=positive, default=[100_000, 1_000_000], help="sizes of the backlog")
     part.add_argument("--runs", type=positive, default=3, help="of each latency and throughput measurement")
+    part = parts.add_parser("federation", parents=[cli], help="look up addresses, chat across clusters and move")
+    part.set_defaults(part=federation)
+    workloads = ["chat", "lookups", "rooms"]
+    part.add_argument("--workloads", nargs="+", choices=workloads, default=workloads, help="the last two run cargo")
+    part.add_argument("--runs", type=positive, default=3, help="of the first contact, failover and move")
+    part.add_argument("--messages", type=positive, default=300, help="samples of the delivery latency per run")
     part = parts.add_parser("messenger", parents=[cli], help="list conversations, write to rooms and transfer a file")
     part.set_defaults(part=messenger)
     part.add_argument("--node", type=program, required=True, help="the tim-node to measure")
