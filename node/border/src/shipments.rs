@@ -2,11 +2,13 @@
 
 use bytes::Bytes;
 use tim_core::border::shipping::{Answer, Shipment};
-use tim_core::conversation::{EventRef, Submission};
-use tim_core::id::{ConversationId, MessageKey, Mid};
+use tim_core::conversation::Submission;
+use tim_core::id::ConversationId;
 use tim_proto::border::v1 as proto;
 use tim_proto::border::v1::shipment_result::Status;
 use tim_telemetry::TraceContext;
+
+pub(crate) use tim_peer::shipments::{decode_heads, encode_heads};
 
 /// Longest reason from a peer that is shown.
 const REASON_CHARACTERS_MAX: usize = 200;
@@ -34,25 +36,6 @@ pub(crate) fn encode_conversation(conversation: &ConversationId) -> Bytes {
 
 pub(crate) fn decode_conversation(bytes: &[u8]) -> Option<ConversationId> {
     bytes.try_into().ok().map(ConversationId)
-}
-
-pub(crate) fn encode_heads(heads: &[EventRef]) -> Vec<proto::EventId> {
-    let encode = |head: &EventRef| proto::EventId {
-        mid: head.mid.0,
-        id: Bytes::copy_from_slice(&head.id.0),
-    };
-    heads.iter().map(encode).collect()
-}
-
-pub(crate) fn decode_heads(heads: &[proto::EventId]) -> Option<Vec<EventRef>> {
-    let decode = |head: &proto::EventId| {
-        let id = MessageKey(head.id.as_ref().try_into().ok()?);
-        let mid = Mid(head.mid);
-        (Mid::FIRST_EVENT..=Mid::MAX)
-            .contains(&mid)
-            .then_some(EventRef { mid, id })
-    };
-    heads.iter().map(decode).collect()
 }
 
 pub(crate) fn encode_answer(answer: Answer) -> proto::ShipmentResult {

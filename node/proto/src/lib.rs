@@ -6,6 +6,8 @@
 //! fields are only added. The version that a handshake negotiates is the highest feature level
 //! that both nodes support.
 
+pub mod bounded;
+
 /// Node to node.
 pub mod peer {
     /// Version 1 of the peer protocol.
@@ -37,6 +39,23 @@ pub mod border {
     )]
     pub mod v1 {
         tonic::include_proto!("tim.border.v1");
+    }
+}
+
+/// Cluster to cluster, in an open network.
+pub mod federation {
+    /// Version 1 of the federation protocol.
+    #[allow(
+        missing_docs,
+        unreachable_pub,
+        unused_qualifications,
+        clippy::all,
+        clippy::too_many_lines,
+        clippy::allow_attributes_without_reason,
+        reason = "generated; the .proto files hold the documentation"
+    )]
+    pub mod v1 {
+        tonic::include_proto!("tim.federation.v1");
     }
 }
 
