@@ -20,6 +20,7 @@ use tim_core::conversation::{EventRef, Refusal};
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber};
 use tim_core::submit::Outcome;
 use tim_node_runtime::clock;
+use tim_node_runtime::databases::Databases;
 use tim_proto::border::v1::replication_server::{Replication, ReplicationServer};
 use tim_proto::border::v1::{
     MergeCursorsRequest, MergeCursorsResponse, MergeMemberStatesRequest, MergeMemberStatesResponse,
@@ -65,13 +66,18 @@ struct Shared {
 
 /// A shipment whose events have been submitted.
 struct Submitted {
-    conversation: ConversationId,
     outcomes: oneshot::Receiver<Vec<Outcome>>,
-    /// The heads that are not among its events.
-    heads: Vec<EventRef>,
-    /// The answer that applies if all submitted events are stored.
-    answer: Answer,
+    /// What remains if all submitted events are stored.
+    awaited: Awaited,
     _spans: Vec<Span>,
+}
+
+/// A shipment's answer before its heads have been looked for.
+pub(crate) struct Awaited {
+    pub(crate) conversation: ConversationId,
+    /// The heads that are not among its events.
+    pub(crate) heads: Vec<EventRef>,
+    pub(crate) answer: Answer,
 }
 
 #[tonic::async_trait]
@@ -213,10 +219,12 @@ impl Shared {
             }
         }
         Submitted {
-            conversation,
             outcomes: self.border.runtime.engine.merge(events),
-            heads,
-            answer,
+            awaited: Awaited {
+                conversation,
+                heads,
+                answer,
+            },
             _spans: spans,
         }
     }
@@ -224,8 +232,8 @@ impl Shared {
     /// Waits for the commits, and then looks for the remaining heads.
     async fn answers(&self, peer: &str, submitted: Vec<Submitted>) -> Vec<Answer> {
         let label = [attribute(&names::BORDER_PEER, peer.to_owned())];
-        let (mut answers, mut places, mut wanted) = (Vec::new(), Vec::new(), Vec::new());
-        for (place, shipment) in submitted.into_iter().enumerate() {
+        let mut all = Vec::with_capacity(submitted.len());
+        for mut shipment in submitted {
             let outcomes = shipment.outcomes.await.unwrap_or_else(|_| vec![Outcome::Busy]);
             let now_ns = clock::wall_ns();
             for outcome in &outcomes {
@@ -237,32 +245,37 @@ impl Shared {
                 }
             }
             self.received.add(outcomes.len() as u64, &label);
-            let answer = outcomes.iter().find_map(failure).unwrap_or(shipment.answer);
-            if answer == Answer::Present && !shipment.heads.is_empty() {
-                places.push(place);
-                wanted.push((shipment.conversation, shipment.heads));
+            if let Some(answer) = outcomes.iter().find_map(failure) {
+                shipment.awaited.answer = answer;
             }
-            answers.push(answer);
+            all.push(shipment.awaited);
         }
-        if wanted.is_empty() {
-            return answers;
-        }
-        let found = self
-            .border
-            .runtime
-            .databases
-            .has_events(&wanted)
-            .await
-            .unwrap_or_default();
-        for (index, place) in places.into_iter().enumerate() {
-            answers[place] = match found.get(index) {
-                Some(true) => Answer::Present,
-                Some(false) => Answer::Missing,
-                None => Answer::Unavailable,
-            };
-        }
-        answers
+        look_for_heads(&self.border.runtime.databases, all).await
     }
+}
+
+/// Returns the final answers: a shipment is present only if its heads are stored too.
+pub(crate) async fn look_for_heads(databases: &Databases, shipments: Vec<Awaited>) -> Vec<Answer> {
+    let (mut answers, mut places, mut wanted) = (Vec::new(), Vec::new(), Vec::new());
+    for (place, shipment) in shipments.into_iter().enumerate() {
+        if shipment.answer == Answer::Present && !shipment.heads.is_empty() {
+            places.push(place);
+            wanted.push((shipment.conversation, shipment.heads));
+        }
+        answers.push(shipment.answer);
+    }
+    if wanted.is_empty() {
+        return answers;
+    }
+    let found = databases.has_events(&wanted).await.unwrap_or_default();
+    for (index, place) in places.into_iter().enumerate() {
+        answers[place] = match found.get(index) {
+            Some(true) => Answer::Present,
+            Some(false) => Answer::Missing,
+            None => Answer::Unavailable,
+        };
+    }
+    answers
 }
 
 /// Returns the share of the budget that a request takes.
@@ -273,12 +286,13 @@ fn cost(request: &ShipRequest) -> u32 {
 }
 
 /// Returns the answer if the event is not stored.
-fn failure(outcome: &Outcome) -> Option<Answer> {
+pub(crate) fn failure(outcome: &Outcome) -> Option<Answer> {
     match outcome {
         Outcome::Stored { .. } | Outcome::Refused(Refusal::AlreadyReplicated) => None,
         Outcome::Refused(Refusal::MissingDependency) => Some(Answer::Missing),
         // This is the refusal of a home that has not learnt yet that the data centre replicates.
         Outcome::Refused(Refusal::NotAllowed) | Outcome::Busy => Some(Answer::Unavailable),
+        Outcome::Refused(Refusal::Deferred | Refusal::TooManyRequests) => Some(Answer::Unavailable),
         Outcome::Refused(_) => Some(Answer::Refused(
             "it does not fit the stored conversation".to_owned(),
         )),

@@ -22,6 +22,11 @@ impl Acquaintance {
         self.relations.are_friends()
     }
 
+    /// Whether this account has sent the asking one a friend request that is not answered yet.
+    pub fn awaits_answer(&self) -> bool {
+        self.relations.waits(self.own_side.other())
+    }
+
     /// Whether the asking account has blocked this one.
     pub fn is_blocked(&self) -> bool {
         self.relations.get(self.own_side) == Relation::Blocked

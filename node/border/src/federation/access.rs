@@ -1,0 +1,189 @@
+//! Decides whether this cluster and a peer both host a participant of a conversation.
+//!
+//! A stranger is refused here before anything is written. The commit checks the result again under the conversation's lock.
+
+use super::Federation;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use tim_core::border::shipping::Answer;
+use tim_core::conversation::{ConversationState, Relation, Side, Standing};
+use tim_federation::{Address, ClusterId, Conversation, Error};
+use tim_node_network::Hosts;
+use tim_store::Host;
+
+/// The same for every conversation, so that it does not reveal whether one exists.
+const NOT_A_HOST: &str = "one of the two clusters is not known to host a participant; send a current host record";
+
+/// What a peer presents in addition to the stored state.
+#[derive(Debug, Default)]
+pub(super) struct Evidence<'a> {
+    /// Unverified host records.
+    pub(super) records: &'a [Bytes],
+    /// The host records that its events carry.
+    pub(super) carried: Vec<Hosts>,
+    /// Members of the room that this cluster is said to host.
+    pub(super) invitees: &'a [Address],
+    /// The addresses that its events admit to the room.
+    pub(super) admitted: Vec<Address>,
+}
+
+/// A conversation that both clusters may hold.
+#[derive(Debug)]
+pub(super) struct Access {
+    pub(super) state: ConversationState,
+    /// The participants that need not be members: the founder, an invitee, and those named for a copy.
+    guests: Vec<Address>,
+    /// The newest records of the addresses concerned.
+    hosts: BTreeMap<Address, Host>,
+    /// The presented records of addresses that have no row yet.
+    new: BTreeMap<Address, Hosts>,
+    /// A participant of this cluster, and one of the peer.
+    witnesses: [Address; 2],
+}
+
+/// Logs a failure that the peer should retry.
+pub(super) fn unavailable(error: impl Display) -> Answer {
+    tracing::debug!(%error, "a call from another cluster must be retried");
+    Answer::Unavailable
+}
+
+pub(super) fn refused(reason: impl Display) -> Answer {
+    Answer::Refused(reason.to_string())
+}
+
+impl Access {
+    /// Fails with [`Answer::Refused`] or [`Answer::Unavailable`]. Newer records of known addresses are stored in any case.
+    pub(super) async fn check(
+        federation: &Federation,
+        peer: ClusterId,
+        conversation: Conversation,
+        evidence: Evidence<'_>,
+    ) -> Result<Self, Answer> {
+        let (databases, id) = (&federation.runtime.databases, conversation.id());
+        let state = databases.conversation_state(&id).await.map_err(unavailable)?;
+        let (mut guests, mut members) = (Vec::new(), Vec::new());
+        match conversation {
+            Conversation::Direct(one, other) => members.extend([one, other]),
+            Conversation::Room(name) => {
+                guests.push(name.founder);
+                guests.extend(databases.copy_members(&id).await.map_err(unavailable)?);
+                if state.room.is_some() {
+                    let accounts = databases.room_accounts(&name.id(), &[Standing::MEMBER]).await;
+                    members.extend(accounts.map_err(unavailable)?.iter().filter_map(Address::of));
+                }
+            }
+        }
+        let mut concerned = [&guests[..], &members[..], evidence.invitees, &evidence.admitted[..]].concat();
+        concerned.sort_unstable();
+        concerned.dedup();
+        let rows = databases.hosts(&concerned).await.map_err(unavailable)?;
+        let mut hosts: BTreeMap<Address, Host> = BTreeMap::new();
+        hosts.extend(rows.into_iter().flatten().map(|host| (host.record.address, host)));
+        let new = Box::pin(merge_records(federation, &concerned, &mut hosts, &evidence)).await?;
+
+        let is_local = |address: &Address| is_hosted_here(federation, hosts.get(address));
+        let is_remote = |address: &Address| hosts.get(address).is_some_and(|host| host.record.hosts.contains(&peer));
+        let mut local = guests.iter().chain(&members).copied().find(is_local);
+        // An invitee counts only while no other local user is in the room. Otherwise a peer that shares any user with this
+        // cluster could write to all of its rooms.
+        if let Conversation::Room(name) = conversation {
+            for invitee in evidence.invitees {
+                if local.is_none()
+                    && is_local(invitee)
+                    && (is_remote(invitee) || has_added(federation, invitee, &name.founder).await?)
+                {
+                    local = Some(*invitee);
+                    guests.push(*invitee);
+                }
+            }
+        }
+        let remote = guests.iter().chain(&members).copied().find(is_remote);
+        let (local, remote) = local.zip(remote).ok_or_else(|| refused(NOT_A_HOST))?;
+        if !guests.is_empty() || state.relations.are_friends() || is_remote(&local) {
+            federation.network.mark_known(peer);
+        }
+        Ok(Self {
+            state,
+            guests,
+            hosts,
+            new,
+            witnesses: [local, remote],
+        })
+    }
+
+    pub(super) fn host(&self, address: &Address) -> Option<&Host> {
+        self.hosts.get(address)
+    }
+
+    /// Returns the newest records of the participants.
+    pub(super) fn records(&self) -> impl Iterator<Item = &Hosts> {
+        self.hosts.values().map(|host| &host.record)
+    }
+
+    /// Returns what the commit needs to repeat the check.
+    pub(super) fn arrival(&self, peer: ClusterId, open_requests: Vec<(Address, usize)>) -> tim_federation::Arrival {
+        let is_needed = |record: &&Hosts| self.guests.is_empty() || self.witnesses.contains(&record.address);
+        let guests = self.witnesses.into_iter().filter(|one| self.guests.contains(one));
+        tim_federation::Arrival {
+            peer,
+            records: self.records().filter(is_needed).cloned().collect(),
+            invitees: guests.collect(),
+            open_requests,
+        }
+    }
+
+    /// Stores the records of addresses that were unknown. Call it only for a conversation that is or will be stored.
+    pub(super) async fn store_new_records(&self, federation: &Federation) -> Result<(), Answer> {
+        for record in self.new.values() {
+            Box::pin(federation.network.learn(record)).await.map_err(unavailable)?;
+        }
+        Ok(())
+    }
+}
+
+/// Anyone can sign a record that names this cluster, so the address must also have a local owner.
+pub(super) fn is_hosted_here(federation: &Federation, host: Option<&Host>) -> bool {
+    host.is_some_and(|host| host.hosting.is_some() && host.record.hosts.contains(&federation.network.id()))
+}
+
+/// Returns whether a user has added a founder as a friend, and thereby consents to the founder's rooms.
+pub(super) async fn has_added(federation: &Federation, user: &Address, founder: &Address) -> Result<bool, Answer> {
+    let id = Conversation::Direct(*user, *founder).id();
+    let state = federation.runtime.databases.conversation_state(&id).await;
+    let side = Side::of(&user.account(), &founder.account());
+    Ok(state.map_err(unavailable)?.relations.get(side) == Relation::Added)
+}
+
+/// Updates `hosts` with the presented records of the sorted addresses `concerned`. Returns those that it has not stored.
+async fn merge_records(
+    federation: &Federation,
+    concerned: &[Address],
+    hosts: &mut BTreeMap<Address, Host>,
+    evidence: &Evidence<'_>,
+) -> Result<BTreeMap<Address, Hosts>, Answer> {
+    let mut records = evidence.carried.clone();
+    for bytes in evidence.records {
+        if !hosts.values().any(|host| host.record.bytes() == bytes) {
+            let record: Result<Hosts, Error> = federation.network.verify(bytes);
+            records.push(record.map_err(refused)?);
+            tokio::task::yield_now().await;
+        }
+    }
+    let mut new = BTreeMap::new();
+    for record in records {
+        let address = record.address;
+        let stored = hosts.get(&address);
+        if concerned.binary_search(&address).is_err() || !record.supersedes(stored.map(|host| &host.record)) {
+            continue;
+        }
+        let hosting = stored.and_then(|host| host.hosting.clone());
+        if stored.is_none() || new.contains_key(&address) {
+            new.insert(address, record.clone());
+        } else {
+            Box::pin(federation.network.learn(&record)).await.map_err(unavailable)?;
+        }
+        hosts.insert(address, Host { record, hosting });
+    }
+    Ok(new)
+}

@@ -1,0 +1,198 @@
+//! Stores the events of other clusters, through the same lanes and homes as local messages.
+//!
+//! The requests of a stream are charged, prepared and submitted one after the other, which keeps each conversation in order. A
+//! stream is not read while its peer is over quota. The commits are awaited concurrently.
+
+mod compare;
+mod prepare;
+mod requests;
+
+use super::{Federation, caller};
+use crate::receiving::{Awaited, failure, look_for_heads};
+use crate::shipments::encode_answer;
+use futures::StreamExt as _;
+use prepare::Prepared;
+use requests::OpenRequests;
+use std::sync::Arc;
+use tim_core::border::shipping::Answer;
+use tim_core::conversation::EntryKind;
+use tim_core::submit::Outcome;
+use tim_federation::ClusterId;
+use tim_node_network::MESSAGE_BYTES_MAX;
+use tim_peer::shipments::{Claim, SHIPMENTS_MAX};
+use tim_proto::border::v1::ShipResponse;
+use tim_proto::federation::v1::events_server::{Events, EventsServer};
+use tim_proto::federation::v1::{CompareRequest, CompareResponse, ShipRequest};
+use tim_telemetry::{Counter, Kind, Span, attribute, counter, names};
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status, Streaming};
+
+/// The memory for the unanswered events of all peers.
+const BUDGET_BYTES: usize = 64 << 20;
+/// The memory that an event or a shipment takes beyond its encoded size.
+const OVERHEAD_BYTES: usize = 2 << 10;
+/// Unanswered requests per stream.
+const REQUESTS_MAX: usize = 32;
+/// The conversations of one request whose state is read concurrently.
+const CONCURRENCY: usize = 4;
+
+type Responses = mpsc::Sender<Result<ShipResponse, Status>>;
+
+pub(super) fn service(federation: &Federation) -> EventsServer<Receiver> {
+    let receiver = Receiver(Arc::new(Shared {
+        federation: federation.clone(),
+        open_requests: OpenRequests::default(),
+        budget: Arc::new(Semaphore::new(BUDGET_BYTES)),
+        received: counter(&names::FEDERATION_EVENTS_RECEIVED),
+    }));
+    EventsServer::new(receiver).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+pub(super) struct Receiver(Arc<Shared>);
+
+struct Shared {
+    federation: Federation,
+    open_requests: OpenRequests,
+    budget: Arc<Semaphore>,
+    received: Counter,
+}
+
+/// A shipment whose valid events have been submitted.
+struct Submitted {
+    outcomes: oneshot::Receiver<Vec<Outcome>>,
+    /// The number of its events that were not submitted.
+    skipped: usize,
+    /// What remains if all submitted events are stored.
+    awaited: Awaited,
+}
+
+#[tonic::async_trait]
+impl Events for Receiver {
+    type ShipStream = ReceiverStream<Result<ShipResponse, Status>>;
+
+    async fn ship(&self, request: Request<Streaming<ShipRequest>>) -> Result<Response<Self::ShipStream>, Status> {
+        let peer = caller(&request)?;
+        let (responses, stream) = mpsc::channel(REQUESTS_MAX);
+        let serve = Box::pin(Arc::clone(&self.0).serve(peer, request.into_inner(), responses));
+        tokio::spawn(serve);
+        Ok(Response::new(ReceiverStream::new(stream)))
+    }
+
+    async fn compare(&self, request: Request<CompareRequest>) -> Result<Response<CompareResponse>, Status> {
+        let peer = caller(&request)?;
+        let comparisons = request.into_inner().comparisons;
+        let results = Box::pin(compare::all(&self.0.federation, peer, comparisons)).await?;
+        Ok(Response::new(CompareResponse { results }))
+    }
+}
+
+impl Shared {
+    async fn serve(self: Arc<Self>, peer: ClusterId, mut requests: Streaming<ShipRequest>, responses: Responses) {
+        while let Ok(slot) = responses.clone().reserve_owned().await {
+            let decoded = requests.message().await.and_then(|request| request.map(decode).transpose());
+            let (id, shipments) = match decoded {
+                Ok(Some(request)) => request,
+                Ok(None) => return,
+                Err(status) => {
+                    tracing::debug!(%peer, %status, "a stream of events broke");
+                    return drop(slot.send(Err(status)));
+                }
+            };
+            // The quota comes first, so that a peer holds none of the budget while it waits.
+            let (events, bytes) = cost(&shipments);
+            tokio::select! {
+                () = self.federation.network.charge(peer, events, 0) => {}
+                () = responses.closed() => return,
+            }
+            let Ok(memory) = Arc::clone(&self.budget).acquire_many_owned(bytes).await else {
+                return;
+            };
+            let span = Span::root(&names::FEDERATION_RECEIVE, Kind::Server);
+            let prepare = |shipment| Box::pin(prepare::shipment(&self, peer, shipment));
+            let prepared = futures::stream::iter(shipments).map(prepare).buffered(CONCURRENCY);
+            let submitted: Vec<Submitted> = prepared.map(|one| self.submit(one, &span)).collect().await;
+            let shared = Arc::clone(&self);
+            tokio::spawn(async move {
+                let answers = Box::pin(shared.answers(peer, submitted)).await;
+                let results = answers.into_iter().map(encode_answer).collect();
+                slot.send(Ok(ShipResponse { id, results }));
+                drop((memory, span));
+            });
+        }
+    }
+
+    fn submit(&self, prepared: Prepared, span: &Span) -> Submitted {
+        let traced = prepared.submissions.into_iter().map(|one| (one, span.context()));
+        Submitted {
+            outcomes: self.federation.runtime.engine.merge(traced.collect()),
+            skipped: prepared.skipped,
+            awaited: prepared.awaited,
+        }
+    }
+
+    /// Waits for the commits, and then looks for the remaining heads.
+    async fn answers(&self, peer: ClusterId, submitted: Vec<Submitted>) -> Vec<Answer> {
+        let mut all = Vec::with_capacity(submitted.len());
+        for mut shipment in submitted {
+            let outcomes = shipment.outcomes.await.unwrap_or_else(|_| vec![Outcome::Busy]);
+            for outcome in &outcomes {
+                let label = match (outcome, failure(outcome)) {
+                    (Outcome::Stored { entry, .. }, _) if entry.kind == EntryKind::Tombstone => "void",
+                    (Outcome::Stored { .. }, _) => "stored",
+                    (_, answer) => label(&answer.unwrap_or(Answer::Present)),
+                };
+                self.count(1, label);
+            }
+            self.count(shipment.skipped, label(&shipment.awaited.answer));
+            if let Some((outcome, answer)) = outcomes.iter().find_map(|one| Some((one, failure(one)?))) {
+                let refusal = match outcome {
+                    Outcome::Refused(refusal) => Some(refusal),
+                    _ => None,
+                };
+                tracing::debug!(%peer, ?refusal, "the commit did not store a received event");
+                shipment.awaited.answer = answer;
+            }
+            all.push(shipment.awaited);
+        }
+        look_for_heads(&self.federation.runtime.databases, all).await
+    }
+
+    fn count(&self, events: usize, outcome: &'static str) {
+        if events > 0 {
+            let label = [attribute(&names::FEDERATION_OUTCOME, outcome)];
+            self.received.add(events as u64, &label);
+        }
+    }
+}
+
+fn label(answer: &Answer) -> &'static str {
+    match answer {
+        Answer::Present => "duplicate",
+        Answer::Missing | Answer::Unavailable => "retry",
+        Answer::Refused(_) => "refused",
+    }
+}
+
+fn decode(ShipRequest { id, shipments }: ShipRequest) -> Result<(u64, Vec<Claim>), Status> {
+    let events: usize = shipments.iter().map(|shipment| shipment.transfers.len()).sum();
+    if shipments.len().max(events) > SHIPMENTS_MAX {
+        let reason = format!("expected at most {SHIPMENTS_MAX} shipments and events in a request");
+        return Err(Status::invalid_argument(reason));
+    }
+    let shipments: Option<Vec<Claim>> = shipments.into_iter().map(Claim::of_shipment).collect();
+    Ok((id, shipments.ok_or_else(malformed)?))
+}
+
+fn malformed() -> Status {
+    Status::invalid_argument("a conversation, head, event, record or invitee has an invalid size; see events.proto")
+}
+
+/// Returns a request's charge in events, and its share of the budget.
+fn cost(shipments: &[Claim]) -> (usize, u32) {
+    let events = shipments.iter().map(Claim::cost).sum::<usize>().max(1);
+    let transfers = shipments.iter().flat_map(|shipment| &shipment.transfers);
+    // An event is held as it was received, and as a submission.
+    let bytes = 2 * transfers.map(bytes::Bytes::len).sum::<usize>() + events * OVERHEAD_BYTES;
+    (events, bytes.min(BUDGET_BYTES) as u32)
+}
