@@ -1,10 +1,9 @@
 //! Serves this data centre's attachments to the others, which have authorised their client already.
 
-use futures::TryStreamExt as _;
 use std::sync::Arc;
 use tim_core::id::{AccountId, MessageKey};
 use tim_node_runtime::peers::malformed;
-use tim_node_service::attachments::{Attachments, PIECE_BYTES_MAX};
+use tim_node_service::attachments::Attachments;
 use tim_node_service::{Error, Service};
 use tim_proto::border::v1::attachments_server::{self, AttachmentsServer};
 use tim_proto::border::v1::{ReadAttachmentRequest, ReadAttachmentResponse};
@@ -31,21 +30,13 @@ impl attachments_server::Attachments for Handler {
         let Some(download) = self.0.locate_here(&sender, message).await.map_err(unavailable)? else {
             return Ok(Response::new(ReadAttachmentResponse::default()));
         };
-        let end = request
-            .offset
-            .saturating_add(request.length.min(PIECE_BYTES_MAX).into());
-        let content = Box::pin(self.0.read(&download, request.offset..end)).await;
-        let chunks: Vec<_> = content
-            .map_err(unavailable)?
-            .try_collect()
-            .await
-            .map_err(unavailable)?;
+        let data = Box::pin(self.0.read_piece(&download, request.offset, request.length)).await;
         Ok(Response::new(ReadAttachmentResponse {
             found: true,
             name: download.name,
             media_type: download.media_type,
             size: download.size,
-            data: chunks.concat().into(),
+            data: data.map_err(unavailable)?,
         }))
     }
 }

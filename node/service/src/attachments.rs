@@ -3,6 +3,7 @@
 //! A record exists before its content and is deleted after it, so the sweep finds whatever a crash leaves behind.
 
 mod download;
+mod foreign;
 mod permits;
 mod records;
 pub mod sweep;
@@ -12,6 +13,7 @@ pub use download::{Content, Download, PIECE_BYTES_MAX};
 pub use permits::Permit;
 pub use upload::UploadBody;
 
+pub(crate) use foreign::ENCRYPTED;
 pub(crate) use records::{attachment_id, parse_id};
 
 use crate::error::{AttachmentError, Error};

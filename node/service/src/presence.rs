@@ -34,9 +34,18 @@ impl Service {
             from_tid: Some(Tid::clone(&from.address)),
             ..presence
         };
-        let Targets::Named(accounts) = targets else {
+        let Targets::Named(mut accounts) = targets else {
             return self.send_to_friends(&from.account, &presence, |_| true).await;
         };
+        for account in &accounts {
+            self.check_pair(&from.account, account)?;
+        }
+        // Like a blocked sender's, an address's presence skips non-friends without an error.
+        if self.address_of(&from.account).is_some() {
+            let friends = Box::pin(self.friends(&from.account)).await?;
+            accounts.retain(|account| friends.contains(account));
+            Box::pin(self.signal_presence(&from.account, &accounts, &presence)).await?;
+        }
         let found = self.runtime.look_up_all(accounts).await;
         // An account that is online exists.
         let offline = found.iter().filter(|(_, sessions)| sessions.is_empty());
@@ -92,7 +101,9 @@ impl Service {
         presence: &TimPresence,
         is_recipient: fn(&SessionEntry) -> bool,
     ) -> Result<(), Error> {
-        let mut found = self.runtime.look_up_all(self.friends(account).await?).await;
+        let friends = self.friends(account).await?;
+        Box::pin(self.signal_presence(account, &friends, presence)).await?;
+        let mut found = self.runtime.look_up_all(friends).await;
         for (_, sessions) in &mut found {
             sessions.retain(is_recipient);
         }

@@ -1,5 +1,6 @@
-//! Reads the attachment of a message, from this data centre's store or from the data centre that received it.
+//! Reads the attachment of a message, from the local store or from the data centre or cluster that received it.
 
+use super::foreign::{ENCRYPTED, Foreign};
 use super::{Attachments, Permit, attachment_id, object_name};
 use crate::error::{AttachmentError, Error};
 use bytes::Bytes;
@@ -11,15 +12,17 @@ use std::time::Duration;
 use tim_blobs::FileKey;
 use tim_catalogue::node::DATA_CENTER_UNREACHABLE;
 use tim_core::conversation::Entry;
-use tim_core::id::{AccountId, DataCenterNumber, MessageKey};
+use tim_core::id::{AccountId, ConversationId, DataCenterNumber, MessageKey};
+use tim_federation::{Address, Conversation};
+use tim_node_network::Network;
 use tim_proto::border::v1::attachments_client::AttachmentsClient;
 use tim_proto::border::v1::{ReadAttachmentRequest, ReadAttachmentResponse};
-use tim_store::attachment::AttachmentState;
+use tim_store::attachment::{AttachmentState, MessageState};
 use tim_telemetry::{attribute, names};
 
-/// The most content that one call to another data centre returns.
+/// The most content that one call to another data centre or cluster returns.
 pub const PIECE_BYTES_MAX: u32 = 512 << 10;
-const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Decrypted content. It ends after an error.
 pub type Content = BoxStream<'static, Result<Bytes, Error>>;
@@ -37,6 +40,14 @@ pub struct Download {
 enum Source {
     Local(FileKey),
     Remote(DataCenterNumber, ReadAttachmentRequest),
+    Foreign(Foreign),
+}
+
+/// Splits a range into the offsets and lengths of its pieces.
+fn pieces(range: Range<u64>) -> impl Iterator<Item = (u64, u32)> {
+    let end = range.end;
+    let piece = move |offset: u64| (offset, (end - offset).min(PIECE_BYTES_MAX.into()) as u32);
+    range.step_by(PIECE_BYTES_MAX as usize).map(piece)
 }
 
 impl Attachments {
@@ -98,6 +109,72 @@ impl Attachments {
         }))
     }
 
+    /// Finds an address's attachment in this cluster or at the address's hosts.
+    pub(crate) async fn locate_in_network(
+        &self,
+        network: &Arc<Network>,
+        (conversation, sender): (Conversation, Address),
+        id: MessageKey,
+    ) -> Result<Download, Error> {
+        if let Some(download) = Box::pin(self.locate_sent(&sender.account(), conversation.id(), id)).await? {
+            return Ok(download);
+        }
+        let host = self.runtime.databases.host(&sender).await?;
+        let mut hosts = host.map(|host| host.record.hosts.clone()).unwrap_or_default();
+        hosts.retain(|host| *host != network.id());
+        let mut error = AttachmentError::NotFound.into();
+        for host in hosts {
+            let source = Foreign::new(network, host, (conversation, sender), id);
+            match Box::pin(source.read(0, 0)).await {
+                Ok(found) => {
+                    return Ok(Download {
+                        id,
+                        name: ENCRYPTED.0.to_owned(),
+                        media_type: ENCRYPTED.1.to_owned(),
+                        size: found.size,
+                        source: Source::Foreign(source),
+                    });
+                }
+                Err(Error::Attachment(_)) => {}
+                Err(unavailable) => error = unavailable,
+            }
+        }
+        Err(error)
+    }
+
+    /// Finds an attachment in this cluster by its ID, if its message is in the conversation and has not been erased. A message's
+    /// key differs between clusters, so it does not lead to the attachment.
+    pub async fn locate_sent(
+        &self,
+        sender: &AccountId,
+        conversation: ConversationId,
+        id: MessageKey,
+    ) -> Result<Option<Download>, Error> {
+        let found = self.runtime.databases.find_attachment(sender, id).await?;
+        let Some(attachment) = found.filter(|found| found.conversation == conversation) else {
+            return Ok(None);
+        };
+        let is_live = self.message_state(&attachment).await? == MessageState::Live;
+        Ok(match attachment.state {
+            AttachmentState::Stored { key, .. } if is_live => Some(Download {
+                id,
+                name: attachment.name,
+                media_type: attachment.media_type,
+                size: attachment.size,
+                source: Source::Local(key),
+            }),
+            _ => None,
+        })
+    }
+
+    /// Returns at most [`PIECE_BYTES_MAX`] of the content, for another data centre or cluster.
+    pub async fn read_piece(self: &Arc<Self>, download: &Download, offset: u64, length: u32) -> Result<Bytes, Error> {
+        let end = offset.saturating_add(length.min(PIECE_BYTES_MAX).into());
+        let content = Box::pin(self.read(download, offset..end)).await?;
+        let chunks: Vec<Bytes> = content.try_collect().await?;
+        Ok(chunks.concat().into())
+    }
+
     /// Counts a request as one of an account's downloads.
     pub(crate) fn admit_download(&self, viewer: &AccountId) -> Result<Permit, Error> {
         self.downloads.acquire(viewer, &self.runtime.metrics)
@@ -131,21 +208,24 @@ impl Attachments {
             }
             Source::Remote(origin, request) => {
                 let (origin, request) = (*origin, request.clone());
-                let pieces = (range.start..end)
-                    .step_by(PIECE_BYTES_MAX as usize)
-                    .map(move |offset| {
-                        let length = (end - offset).min(PIECE_BYTES_MAX.into()) as u32;
-                        ReadAttachmentRequest {
-                            offset,
-                            length,
-                            ..request.clone()
-                        }
-                    });
-                let fetch = move |piece| {
+                let fetch = move |(offset, length)| {
                     let this = Arc::clone(&this);
+                    let piece = ReadAttachmentRequest {
+                        offset,
+                        length,
+                        ..request.clone()
+                    };
                     async move { Ok(this.call(origin, piece).await?.data) }
                 };
-                Ok(stream::iter(pieces).then(fetch).boxed())
+                Ok(stream::iter(pieces(range.start..end)).then(fetch).boxed())
+            }
+            Source::Foreign(source) => {
+                let source = source.clone();
+                let fetch = move |(offset, length)| {
+                    let source = source.clone();
+                    async move { Ok(source.read(offset, length).await?.data) }
+                };
+                Ok(stream::iter(pieces(range.start..end)).then(fetch).boxed())
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Who may upload, send and download attachments. A transfer is authorised by the ticket in its path.
 
 use super::Chat;
-use crate::attachments::{Download, Permit, UploadBody, parse_id};
+use crate::attachments::{Download, ENCRYPTED, Permit, UploadBody, parse_id};
 use crate::error::{AttachmentError, Error};
 use crate::principal::Principal;
 use crate::service::Service;
@@ -10,6 +10,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 use tim_core::id::{AccountId, ConversationId, MessageKey, Mid, RoomId};
 use tim_core::placement;
+use tim_federation::{Address, Conversation, RoomName};
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
 use tim_wire::extension::message::{ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE};
@@ -113,7 +114,11 @@ impl Service {
         size: u64,
     ) -> Result<TimAttachment, Error> {
         self.require_messenger()?;
-        let description = (file_name(name)?, media_type(declared_type)?);
+        let mut description = (file_name(name)?, media_type(declared_type)?);
+        // The description is part of the message, which other clusters can read.
+        if self.address_of(&principal.account).is_some() {
+            description = (ENCRYPTED.0.to_owned(), ENCRYPTED.1.to_owned());
+        }
         Box::pin(self.require_writable(principal, chat)).await?;
         let owner = &principal.account;
         let reserved = self
@@ -241,14 +246,26 @@ impl Service {
             }
         };
         let entry = self.runtime.databases.entry_by_mid(&conversation, mid).await?;
-        let entry = entry.filter(|entry| {
-            let message = Envelope::open(&entry.body).and_then(Envelope::message);
-            let extend = message.ok().and_then(|message| message.extend);
-            extend.is_some_and(|extend| extend.contains_key(ATTACHMENT))
-                && visibility.is_none_or(|visibility| visibility.shows(entry.seq))
-        });
+        let entry = entry.filter(|entry| visibility.is_none_or(|visibility| visibility.shows(entry.seq)));
         let entry = entry.ok_or(AttachmentError::NotFound)?;
-        Box::pin(self.attachments.locate(&entry)).await
+        let message = Envelope::open(&entry.body).and_then(Envelope::message);
+        let id = message.ok().and_then(|message| message.extend?.remove(ATTACHMENT));
+        let id = id.ok_or(AttachmentError::NotFound)?;
+        let name = match scope {
+            Scope::Any(_) => None,
+            Scope::Peer(peer) => {
+                let addresses = Address::of(viewer).zip(Address::of(peer));
+                addresses.map(|(viewer, peer)| Conversation::Direct(viewer, peer))
+            }
+            Scope::Room(room) => RoomName::of(room).map(Conversation::Room),
+        };
+        match (&self.network, name.zip(Address::of(&entry.sender))) {
+            (Some(network), Some(message)) => {
+                let id = parse_id(&id).ok_or(AttachmentError::NotFound)?;
+                Box::pin(self.attachments.locate_in_network(network, message, id)).await
+            }
+            _ => Box::pin(self.attachments.locate(&entry)).await,
+        }
     }
 
     /// Returns an attachment with only its path and expiry.

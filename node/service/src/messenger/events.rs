@@ -91,17 +91,24 @@ impl Service {
     /// Notifies the other members that the caller is typing. A repeat within 2 s has no effect.
     pub async fn typing(&self, principal: &Principal, chat: &Chat) -> Result<(), Error> {
         let me = &principal.account;
-        let key = (me.clone(), chat.conversation(me));
-        if self.events.typists.contains_key(&key) {
+        if self.events.typists.contains_key(&(me.clone(), chat.conversation(me))) {
             return Ok(());
         }
-        let event = event_of(event::TYPING, Some(me));
         match chat {
             Chat::Peer(peer) if peer == me => return Ok(()),
-            Chat::Peer(peer) => {
-                self.require_writable(principal, chat).await?;
-                self.send_event(vec![peer.clone()], &with_peer(&event, me)).await;
-            }
+            Chat::Peer(_) => self.require_writable(principal, chat).await?,
+            Chat::Room(_) => {}
+        }
+        self.show_typing(me, chat).await?;
+        Box::pin(self.signal_typing(me, chat)).await
+    }
+
+    /// Notifies this cluster's sessions. In a direct conversation, the caller has checked that `me` may write.
+    pub(crate) async fn show_typing(&self, me: &AccountId, chat: &Chat) -> Result<(), Error> {
+        let key = (me.clone(), chat.conversation(me));
+        let event = event_of(event::TYPING, Some(me));
+        match chat {
+            Chat::Peer(peer) => self.send_event(vec![peer.clone()], &with_peer(&event, me)).await,
             Chat::Room(room) => {
                 let members = self.writable_room(room, me).await?.members;
                 if members > ROOM_MEMBERS_MAX {

@@ -1,0 +1,65 @@
+//! Reads an address's attachment from the cluster that received it.
+
+use super::download::{PIECE_BYTES_MAX, PIECE_TIMEOUT};
+use crate::error::{AttachmentError, Error};
+use bytes::Bytes;
+use std::sync::Arc;
+use tim_catalogue::protocol::ADDRESS_UNAVAILABLE;
+use tim_core::id::MessageKey;
+use tim_federation::{Address, ClusterId, Conversation};
+use tim_node_network::Network;
+use tim_peer::shipments::{encode_address, encode_name};
+use tim_proto::federation::v1::attachments_client::AttachmentsClient;
+use tim_proto::federation::v1::{ReadPieceRequest, ReadPieceResponse};
+
+/// The name and media type of every attachment of an address. The real ones are in the encrypted message.
+pub(crate) const ENCRYPTED: (&str, &str) = ("encrypted", "application/octet-stream");
+
+/// An attachment in another cluster.
+#[derive(Clone)]
+pub(super) struct Foreign {
+    network: Arc<Network>,
+    host: ClusterId,
+    request: ReadPieceRequest,
+}
+
+impl Foreign {
+    pub(super) fn new(
+        network: &Arc<Network>,
+        host: ClusterId,
+        (conversation, sender): (Conversation, Address),
+        id: MessageKey,
+    ) -> Self {
+        let request = ReadPieceRequest {
+            conversation: Some(encode_name(conversation)),
+            sender: encode_address(&sender),
+            attachment: Bytes::copy_from_slice(&id.0),
+            offset: 0,
+            length: 0,
+        };
+        let network = Arc::clone(network);
+        Self { network, host, request }
+    }
+
+    /// Returns the size, and exactly `length` bytes.
+    pub(super) async fn read(&self, offset: u64, length: u32) -> Result<ReadPieceResponse, Error> {
+        let request = ReadPieceRequest {
+            offset,
+            length,
+            ..self.request.clone()
+        };
+        let call = async {
+            let client = AttachmentsClient::new(self.network.channel(self.host).await.ok()?);
+            let mut client = client.max_decoding_message_size(2 * PIECE_BYTES_MAX as usize);
+            Some(client.read_piece(request).await.ok()?.into_inner())
+        };
+        match tokio::time::timeout(PIECE_TIMEOUT, Box::pin(call)).await.ok().flatten() {
+            Some(response) if !response.found => Err(AttachmentError::NotFound.into()),
+            Some(response) if response.data.len() == length as usize => Ok(response),
+            _ => {
+                let detail = "the cluster that stores the attachment cannot serve it; retry later";
+                Err(Error::Unavailable(&ADDRESS_UNAVAILABLE, detail.to_owned()))
+            }
+        }
+    }
+}
