@@ -4,6 +4,7 @@ mod account_id;
 mod admin_socket;
 mod big_data;
 mod client_frame;
+mod cluster_messages;
 mod control_group;
 mod encryption;
 mod envelope;
@@ -35,6 +36,7 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("admin_socket", admin_socket::check),
     ("big_data", big_data::check),
     ("client_frame", client_frame::check),
+    ("cluster_messages", cluster_messages::check),
     ("control_group", control_group::check),
     ("encryption", encryption::check),
     ("envelope", envelope::check),

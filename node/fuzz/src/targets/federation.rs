@@ -2,7 +2,7 @@
 
 use tim_federation::{Address, ClusterRecord, HostRecord, Network, Rules, Signed, Verifier};
 
-struct AcceptAll;
+pub(super) struct AcceptAll;
 
 impl Verifier for AcceptAll {
     fn verify(&self, _: &[u8; 32], _: &[u8], _: &[u8; 64]) -> bool {
@@ -26,7 +26,7 @@ pub(super) fn check(input: &[u8]) {
     if let Ok(record) = Signed::<ClusterRecord>::verify(network, input) {
         assert_eq!(record.bytes(), input);
     }
-    let rules = Rules::new(network, |_| true);
+    let rules = Rules::new(network, |_, _| true);
     if let Ok(event) = rules.verify(input) {
         let relayed = rules
             .verify(&event.transfer().encode())

@@ -1,0 +1,53 @@
+//! Shipments, comparisons and signals from other clusters, chosen by the first byte. Every signature counts as valid.
+
+use prost::Message as _;
+use tim_federation::{Arrival, ClusterId, Network, Rules};
+use tim_peer::federation::{is_ciphertext, receive};
+use tim_peer::shipments::{Claim, Signal, encode_heads, encode_name};
+use tim_proto::bounded::is_bounded;
+use tim_proto::federation::v1 as proto;
+
+use super::federation::AcceptAll;
+
+pub(super) fn check(input: &[u8]) {
+    let Some((kind, bytes)) = input.split_first().filter(|(_, bytes)| is_bounded(bytes)) else {
+        return;
+    };
+    match kind % 3 {
+        0 => shipment(proto::Shipment::decode(bytes).unwrap_or_default()),
+        1 => {
+            let comparison = proto::Comparison::decode(bytes).unwrap_or_default();
+            if let Some(claim) = Claim::of_comparison(comparison.clone()) {
+                assert_eq!(Some(encode_name(claim.conversation)), comparison.conversation);
+                assert_eq!(encode_heads(&claim.heads), comparison.heads);
+            }
+        }
+        _ => {
+            if let Some(signal) = Signal::decode(&proto::Signal::decode(bytes).unwrap_or_default()) {
+                assert_eq!(Signal::decode(&signal.encode()), Some(signal));
+            }
+        }
+    }
+}
+
+fn shipment(shipment: proto::Shipment) {
+    let Some(claim) = Claim::of_shipment(shipment) else {
+        return;
+    };
+    let network = Network {
+        name: "fuzz",
+        verifier: &AcceptAll,
+    };
+    let rules = Rules::new(network, is_ciphertext);
+    for event in claim.transfers.iter().filter_map(|transfer| rules.verify(transfer).ok()) {
+        let arrival = Arrival {
+            peer: ClusterId([0; 32]),
+            records: event.record().cloned().into_iter().collect(),
+            invitees: claim.invitees.clone(),
+            open_requests: Vec::new(),
+        };
+        let submission = receive(&event, arrival);
+        assert_eq!(submission.conversation, event.header().conversation().id());
+        assert_eq!(submission.sender, event.header().sender.account());
+    }
+}

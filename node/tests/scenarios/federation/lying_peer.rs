@@ -1,0 +1,329 @@
+//! What a cluster accepts from a peer that breaks the rules. The simulator covers each admission rule; these tests cover the link.
+
+#![allow(clippy::unwrap_used, clippy::print_stderr, reason = "tests")]
+
+use crate::support::federation::test_peer::{TestPeer, shipment};
+use crate::support::federation::users::{Master, User, ciphertext, eventually, in_chat, join};
+use crate::support::federation::{ALPHA, Federation};
+use crate::support::messenger::with_peer;
+use crate::support::raw::Raw;
+use bytes::Bytes;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+use tim_core::conversation::{EntryKind, EventRef, Operation, RoomOperation};
+use tim_core::id::Mid;
+use tim_federation::{Body, Conversation, Erasure, MAX_EVENT_BYTES, MAX_OPEN_REQUESTS, RoomName, Scope};
+use tim_peer::shipments::{SHIPMENTS_MAX, Signal, encode_address};
+use tim_proto::border::v1::ShipmentResult;
+use tim_proto::border::v1::shipment_result::Status;
+use tim_proto::bounded::FIELDS_MAX;
+use tim_proto::federation::v1::events_client::EventsClient;
+use tim_proto::federation::v1::signals_client::SignalsClient;
+use tim_proto::federation::v1::{ComparisonResult, SendSignalsRequest, ShipRequest, Shipment, comparison_result};
+use tim_wire::extension::{event, op};
+use tim_wire::structs::business;
+use tim_wire::{Command, TimReq};
+use tokio_util::task::AbortOnDropHandle;
+use tonic::Code;
+
+/// A user of the cluster under test.
+const ALICE: Master = Master(1);
+/// A user of the honest peer, who has left the liar.
+const CAROL: Master = Master(2);
+/// Users of the liar.
+const MALLORY: Master = Master(3);
+const EVE: Master = Master(4);
+
+#[track_caller]
+fn assert_refused(result: &ShipmentResult, reason: &str) {
+    assert!(result.status() == Status::Refused && result.reason.contains(reason), "{result:?}");
+}
+
+async fn block(user: &mut User, account: &str) {
+    let request = TimReq {
+        rtype: Some(business::BLOCK_ROSTER),
+        node: Some(account.to_owned()),
+        ..TimReq::default()
+    };
+    user.client.send_struct(Command::Business, &request).await;
+}
+
+/// Carol founds a room with Alice and Mallory. Returns its last event.
+async fn found_room(honest: &TestPeer, liar: &TestPeer, alice: &mut User, name: RoomName) -> EventRef {
+    let draft = |scope, deps: &[EventRef]| {
+        let mut draft = honest.draft(CAROL, scope, deps);
+        draft.header.record = Some(CAROL.record(2, &[honest.id]));
+        draft
+    };
+    let room = Scope::Room(name);
+    let creation = honest.sign(draft(room, &[]).creation(name));
+    let first = honest.sign(draft(room, &[creation.id]).admission(ALICE.address()));
+    let second = honest.sign(draft(room, &[first.id]).admission(MALLORY.address()));
+    let invitation = Shipment {
+        records: vec![liar.record(MALLORY)],
+        invitees: vec![encode_address(&ALICE.address())],
+        ..shipment(&[&creation, &first, &second])
+    };
+    // Alice consents to the room by adding its founder.
+    honest.store(draft(Scope::Direct(ALICE.address()), &[]).friend_request()).await;
+    assert_refused(&honest.ship(invitation.clone()).await, "not known to host");
+    alice.client.add_friend(&CAROL.address().to_string()).await;
+    alice.notice(business::FRIEND).await;
+    assert_eq!(honest.ship(invitation).await.status(), Status::Present);
+    alice.notice(business::PULL_ROOM).await;
+    second.id
+}
+
+#[tokio::test]
+async fn forged_events_in_a_room_have_no_effect() {
+    let net = Federation::start(&[1]).await;
+    let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
+    let (honest, liar) = (TestPeer::connect(&net, ALPHA, 1).await, TestPeer::connect(&net, ALPHA, 2).await);
+    let name = RoomName {
+        founder: CAROL.address(),
+        suffix: [1; 5],
+    };
+    let (room, id) = (Scope::Room(name), name.id().as_str().to_owned());
+    let deps = [Box::pin(found_room(&honest, &liar, &mut alice, name)).await];
+
+    // These are stored as void events, because the liar hosts a member.
+    let mut forged = liar.draft(CAROL, room, &deps).message("forged sender");
+    forged.header.record = None;
+    liar.store(forged).await;
+    liar.store(liar.draft(CAROL, room, &deps).message("old record")).await;
+    let admission = liar.store(liar.draft(EVE, room, &deps).admission(EVE.address())).await;
+    liar.store(liar.draft(EVE, room, &[admission.id]).message("not a member")).await;
+
+    let mut genuine = honest.draft(CAROL, room, &deps).message("genuine");
+    genuine.header.record = None;
+    let genuine = honest.sign(genuine);
+    let revoke = Operation::Room(RoomOperation::Revoke(genuine.id.mid));
+    let mut eraser = liar.draft(MALLORY, room, &[genuine.id]).operation(revoke, EntryKind::RoomRevoke);
+    eraser.header.target = Some(genuine.id);
+    let mut stripped = genuine.clone();
+    stripped.transfer.body = Body::Erased(Erasure {
+        eraser: liar.sign(eraser).transfer.header,
+        record: liar.record(MALLORY),
+        message: genuine.transfer.header.clone(),
+    });
+    assert_refused(&liar.ship(shipment(&[&stripped])).await, "without proof");
+
+    // Any member's host may relay, and a replay is stored once.
+    for peer in [&liar, &honest] {
+        assert_eq!(peer.ship(shipment(&[&genuine])).await.status(), Status::Present);
+    }
+    liar.store(liar.draft(MALLORY, room, &[genuine.id]).message("last")).await;
+    for expected in ["genuine", "last"] {
+        assert_eq!(ciphertext(&alice.receive().await), expected);
+    }
+    let mut history = alice.history(&id).await;
+    history.sort();
+    assert_eq!(history, ["genuine", "last"]);
+    let members = alice.client.call(in_chat(op::CONVERSATION_KEYS, &id)).await.members.unwrap();
+    assert!(members.len() == 3 && !members.contains(&EVE.address().to_string()), "{members:?}");
+}
+
+/// The liar holds Carol's first record, and asks about her conversation with Alice and about one that does not exist.
+async fn check_that_a_former_host_learns_nothing(liar: &TestPeer, heads: &[EventRef]) {
+    let refusal = ComparisonResult {
+        status: comparison_result::Status::Refused.into(),
+        ..ComparisonResult::default()
+    };
+    for other in [CAROL, EVE] {
+        let conversation = Conversation::Direct(ALICE.address(), other.address());
+        let records = vec![liar.record(CAROL), liar.record(MALLORY)];
+        assert_eq!(liar.compare(conversation, records).await, refusal);
+    }
+    let message = liar.draft(CAROL, Scope::Direct(ALICE.address()), heads).message("old record");
+    assert_refused(&liar.ship(shipment(&[&liar.sign(message)])).await, "not known to host");
+}
+
+async fn signal_typing(peer: &TestPeer, sender: Master) {
+    let signal = Signal {
+        sender: sender.address(),
+        scope: Scope::Direct(ALICE.address()),
+        presence: None,
+    };
+    let signals = vec![signal.encode()];
+    let mut client = SignalsClient::new(peer.channel.clone());
+    Box::pin(client.send_signals(SendSignalsRequest { signals })).await.unwrap();
+}
+
+#[tokio::test]
+async fn former_host_and_blocked_sender_cannot_reach_a_direct_conversation() {
+    let net = Federation::start(&[1]).await;
+    let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
+    let (honest, liar) = (TestPeer::connect(&net, ALPHA, 1).await, TestPeer::connect(&net, ALPHA, 2).await);
+    let (to_alice, mallory) = (Scope::Direct(ALICE.address()), MALLORY.address().to_string());
+    let heads = liar.befriend(CAROL, &mut alice).await;
+    let mut moved = honest.draft(CAROL, to_alice, &heads).message("moved");
+    moved.header.record = Some(CAROL.record(2, &[honest.id]));
+    let moved = honest.store(moved).await;
+    assert_eq!(ciphertext(&alice.receive().await), "moved");
+    Box::pin(check_that_a_former_host_learns_nothing(&liar, &[moved.id])).await;
+
+    let before = liar.befriend(MALLORY, &mut alice).await;
+    signal_typing(&liar, CAROL).await;
+    signal_typing(&liar, MALLORY).await;
+    assert_eq!(alice.client.event(event::TYPING).await.account.as_ref(), Some(&mallory));
+
+    let conversation = Conversation::Direct(ALICE.address(), MALLORY.address());
+    block(&mut alice, &mallory).await;
+    let after = liar.heads_after(conversation, &before).await;
+    let mut backdated = liar.draft(MALLORY, to_alice, &before).message("backdated");
+    backdated.header.mid = Mid::next(0, before[0].mid.timestamp_ns(), liar.id.number());
+    assert!(backdated.header.mid.timestamp_ns() <= after[0].mid.timestamp_ns());
+    liar.store(backdated).await;
+    assert_eq!(alice.history(&mallory).await, [""; 0]);
+    signal_typing(&liar, MALLORY).await;
+    signal_typing(&honest, CAROL).await;
+    assert_eq!(alice.client.event(event::TYPING).await.account, Some(CAROL.address().to_string()));
+    assert_eq!(alice.history(&CAROL.address().to_string()).await, ["moved"]);
+}
+
+async fn check_sizes(liar: &TestPeer) {
+    let request = liar.sign(liar.draft(EVE, Scope::Direct(ALICE.address()), &[]).friend_request());
+    let oversized = Shipment {
+        transfers: vec![vec![0; MAX_EVENT_BYTES + 1].into()],
+        ..shipment(&[&request])
+    };
+    assert_refused(&liar.ship(oversized).await, "exceeds the limit");
+    for (count, code) in [(SHIPMENTS_MAX + 1, Code::InvalidArgument), (FIELDS_MAX + 1, Code::OutOfRange)] {
+        let error = liar.request(vec![Shipment::default(); count]).await.unwrap_err();
+        assert_eq!(error.code(), code, "{error}");
+    }
+    let readable = liar.draft(EVE, Scope::Direct(ALICE.address()), &[]).content("hello", Bytes::from("x"));
+    assert_refused(&liar.ship(shipment(&[&liar.sign(readable)])).await, "not encrypted");
+}
+
+#[tokio::test]
+async fn strangers_are_limited_in_size_and_open_requests() {
+    let net = Federation::start(&[1]).await;
+    let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
+    let liar = TestPeer::connect(&net, ALPHA, 2).await;
+    Box::pin(check_sizes(&liar)).await;
+
+    // A record that names the cluster does not make it store an address's conversations.
+    let request = liar.sign(liar.draft(MALLORY, Scope::Direct(EVE.address()), &[]).friend_request());
+    let unowned = Shipment {
+        records: vec![EVE.record(1, &[net.id(ALPHA)])],
+        ..shipment(&[&request])
+    };
+    assert_refused(&liar.ship(unowned).await, "not known to host");
+    let found = alice.client.try_call(with_peer(op::FIND_ADDRESS, &EVE.address().to_string())).await;
+    assert!(found.error.is_some(), "{found:?}");
+
+    let strangers: Vec<Master> = (100..).map(Master).take(MAX_OPEN_REQUESTS + 1).collect();
+    let request = |stranger: &Master| {
+        let request = liar.draft(*stranger, Scope::Direct(ALICE.address()), &[]).friend_request();
+        shipment(&[&liar.sign(request)])
+    };
+    let requests: Vec<Shipment> = strangers.iter().map(request).collect();
+    let results = liar.request(requests.clone()).await.unwrap();
+    let stored = results.iter().filter(|result| result.status() == Status::Present);
+    assert_eq!(stored.count(), MAX_OPEN_REQUESTS, "{results:?}");
+    let waiting = results.iter().position(|result| result.status() == Status::Unavailable).unwrap();
+    let declined = alice.notice(business::ADD_ROSTER).await.from_tid.unwrap().node;
+    block(&mut alice, &declined).await;
+    eventually("room for the last request", async || {
+        liar.ship(requests[waiting].clone()).await.status() == Status::Present
+    })
+    .await;
+}
+
+/// Resends one stored message as fast as the cluster reads, and counts the answered events.
+async fn flood(net: &Federation, alice: &mut User) -> (Arc<AtomicU64>, AbortOnDropHandle<()>) {
+    let liar = TestPeer::connect(net, ALPHA, 2).await;
+    let heads = liar.befriend(MALLORY, alice).await;
+    let mut message = liar.draft(MALLORY, Scope::Direct(ALICE.address()), &heads).message("flood");
+    message.header.record = None;
+    let request = ShipRequest {
+        id: 0,
+        shipments: vec![shipment(&[&liar.sign(message)])],
+    };
+    let answered = Arc::new(AtomicU64::new(0));
+    let count = Arc::clone(&answered);
+    let task = tokio::spawn(async move {
+        let mut client = EventsClient::new(liar.channel);
+        let responses = Box::pin(client.ship(futures::stream::repeat(request))).await;
+        let mut responses = responses.unwrap().into_inner();
+        while responses.message().await.unwrap().is_some() {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+    });
+    (answered, AbortOnDropHandle::new(task))
+}
+
+/// Two local friends who are logged in, and the second one's ID.
+async fn local_friends(net: &Federation) -> (Raw, Raw, String) {
+    let (_, id) = net[ALPHA].friends("bob", "dave").await;
+    let (mut bob, mut dave) = (net[ALPHA].login(0, "bob").await, net[ALPHA].login(0, "dave").await);
+    bob.offline().await;
+    dave.offline().await;
+    (bob, dave, id)
+}
+
+/// Sends a local message, and returns the time until it is delivered.
+async fn deliver((bob, dave, id): &mut (Raw, Raw, String)) -> Duration {
+    let begun = Instant::now();
+    bob.say(id, "local").await;
+    assert_eq!(dave.message().await.data_string.as_deref(), Some("local"));
+    let latency = begun.elapsed();
+    bob.message().await;
+    latency
+}
+
+async fn start_with_quota(events_per_second: u64) -> Federation {
+    let mut net = Federation::prepare(&[1]);
+    net.configure(ALPHA, |site| site.limits = format!("events_per_second = {events_per_second}"));
+    net.run_all().await;
+    net
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn flooding_peer_is_held_to_its_quota_while_local_chat_continues() {
+    const QUOTA: u64 = 20;
+    let net = start_with_quota(QUOTA).await;
+    let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
+    let mut friends = local_friends(&net).await;
+    let begun = Instant::now();
+    let (answered, _task) = flood(&net, &mut alice).await;
+    eventually("the flood outlasts its burst", async || {
+        deliver(&mut friends).await;
+        answered.load(Ordering::Relaxed) >= 3 * QUOTA
+    })
+    .await;
+    // A slow machine only loosens this bound: the burst, and the quota for each second begun.
+    let answered = answered.load(Ordering::Relaxed);
+    assert!(answered <= QUOTA * (begun.elapsed().as_secs() + 2), "{answered}");
+    assert_eq!(alice.history(&MALLORY.address().to_string()).await, ["flood"]);
+}
+
+/// Prints the local delivery latency without and with a flood. `TIM_TEST_QUOTA` sets the events per second (default 500).
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "a measurement, which needs an idle machine"]
+async fn measure_local_latency_during_a_flood() {
+    let quota = std::env::var("TIM_TEST_QUOTA").map_or(500, |quota| quota.parse().unwrap());
+    let net = start_with_quota(quota).await;
+    let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
+    let mut friends = local_friends(&net).await;
+    let mut measure = async |phase: &str| {
+        let mut latencies = Vec::new();
+        for _ in 0..1_000 {
+            latencies.push(deliver(&mut friends).await);
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        latencies.sort_unstable();
+        eprintln!("{phase}: p50 {:?}, p99 {:?}", latencies[499], latencies[989]);
+    };
+    measure("before the flood").await;
+    let begun = Instant::now();
+    let (answered, task) = flood(&net, &mut alice).await;
+    measure("during the flood").await;
+    assert!(!task.is_finished());
+    let rate = answered.load(Ordering::Relaxed) as f64 / begun.elapsed().as_secs_f64();
+    eprintln!("the peer was answered {rate:.0} times per second at a quota of {quota}");
+    drop(task);
+    measure("after the flood").await;
+}
