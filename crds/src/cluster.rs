@@ -3,6 +3,7 @@
 mod attachments;
 mod data_center;
 mod databases;
+mod federation;
 mod network;
 mod pod;
 mod presence;
@@ -15,8 +16,9 @@ pub use data_center::{DataCenter, DataCenterMember, DataCenterSecret, DataCenter
 pub use databases::{
     Config, ConfigSecret, Database, Partitioning, PartitioningMode, Range, RepartitionDefaults, SecretKey,
 };
+pub use federation::{Advertise, BootstrapPeer, Federation, FederationStatus};
 pub use network::{
-    ADMIN_PORT, BORDER_PORT, CLIENT_PORT, CertificateSecret, IpBlock, LabelMatch, Listener, ListenerName,
+    ADMIN_PORT, BORDER_PORT, CLIENT_PORT, CertificateSecret, DIRECTORY_PORT, IpBlock, LabelMatch, Listener, ListenerName,
     NetworkPeer, NetworkPolicy, PEER_PORT, Service, ServiceType, Tls, TlsMode,
 };
 pub use pod::{Disruption, Drain, DrainTimeout, Pod, Resources, Telemetry};
@@ -86,8 +88,14 @@ pub const REPLICAS_MAX: i32 = 1000;
     validation = Rule::new("!has(self.partitioning) || !has(self.partitioning.layout) || self.partitioning.layout.all(r, has(self.databases) && self.databases.exists(d, d.name == r.database))").message(
         "TIM-C108 partitioning.layout: every range must name one of spec.databases"
     ),
-    validation = Rule::new("has(self.dataCenter) || self.listeners.all(l, l.name != 'border')").message(
-        "TIM-C102 listeners: border has no effect without dataCenter"
+    validation = Rule::new("has(self.dataCenter) || has(self.federation) || self.listeners.all(l, l.name != 'border')").message(
+        "TIM-C102 listeners: border has no effect without dataCenter or federation"
+    ),
+    validation = Rule::new("has(self.federation) || self.listeners.all(l, l.name != 'directory')").message(
+        "TIM-C102 listeners: directory has no effect without federation"
+    ),
+    validation = Rule::new("!has(self.federation) || !has(self.dataCenter)").message(
+        "TIM-C102 federation cannot be combined with dataCenter. try: separate TimClusters, with a standby host for each user"
     ),
     validation = Rule::new("self.drain.timeoutSeconds + 30 <= self.pod.terminationGracePeriodSeconds").message(Message::Expression(
         "'TIM-C109 drain.timeoutSeconds + 30 must be at most pod.terminationGracePeriodSeconds (%d + 30 > %d), or Kubernetes may kill a draining node'.format([self.drain.timeoutSeconds, self.pod.terminationGracePeriodSeconds])".into()
@@ -118,14 +126,14 @@ pub struct TimClusterSpec {
     #[serde(default, skip_serializing_if = "Config::is_empty")]
     pub config: Config,
 
-    /// Client, admin and border listeners. One that is left out has its default port.
+    /// Client, admin, border and directory listeners. One that is left out has its default port.
     #[serde(default = "network::default_listeners")]
-    #[schemars(length(max = 3))]
+    #[schemars(length(max = 4))]
     #[x_kube(
         merge_strategy = ListMerge::Map(vec!["name".into()]),
         validation = Rule::new("self.all(l, l.port != 5083)").message("TIM-C102 listeners: port 5083 is reserved for peer traffic; choose another port"),
         validation = Rule::new("self.all(l, self.exists_one(other, other.port == l.port))").message("TIM-C102 listeners: two listeners cannot share a port"),
-        validation = Rule::new("self.all(l, l.name != 'border' || !l.tls)").message("TIM-C102 listeners: border always uses mutual TLS derived from link.key; remove tls and certificateSecretRef"),
+        validation = Rule::new("self.all(l, l.name != 'border' && l.name != 'directory' || !l.tls)").message("TIM-C102 listeners: border and directory always use their own mutual TLS; remove tls and certificateSecretRef"),
         validation = Rule::new("self.all(l, !has(l.certificateSecretRef) || l.tls)").message("TIM-C102 listeners: certificateSecretRef requires tls: true")
     )]
     pub listeners: Vec<Listener>,
@@ -174,6 +182,10 @@ pub struct TimClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_center: Option<DataCenter>,
 
+    /// Membership in a network of independent clusters. Cannot be combined with `dataCenter`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub federation: Option<Federation>,
+
     /// A NetworkPolicy for the nodes.
     #[serde(default)]
     pub network_policy: NetworkPolicy,
@@ -206,6 +218,15 @@ impl TimClusterSpec {
             let reference = listener.certificate_secret_ref.as_ref()?;
             Some((listener.name, reference.name.as_str()))
         })
+    }
+
+    /// Returns whether the nodes open this listener.
+    pub fn has_listener(&self, name: ListenerName) -> bool {
+        match name {
+            ListenerName::Client | ListenerName::Admin => true,
+            ListenerName::Border => self.data_center.is_some() || self.federation.is_some(),
+            ListenerName::Directory => self.federation.is_some(),
+        }
     }
 
     /// The listener of that name, or its default where the list leaves it out.

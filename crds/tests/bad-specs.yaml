@@ -201,10 +201,10 @@
   old: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: north, number: 3}]}}
   spec: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}, {name: north, number: 3}]}}
 - name: border listener without data centres
-  message: "TIM-C102 listeners: border has no effect without dataCenter"
+  message: "TIM-C102 listeners: border has no effect without dataCenter or federation"
   spec: {listeners: [{name: border, port: 5084}]}
 - name: border listener with TLS settings
-  message: "TIM-C102 listeners: border always uses mutual TLS derived from link.key; remove tls and certificateSecretRef"
+  message: "TIM-C102 listeners: border and directory always use their own mutual TLS; remove tls and certificateSecretRef"
   spec: {listeners: [{name: border, port: 5084, tls: true}], dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}]}}
 - name: one data centre
   local: spec.dataCenter.members has 1 entries; at least 2 are needed
@@ -218,3 +218,20 @@
   local: 'spec.dataCenter.members[1]: duplicate name "east"'
   server: 'spec.dataCenter.members[1]: Duplicate value: {"name":"east"}'
   spec: {dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: east, number: 2}]}}
+- name: federation with data centres
+  message: "TIM-C102 federation cannot be combined with dataCenter. try: separate TimClusters, with a standby host for each user"
+  spec: {federation: {network: example}, dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}]}}
+- name: network renamed
+  message: "TIM-C104 federation.network cannot be changed: addresses and messages are signed for it. try: a new TimCluster"
+  old: {federation: {network: example}}
+  spec: {federation: {network: other}}
+- name: empty bootstrap entry
+  message: "TIM-C102 federation.bootstrap: each entry needs either address or cluster"
+  spec: {federation: {network: example, bootstrap: [{cluster: alpha}, {}]}}
+- name: cluster name instead of an ID
+  local: 'spec.federation.deny[0] must match ^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$ (is "alpha")'
+  server: "spec.federation.deny[0] in body should match"
+  spec: {federation: {network: example, deny: [alpha]}}
+- name: directory listener without federation
+  message: "TIM-C102 listeners: directory has no effect without federation"
+  spec: {listeners: [{name: directory, port: 5085}]}

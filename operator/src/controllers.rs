@@ -97,6 +97,7 @@ fn clusters(
     controller = watch_labelled::<ServiceAccount>(controller, scope, &context);
     controller = watch_labelled::<PodDisruptionBudget>(controller, scope, &context);
     controller = watch_labelled::<NetworkPolicy>(controller, scope, &context);
+    controller = watch_neighbours(controller, scope, &context);
     let known = controller.store();
     let (on_secret, on_repartition, on_error) =
         (Arc::clone(&context), Arc::clone(&context), Arc::clone(&context));
@@ -151,6 +152,27 @@ where
     })
 }
 
+/// Reconciles the clusters whose `federation.bootstrap` names a TimCluster that has changed.
+fn watch_neighbours(
+    controller: Controller<TimCluster>,
+    scope: &Scope,
+    context: &Arc<Context>,
+) -> Controller<TimCluster> {
+    let (known, context) = (controller.store(), Arc::clone(context));
+    let api = scope.api::<PartialObjectMeta<TimCluster>>();
+    controller.watches(api, watcher::Config::default(), move |neighbour| {
+        let name = neighbour.name_any();
+        let dependents = known.state().into_iter().filter(|cluster| {
+            let mut federation = cluster.spec.federation.iter();
+            federation.any(|spec| spec.bootstrap_clusters().any(|named| named == name))
+                && cluster.namespace() == neighbour.namespace()
+        });
+        dependents
+            .map(|cluster| changed(&context, ObjectRef::from_obj(&*cluster)))
+            .collect::<Vec<_>>()
+    })
+}
+
 /// Invalidates the cached objects of a cluster before its reconciliation is queued.
 fn changed(context: &Context, cluster: ObjectRef<TimCluster>) -> ObjectRef<TimCluster> {
     context.cache.invalidate(&cluster);
@@ -191,6 +213,7 @@ fn uses(cluster: &TimCluster, secret: &PartialObjectMeta<Secret>) -> bool {
             .as_ref()
             .is_some_and(|data_center| data_center.secret_ref.name == name)
         || tim_plan::names::databases_secret(&cluster.name_any()) == name
+        || tim_plan::names::federation_settings_secret(&cluster.name_any()) == name
         || tim_plan::names::is_config_secret(&cluster.name_any(), &name)
         || tim_plan::SecretKind::ALL
             .iter()

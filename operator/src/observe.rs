@@ -73,6 +73,7 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<S
         repartitions: &unfinished,
     };
     let databases = desired.add_databases(&usage, &snapshot.databases);
+    let federation = desired.add_federation(cluster, &snapshot.load_balancers(), &snapshot.neighbours);
     let observed = Observed {
         now: Timestamp::now(),
         default_image,
@@ -95,6 +96,7 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<S
             .filter(|object| step_number(object).is_some())
             .cloned()
             .collect(),
+        federation,
         kubernetes: kubernetes(cluster, &snapshot, &desired),
         cluster: cluster.clone(),
     };
@@ -133,7 +135,7 @@ fn kubernetes(cluster: &TimCluster, snapshot: &Snapshot, desired: &Desired) -> K
             .chain(snapshot.secrets.orphans(cluster))
             .collect(),
         unprotected: unprotected_claims
-            .chain(snapshot.secrets.unprotected_storage_key(cluster))
+            .chain(snapshot.secrets.unprotected_keys(cluster))
             .collect(),
         without_zone: pods()
             .filter(|(_, pod)| pods::waits_for_zone(pod))

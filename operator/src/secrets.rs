@@ -1,6 +1,6 @@
 //! The Secrets that the operator makes: reading what they hold, creating, renewing and issuing.
 //!
-//! The storage key is created once and only appended to; it has no owner, so that it outlives the TimCluster.
+//! The storage key and the federation key are created once. They have no owner, so that they outlive the TimCluster.
 
 use crate::context::Context;
 use crate::failure::Failure;
@@ -18,12 +18,12 @@ use tim_plan::action::ObjectId;
 use tim_plan::observed::{Certificate, KeyRing, Secrets};
 use tim_plan::ownership::{Ownership, controller_reference, missing_prune_protection};
 use tim_plan::trust::{
-    ADMINISTRATOR_TOKEN_FILE, AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, Holder, KEY_RING_FILE,
+    ADMINISTRATOR_TOKEN_FILE, AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, FEDERATION_KEY_FILE, Holder, KEY_RING_FILE,
     OPERATOR_CERTIFICATE_FILE, OPERATOR_KEY_FILE, STORAGE_KEY_FILE, TrustError, append_storage_keys,
-    certificate_file, count_storage_keys, inspect, key_file, new_administrator_token, new_key_ring,
+    certificate_file, count_storage_keys, inspect, key_file, new_administrator_token, new_federation_key, new_key_ring,
     new_storage_key,
 };
-use tim_plan::{data_centers, names};
+use tim_plan::{data_centers, federation, names};
 use zeroize::Zeroizing;
 
 /// The Secrets of one cluster, as they were last read.
@@ -36,6 +36,7 @@ pub(crate) struct ClusterSecrets {
     foreign: BTreeSet<SecretKind>,
     data_center_problem: Option<Report>,
     storage_keys: Option<KeyRing>,
+    federation_id: Option<String>,
 }
 
 impl ClusterSecrets {
@@ -45,8 +46,10 @@ impl ClusterSecrets {
         let api = Api::<Secret>::namespaced(context.client.clone(), &namespace);
         let mut found = BTreeMap::new();
         let mut foreign = BTreeSet::new();
-        let mut storage_key = None;
-        for kind in SecretKind::ALL {
+        let (mut storage_key, mut federation_id) = (None, None);
+        // Without `spec.federation`, a Secret of that name may be unrelated.
+        let is_used = |kind: &SecretKind| *kind != SecretKind::Federation || cluster.spec.federation.is_some();
+        for kind in SecretKind::ALL.into_iter().filter(is_used) {
             let name = names::secret(&cluster.name_any(), kind);
             let Some(mut secret) = api
                 .get_opt(&name)
@@ -56,12 +59,12 @@ impl ClusterSecrets {
                 continue;
             };
             // The operator does not need to write these, so another controller may provide them, for example from a vault.
-            let read_only = matches!(
-                kind,
-                SecretKind::Cluster | SecretKind::Storage | SecretKind::Administrator
-            );
+            let read_only = !matches!(kind, SecretKind::Authority | SecretKind::NodeTls);
             if kind == SecretKind::Storage {
-                storage_key = take_storage_key(&mut secret);
+                storage_key = take_key(&mut secret, STORAGE_KEY_FILE);
+            } else if kind == SecretKind::Federation {
+                let key = take_key(&mut secret, FEDERATION_KEY_FILE);
+                federation_id = key.and_then(|key| federation::cluster_id(&key));
             }
             if read_only {
                 // Only the nodes need the content. Keep it out of the cache.
@@ -97,6 +100,7 @@ impl ClusterSecrets {
             cluster_id: cluster.cluster_id(),
             found,
             foreign,
+            federation_id,
         })
     }
 
@@ -128,6 +132,7 @@ impl ClusterSecrets {
             operator_certificate: vouched(&Holder::Operator, operator),
             data_center_problem: self.data_center_problem.clone(),
             storage_keys: self.storage_keys,
+            federation_id: self.federation_id.clone(),
         }
     }
 
@@ -136,20 +141,27 @@ impl ClusterSecrets {
         self.found.get(&kind).map(|secret| &secret.metadata)
     }
 
-    /// Returns the names of the Secrets that have lost their owner reference. The storage key never has one.
+    /// Returns the names of the Secrets that have lost their owner reference. Retained keys never have one.
     pub(crate) fn orphans(&self, cluster: &TimCluster) -> Vec<String> {
         let orphans = self.found.iter().filter(|(kind, secret)| {
-            **kind != SecretKind::Storage && Ownership::of(&secret.metadata, cluster) == Ownership::Orphaned
+            !SecretKind::RETAINED.contains(kind) && Ownership::of(&secret.metadata, cluster) == Ownership::Orphaned
         });
         orphans.map(|(_, secret)| secret.name_any()).collect()
     }
 
-    /// Returns the storage key's Secret if it has the cluster's labels and no protection from pruning.
-    pub(crate) fn unprotected_storage_key(&self, cluster: &TimCluster) -> Option<ObjectId> {
-        let metadata = self.metadata(SecretKind::Storage)?;
-        let exposed =
-            Ownership::of(metadata, cluster).is_ours() && !missing_prune_protection(metadata).is_empty();
-        exposed.then(|| ObjectId::new("Secret", names::secret(&self.cluster, SecretKind::Storage)))
+    /// Returns the metadata of the retained keys.
+    pub(crate) fn retained(&self) -> impl Iterator<Item = &ObjectMeta> {
+        SecretKind::RETAINED.into_iter().filter_map(|kind| self.metadata(kind))
+    }
+
+    /// Returns the retained keys that have the cluster's labels and no protection from pruning.
+    pub(crate) fn unprotected_keys(&self, cluster: &TimCluster) -> Vec<ObjectId> {
+        let exposed = self.retained().filter(|metadata| {
+            Ownership::of(metadata, cluster).is_ours() && !missing_prune_protection(metadata).is_empty()
+        });
+        exposed
+            .filter_map(|metadata| Some(ObjectId::new("Secret", metadata.name.clone()?)))
+            .collect()
     }
 
     /// What the operator needs to talk to this cluster's nodes; none before its certificate is there.
@@ -191,6 +203,10 @@ impl ClusterSecrets {
                 let token = new_administrator_token().map_err(trust)?;
                 texts([(ADMINISTRATOR_TOKEN_FILE, token.as_str())])
             }
+            SecretKind::Federation => {
+                let key = new_federation_key().map_err(trust)?;
+                texts([(FEDERATION_KEY_FILE, key.as_str())])
+            }
         };
         let secret = self.secret(cluster, kind, data);
         context.api_writes.add(1, &[]);
@@ -218,7 +234,7 @@ impl ClusterSecrets {
         let read = api.get(&name).await;
         let mut secret = read.map_err(Failure::api(format!("read Secret {name}")))?;
         let is_ours = Ownership::of(&secret.metadata, cluster).is_ours();
-        let text = take_storage_key(&mut secret)
+        let text = take_key(&mut secret, STORAGE_KEY_FILE)
             .filter(|_| is_ours)
             .unwrap_or_default();
         let Some(ring) = append_storage_keys(&text, generation).map_err(trust)? else {
@@ -357,11 +373,11 @@ impl ClusterSecrets {
     }
 
     fn secret(&self, cluster: &TimCluster, kind: SecretKind, data: BTreeMap<String, ByteString>) -> Secret {
-        let owner = match kind {
-            SecretKind::Storage => None,
-            _ => controller_reference(cluster).map(|owner| vec![owner]),
-        };
-        let annotations = (kind == SecretKind::Storage).then(|| {
+        let is_retained = SecretKind::RETAINED.contains(&kind);
+        let owner = controller_reference(cluster)
+            .filter(|_| !is_retained)
+            .map(|owner| vec![owner]);
+        let annotations = is_retained.then(|| {
             let protection = missing_prune_protection(&ObjectMeta::default()).into_iter();
             protection
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
@@ -397,8 +413,8 @@ async fn shared_secret(api: &Api<Secret>, cluster: &TimCluster) -> Result<Option
     secret.map_err(Failure::api(format!("read Secret {name}")))
 }
 
-fn take_storage_key(secret: &mut Secret) -> Option<Zeroizing<Vec<u8>>> {
-    Some(Zeroizing::new(secret.data.as_mut()?.remove(STORAGE_KEY_FILE)?.0))
+fn take_key(secret: &mut Secret, file: &str) -> Option<Zeroizing<Vec<u8>>> {
+    Some(Zeroizing::new(secret.data.as_mut()?.remove(file)?.0))
 }
 
 fn texts<'text>(files: impl IntoIterator<Item = (&'text str, &'text str)>) -> BTreeMap<String, ByteString> {

@@ -12,8 +12,10 @@ pub const CLIENT_PORT: u16 = 5080;
 pub const ADMIN_PORT: u16 = 5082;
 /// Port of peers: gRPC over TCP, gossip over UDP. Not a setting.
 pub const PEER_PORT: u16 = 5083;
-/// Default port for other data centres.
+/// Default port for other data centres or federated clusters.
 pub const BORDER_PORT: u16 = 5084;
+/// Default port of the federation directory.
+pub const DIRECTORY_PORT: u16 = 5085;
 
 /// A listener on every node.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -44,6 +46,7 @@ impl Listener {
             ListenerName::Client => CLIENT_PORT,
             ListenerName::Admin => ADMIN_PORT,
             ListenerName::Border => BORDER_PORT,
+            ListenerName::Directory => DIRECTORY_PORT,
         };
         Self {
             name,
@@ -80,13 +83,17 @@ pub enum ListenerName {
     Client,
     /// Health, readiness, status and metrics.
     Admin,
-    /// Replication traffic from other data centres.
+    /// Replication traffic from other data centres or federated clusters.
     Border,
+    /// Kademlia traffic from federated clusters. Only the first node serves it.
+    Directory,
 }
 
 impl ListenerName {
     /// All of them.
-    pub const ALL: [Self; 3] = [Self::Client, Self::Admin, Self::Border];
+    pub const ALL: [Self; 4] = [Self::Client, Self::Admin, Self::Border, Self::Directory];
+    /// The listeners to which other clusters connect.
+    pub const BETWEEN_CLUSTERS: [Self; 2] = [Self::Border, Self::Directory];
 
     /// The word in the resource, and of the section in the nodes' configuration.
     pub fn as_str(self) -> &'static str {
@@ -94,6 +101,7 @@ impl ListenerName {
             Self::Client => "client",
             Self::Admin => "admin",
             Self::Border => "border",
+            Self::Directory => "directory",
         }
     }
 }

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{DataCenterStatus, StorageKeyStatus};
+use super::{DataCenterStatus, FederationStatus, StorageKeyStatus};
 use crate::{Condition, Time};
 
 /// Observed state of the cluster.
@@ -88,6 +88,9 @@ pub struct TimClusterStatus {
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub data_centers: Vec<DataCenterStatus>,
+    /// The cluster's identity in its network. Set only with `spec.federation`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub federation: Option<FederationStatus>,
 }
 
 /// Summary of the cluster state.

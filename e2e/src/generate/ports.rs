@@ -9,7 +9,7 @@ pub(super) fn render() -> String {
     let mut page = page_head(
         "Ports",
         "A node listens only on the ports below. It connects to its peers, its databases and DNS and, if \
-         configured, to other data centres, the attachment bucket, the OTLP endpoint, webhook endpoints, push providers, login callback, JWKS URL and external user database. \
+         configured, to other data centres or federated clusters, the attachment bucket, the OTLP endpoint, webhook endpoints, push providers, login callback, JWKS URL and external user database. \
          The operator connects to the Kubernetes API server and to each node's peer port.",
     );
     page.push_str("| port | protocol | used by | encryption |\n|---|---|---|---|\n");
@@ -49,6 +49,18 @@ pub(super) fn render() -> String {
             "TCP: gRPC, only when `data_center.name` is set",
             "nodes of other data centres",
             "always mutual TLS, derived from the link key",
+        ),
+        (
+            listeners.border.port(),
+            "TCP: gRPC, only when `federation.network` is set",
+            "nodes of federated clusters",
+            "always mutual TLS with the clusters' federation keys",
+        ),
+        (
+            listeners.directory.port(),
+            "TCP: libp2p Kademlia, only on the first node and when `federation.network` is set",
+            "directories of federated clusters",
+            "always mutual TLS with the clusters' federation keys",
         ),
     ];
     for (port, protocol, who, encryption) in rows {

@@ -206,6 +206,30 @@ pub static ROTATION_REFUSED: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// The federation key is lost, malformed or replaced.
+pub static FEDERATION_KEY_UNUSABLE: Cause = Cause {
+    code: "TIM-K118",
+    name: "federation_key_unusable",
+    reason: "FederationKeyUnusable",
+    what: "The Secret NAME-federation does not hold the cluster's key.",
+    why: "It was deleted or edited. The operator never regenerates it, because users' host records name the ID that derives from it.",
+    meaning: "Running nodes keep using the loaded key. No nodes are added or replaced.",
+    remedy: "restore the Secret from a backup; to accept a new ID, remove spec.federation and add it again, after which each user must run tim network join --only",
+    severity: Severity::Stays,
+};
+
+/// The cluster's directory has no peer.
+pub static FEDERATION_NOT_CONNECTED: Cause = Cause {
+    code: "TIM-K119",
+    name: "federation_not_connected",
+    reason: "FederationNotConnected",
+    what: "The cluster is not connected to the directory of its network.",
+    why: "No bootstrap peer is reachable or permitted, the load balancer is pending, or this is the network's first cluster.",
+    meaning: "Local chat and established conversations continue. Addresses cannot be published, or found without an invitation.",
+    remedy: "check spec.federation.bootstrap, network, allow, deny and privateNetworks on both sides, and that the advertised directory address is reachable",
+    severity: Severity::Retried,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &API_UNREACHABLE,
@@ -225,4 +249,6 @@ pub(crate) static ALL: &[&Cause] = &[
     &STORAGE_KEY_DIFFERS,
     &DATA_CENTER_NOT_IN_SYNC,
     &ROTATION_REFUSED,
+    &FEDERATION_KEY_UNUSABLE,
+    &FEDERATION_NOT_CONNECTED,
 ];

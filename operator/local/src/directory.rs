@@ -3,7 +3,7 @@
 //! ```text
 //! .tim/objects/KIND/NAME.yaml          what is wanted, as `kubectl get -o yaml` would show it
 //! .tim/objects/KIND/NAME.status.yaml   what is known of it
-//! .tim/ports.json                      ports of clusters that start together or replicate
+//! .tim/ports.json                      ports of clusters that start together, replicate or federate
 //! .tim/CLUSTER.lock                    held by the process that runs the cluster
 //! .tim/CLUSTER/{tls,certificates,keys,dsn,data,attachments,logs}
 //! .tim/CLUSTER/nodes/NODE/             configuration, certificate, volume and process of one node
@@ -106,6 +106,16 @@ impl ClusterDirectory {
     /// The copy of the data centres' link key that nodes read.
     pub fn link_key(&self) -> PathBuf {
         self.keys().join(tim_plan::trust::LINK_KEY_FILE)
+    }
+
+    /// The key from which the cluster's ID in its network derives.
+    pub fn federation_key(&self) -> PathBuf {
+        self.keys().join(tim_plan::trust::FEDERATION_KEY_FILE)
+    }
+
+    /// The configuration file with the federation settings, which running nodes reload.
+    pub fn federation_settings(&self) -> PathBuf {
+        self.root.join(tim_plan::federation::SETTINGS_FILE)
     }
 
     /// One file per database that holds its DSN.

@@ -1,4 +1,4 @@
-//! Checks `spec.config.inline` as the nodes will, and finds the line of the key at fault.
+//! Checks `spec.config.inline` and `spec.federation` as the nodes will, and finds the line of the key at fault.
 
 use crate::launch::configuration_problem;
 use serde_json::{Value, json};
@@ -11,6 +11,11 @@ const INLINE: &str = "spec.config.inline";
 /// # Errors
 /// The nodes would refuse the configuration.
 pub(crate) fn check(cluster: &TimCluster, origin: &Origin) -> Result<(), Problem> {
+    if let Err(report) = tim_plan::federation::check(cluster) {
+        let field = report.observed().split([':', ' ']).next().unwrap_or_default();
+        let message = format!("{}. try: {}", report.observed(), report.remedy());
+        return Err(origin.problem(report.cause(), field, message));
+    }
     let Some(report) = configuration_problem(cluster) else {
         return Ok(());
     };

@@ -5,7 +5,7 @@ use crate::file::{FileError, Readers, create_folder, write_if_changed};
 use crate::node_record::{Life, Ports};
 use crate::port;
 use crate::process::{ProcessId, start_detached};
-use crate::reservations::{Placement, required_border_port};
+use crate::reservations::{Placement, required_port};
 use crate::trust::TrustFiles;
 use jiff::Timestamp;
 use serde_json::json;
@@ -136,45 +136,19 @@ impl Launcher {
         if !notes.is_empty() && first {
             notes.push("set --port to require a specific port".into());
         }
-        let border = self.border_port(cluster, first, before, &mut avoid)?;
+        let mut if_open = |name, before| port_for_clusters(cluster, name, first, before, &mut avoid);
+        let border = if_open(ListenerName::Border, before.and_then(|ports| ports.border))?;
+        let directory = if_open(ListenerName::Directory, before.and_then(|ports| ports.directory))?;
         Ok((
             Ports {
                 client,
                 admin,
                 peer,
                 border,
+                directory,
             },
             notes,
         ))
-    }
-
-    fn border_port(
-        &self,
-        cluster: &TimCluster,
-        is_first: bool,
-        before: Option<Ports>,
-        avoid: &mut BTreeSet<u16>,
-    ) -> Result<Option<u16>, LaunchError> {
-        if self.placement.data_center.is_none() {
-            return Ok(None);
-        }
-        match required_border_port(cluster).filter(|_| is_first) {
-            Some(port) if port::is_free(port) => Ok(Some(port)),
-            Some(port) => Err(LaunchError::Refused(
-                Report::new(
-                    &command_line::PORT_TAKEN,
-                    format!("border port {}", used_by(port)),
-                )
-                .with_remedy("free the port, or change this member's address or the border listener's port"),
-            )),
-            None => pick(
-                before.and_then(|ports| ports.border),
-                None,
-                avoid,
-                &mut Vec::new(),
-            )
-            .map(Some),
-        }
     }
 
     /// Writes the node's configuration.
@@ -194,12 +168,14 @@ impl Launcher {
             client: port::loopback(ports.client),
             admin: port::loopback(ports.admin),
             border: port::loopback(ports.border.unwrap_or(0)),
+            directory: port::loopback(ports.directory.unwrap_or(0)),
             peer: port::loopback(ports.peer),
             seeds,
             data_directory: folder.volume(),
             keyring_file: self.trust.key_ring(),
             storage_key_file: self.trust.storage_key(),
             link_key_file: self.directory.link_key(),
+            federation_key_file: self.directory.federation_key(),
             administrator_token_file: Some(self.trust.administrator_token()),
             tls_directory: self.trust.node_directory(),
             dsn_directory: self.directory.dsn(),
@@ -258,12 +234,14 @@ pub(crate) fn configuration_problem(cluster: &TimCluster) -> Option<Report> {
         client: nowhere,
         admin: nowhere,
         border: nowhere,
+        directory: nowhere,
         peer: nowhere,
         seeds: Vec::new(),
         data_directory: PathBuf::new(),
         keyring_file: PathBuf::new(),
         storage_key_file: PathBuf::new(),
         link_key_file: "link.key".into(),
+        federation_key_file: "cluster.key".into(),
         administrator_token_file: None,
         tls_directory: PathBuf::new(),
         dsn_directory: PathBuf::new(),
@@ -311,6 +289,29 @@ fn for_this_machine(cluster: &TimCluster) -> TimCluster {
         }
     }
     cluster
+}
+
+/// Returns the port of the border or directory listener, if the cluster has that listener.
+fn port_for_clusters(
+    cluster: &TimCluster,
+    name: ListenerName,
+    is_first: bool,
+    before: Option<u16>,
+    avoid: &mut BTreeSet<u16>,
+) -> Result<Option<u16>, LaunchError> {
+    if !cluster.spec.has_listener(name) {
+        return Ok(None);
+    }
+    match required_port(cluster, name).filter(|_| is_first) {
+        Some(port) if port::is_free(port) => Ok(Some(port)),
+        Some(port) => {
+            let name = name.as_str();
+            let report = Report::new(&command_line::PORT_TAKEN, format!("{name} port {}", used_by(port)));
+            let remedy = format!("free the port, or change this cluster's address or the {name} listener's port");
+            Err(LaunchError::Refused(report.with_remedy(remedy)))
+        }
+        None => pick(before, None, avoid, &mut Vec::new()).map(Some),
+    }
 }
 
 fn pick(

@@ -12,6 +12,7 @@ pub mod databases;
 pub mod directory;
 pub mod documents;
 pub mod event;
+mod federation;
 pub mod file;
 mod inline;
 pub mod launch;

@@ -17,9 +17,12 @@ pub struct Ports {
     pub admin: u16,
     /// Peers and control, TCP and UDP.
     pub peer: u16,
-    /// Other data centres. Absent without `spec.dataCenter`.
+    /// Other clusters. Absent without `spec.dataCenter` or `spec.federation`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub border: Option<u16>,
+    /// The federation directory. Absent without `spec.federation`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub directory: Option<u16>,
 }
 
 impl Ports {
@@ -28,6 +31,7 @@ impl Ports {
         [self.client, self.admin, self.peer]
             .into_iter()
             .chain(self.border)
+            .chain(self.directory)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Ports reserved for the first node of each cluster, in `.tim/ports.json`.
 //!
 //! Data centres must know each other's ports before they start, and clusters that start together must not compete for
-//! the default ports. Other data centres connect to a cluster's first node.
+//! the default ports. Other data centres and federated clusters connect to a cluster's first node.
 
 use crate::directory::LocalDirectory;
 use crate::file::{FileError, Readers, create_folder, read_optional, write_if_changed};
@@ -11,7 +11,7 @@ use kube::ResourceExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use tim_crds::TimCluster;
-use tim_crds::cluster::{BORDER_PORT, DataCenter, ListenerName};
+use tim_crds::cluster::{DataCenter, ListenerName};
 use tim_plan::data_centers::{Endpoints, loopback_port, with_endpoints};
 use tim_plan::names;
 
@@ -83,18 +83,23 @@ pub fn reserve(
     })
 }
 
-/// Returns the border port that the cluster must use because its member has an explicit address: the border listener's
-/// port if there is one (the address may be a proxy's), or else the port of a loopback address.
-pub(crate) fn required_border_port(cluster: &TimCluster) -> Option<u16> {
-    let address = cluster.spec.data_center.as_ref()?.own()?.address.as_ref()?;
-    let port = declared_border_port(cluster).or_else(|| loopback_port(address));
-    Some(port.unwrap_or(BORDER_PORT))
+/// Returns the port that the border or directory listener must use because the spec has an explicit address for it: the
+/// listener's port if there is one (the address may be a proxy's), or else the port of a loopback address.
+pub(crate) fn required_port(cluster: &TimCluster, name: ListenerName) -> Option<u16> {
+    let spec = &cluster.spec;
+    let address = match (name, &spec.federation) {
+        (ListenerName::Border, None) => &spec.data_center.as_ref()?.own()?.address,
+        (ListenerName::Border, Some(federation)) => &federation.advertise.border,
+        (ListenerName::Directory, Some(federation)) => &federation.advertise.directory,
+        _ => return None,
+    };
+    let loopback = loopback_port(address.as_ref()?);
+    Some(declared_port(cluster, name).or(loopback).unwrap_or(spec.listener(name).port))
 }
 
-fn declared_border_port(cluster: &TimCluster) -> Option<u16> {
+fn declared_port(cluster: &TimCluster, name: ListenerName) -> Option<u16> {
     let mut listeners = cluster.spec.listeners.iter();
-    let border = listeners.find(|listener| listener.name == ListenerName::Border)?;
-    Some(border.port)
+    Some(listeners.find(|listener| listener.name == name)?.port)
 }
 
 /// A running node keeps its ports. Otherwise each port is the first free one of its candidates, or a random one.
@@ -116,14 +121,15 @@ fn own_ports(
     };
     let of = |role: fn(Ports) -> Option<u16>| [running, recorded, reserved].map(|ports| ports.and_then(role));
     let of_spec = |name| Some(cluster.spec.listener(name).port);
-    let border = match &cluster.spec.data_center {
-        None => None,
-        Some(_) => {
-            let [running, _, reserved] = of(|ports| ports.border);
-            let fixed = required_border_port(cluster).or(running);
-            Some(choose(fixed, &[declared_border_port(cluster), reserved])?)
+    let mut if_open = |name, [running, _, reserved]: [Option<u16>; 3]| {
+        if !cluster.spec.has_listener(name) {
+            return Some(None);
         }
+        let fixed = required_port(cluster, name).or(running);
+        choose(fixed, &[declared_port(cluster, name), reserved]).map(Some)
     };
+    let border = if_open(ListenerName::Border, of(|ports| ports.border))?;
+    let directory = if_open(ListenerName::Directory, of(|ports| ports.directory))?;
     let [running, recorded, reserved] = of(|ports| Some(ports.client));
     let client = choose(
         running.or(client_port),
@@ -139,6 +145,7 @@ fn own_ports(
         peer,
         // A peer may have reserved it before this cluster's manifest names any data centres.
         border: border.or(of(|ports| ports.border)[2]),
+        directory,
     })
 }
 
@@ -152,6 +159,7 @@ fn endpoints(reservations: &mut Reservations, cluster: &str) -> Option<Endpoints
             admin: port::choose(&mut avoid)?,
             peer: port::choose(&mut avoid)?,
             border: None,
+            directory: None,
         },
     };
     let border = ports.border.or_else(|| port::choose(&mut avoid))?;

@@ -3,6 +3,7 @@
 //! ```text
 //! keys/keyring.toml, keys/storage.key      the cluster secret, and the key that seals what is stored
 //! keys/administrator.token                 what the first administrator calls with
+//! keys/cluster.key                         the federation key
 //! tls/ca.crt, tls/ca.key                   the cluster's authority
 //! tls/operator.crt, tls/operator.key       the supervisor's own certificate
 //! tls/nodes/{ca.crt,NODE.crt,NODE.key}     what nodes read
@@ -18,7 +19,7 @@ use tim_plan::observed::{Certificate, KeyRing, Secrets};
 use tim_plan::trust::{
     AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, Holder, KEY_RING_FILE, OPERATOR_CERTIFICATE_FILE,
     OPERATOR_KEY_FILE, TrustError, append_storage_keys, certificate_file, count_storage_keys, inspect,
-    key_file, new_administrator_token, new_key_ring, new_storage_key,
+    key_file, new_administrator_token, new_federation_key, new_key_ring, new_storage_key,
 };
 use zeroize::Zeroizing;
 
@@ -85,6 +86,8 @@ impl TrustFiles {
         }
         let keys = read_text(&self.storage_key())?.and_then(|text| count_storage_keys(text.as_bytes()));
         secrets.storage_keys = keys.map(|keys| KeyRing { keys, managed: true });
+        let key = read_optional(&self.directory.federation_key())?.map(Zeroizing::new);
+        secrets.federation_id = key.and_then(|key| tim_plan::federation::cluster_id(&key));
         let Some(authority) = self.authority()? else {
             return Ok(secrets);
         };
@@ -111,6 +114,7 @@ impl TrustFiles {
         match kind {
             SecretKind::Cluster => write_key(&self.key_ring(), &new_key_ring()?),
             SecretKind::Storage => write_key(&self.storage_key(), &new_storage_key()?),
+            SecretKind::Federation => write_key(&self.directory.federation_key(), &new_federation_key()?),
             SecretKind::Administrator => {
                 let line = Zeroizing::new(format!("{}\n", new_administrator_token()?.as_str()));
                 write_key(&self.administrator_token(), &line)
@@ -185,7 +189,7 @@ impl TrustFiles {
     /// The files cannot be removed.
     pub fn delete(&self, kind: SecretKind) -> Result<(), TrustFileError> {
         match kind {
-            SecretKind::Cluster | SecretKind::Storage | SecretKind::Administrator => {
+            SecretKind::Cluster | SecretKind::Storage | SecretKind::Administrator | SecretKind::Federation => {
                 crate::file::remove_file(&self.marker(kind))?;
             }
             SecretKind::Authority => remove_folder(&self.directory.tls())?,
@@ -200,6 +204,7 @@ impl TrustFiles {
             SecretKind::Cluster => self.key_ring(),
             SecretKind::Storage => self.storage_key(),
             SecretKind::Administrator => self.administrator_token(),
+            SecretKind::Federation => self.directory.federation_key(),
             SecretKind::Authority => self.directory.tls().join(AUTHORITY_FILE),
             SecretKind::NodeTls => self.node_directory().join(AUTHORITY_FILE),
         }

@@ -31,7 +31,7 @@ pub enum Action {
     RemoveObject(ObjectId),
     /// Make the cluster the controller of one of its Secrets that has none.
     AdoptSecret(String),
-    /// Annotate the storage key or a volume claim so that GitOps tools do not prune it.
+    /// Annotate a retained key or a volume claim so that GitOps tools do not prune it.
     ProtectFromPruning(ObjectId),
     /// Tell a scheduled pod the zone of its Kubernetes node.
     SetZone {
@@ -138,17 +138,22 @@ pub enum SecretKind {
     NodeTls,
     /// The first administrator's token. Whoever brings one of their own, or changes it, is not overruled.
     Administrator,
+    /// The key from which the cluster's ID in its network derives. Created once, and only with `spec.federation`.
+    Federation,
 }
 
 impl SecretKind {
     /// All of them.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Cluster,
         Self::Storage,
         Self::Authority,
         Self::NodeTls,
         Self::Administrator,
+        Self::Federation,
     ];
+    /// The keys that cannot be regenerated. They have no owner, so that they outlive the TimCluster like its data.
+    pub const RETAINED: [Self; 2] = [Self::Storage, Self::Federation];
 }
 
 /// Names an object of the substrate.

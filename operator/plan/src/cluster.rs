@@ -7,6 +7,7 @@ mod certificates;
 mod deletion;
 mod disruption;
 mod facts;
+mod federation;
 mod layout;
 mod problems;
 mod status;
@@ -134,11 +135,17 @@ fn secrets(observed: &Observed, actions: &mut Vec<Action>) {
         SecretKind::Storage,
         SecretKind::Authority,
         SecretKind::Administrator,
+        SecretKind::Federation,
     ] {
         let absent = !observed.secrets.present.contains(&kind) && !observed.secrets.foreign.contains(&kind);
-        // A data centre copies its storage key from the shared Secret.
-        let allowed = kind != SecretKind::Storage
-            || !problems::has_been_made(observed) && observed.secrets.data_center_problem.is_none();
+        let allowed = match kind {
+            // A data centre copies its storage key from the shared Secret.
+            SecretKind::Storage => {
+                !problems::has_been_made(observed) && observed.secrets.data_center_problem.is_none()
+            }
+            SecretKind::Federation => federation::may_create_key(observed),
+            _ => true,
+        };
         if absent && allowed {
             actions.push(Action::CreateSecret(kind));
         }

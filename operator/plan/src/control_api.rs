@@ -53,6 +53,10 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
             .flat_map(|own| &own.peers)
             .filter_map(|peer| Some((peer.name.clone(), data_center_state(peer)?)))
             .collect(),
+        directory_peers: reply
+            .federation
+            .filter(|federation| federation.serves_directory)
+            .map(|federation| federation.peers),
         leader: group.leader,
         voters: group.voters,
         applied_index: group.applied_index,

@@ -154,6 +154,10 @@ fn restarting_settings(
     if let Some(data_center) = &spec.data_center {
         settings["dataCenter"] = json!([data_center, spec.listener(ListenerName::Border).port]);
     }
+    if let Some(federation) = &spec.federation {
+        let ports = ListenerName::BETWEEN_CLUSTERS.map(|name| spec.listener(name).port);
+        settings["federation"] = json!([federation.network, ports]);
+    }
     settings
 }
 

@@ -18,6 +18,7 @@ pub mod condition;
 pub mod control_api;
 pub mod data_centers;
 pub mod databases;
+pub mod federation;
 pub mod intent;
 pub mod layout;
 pub mod names;

@@ -37,9 +37,19 @@ pub fn admin_service(cluster: &str) -> String {
     format!("{cluster}-admin")
 }
 
-/// The Service for other data centres.
+/// The Service for other data centres or federated clusters.
 pub fn border_service(cluster: &str) -> String {
     format!("{cluster}-border")
+}
+
+/// The Service for the federation directory.
+pub fn directory_service(cluster: &str) -> String {
+    format!("{cluster}-directory")
+}
+
+/// The Secret from which nodes reload their federation settings.
+pub fn federation_settings_secret(cluster: &str) -> String {
+    format!("{cluster}-federation-settings")
 }
 
 /// The ConfigMap in which earlier releases kept node.toml. It stays unchanged while a pod mounts it.
@@ -78,6 +88,7 @@ pub fn secret(cluster: &str, kind: SecretKind) -> String {
         SecretKind::Authority => "ca",
         SecretKind::NodeTls => "node-tls",
         SecretKind::Administrator => "administrator",
+        SecretKind::Federation => "federation",
     };
     format!("{cluster}-{suffix}")
 }
@@ -132,6 +143,7 @@ mod tests {
             claim,
             nodes_service(&cluster),
             databases_secret(&cluster),
+            federation_settings_secret(&cluster),
             config_secret(&cluster, &crate::intent::hash(&0)),
             secret(&cluster, SecretKind::Administrator),
         ] {

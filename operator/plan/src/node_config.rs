@@ -11,7 +11,7 @@ use tim_crds::{
 };
 use toml::{Table, Value, value::Array};
 
-use crate::{attachments, names, trust};
+use crate::{attachments, federation, names, trust};
 
 /// What only the substrate knows.
 #[derive(Debug, Clone)]
@@ -20,8 +20,10 @@ pub struct Surroundings {
     pub client: SocketAddr,
     /// Address of the admin listener.
     pub admin: SocketAddr,
-    /// Address of the border listener. Unused without `spec.dataCenter`.
+    /// Address of the border listener. Unused without `spec.dataCenter` or `spec.federation`.
     pub border: SocketAddr,
+    /// Address of the directory listener. Unused without `spec.federation`.
+    pub directory: SocketAddr,
     /// Address for peers.
     pub peer: SocketAddr,
     /// Where other nodes may be, `host:port`.
@@ -34,6 +36,8 @@ pub struct Surroundings {
     pub storage_key_file: PathBuf,
     /// The link key. Unused without `spec.dataCenter`.
     pub link_key_file: PathBuf,
+    /// The federation key. Unused without `spec.federation`.
+    pub federation_key_file: PathBuf,
     /// The first administrator's token; none: where a node looks for it by itself.
     pub administrator_token_file: Option<PathBuf>,
     /// Folder of certificates.
@@ -63,7 +67,7 @@ pub struct NodePlace {
 }
 
 /// Keys that the substrate or the spec's own fields decide; `config.inline` cannot set them.
-const RESERVED: [&str; 21] = [
+const RESERVED: [&str; 30] = [
     "node.name",
     "node.cluster_id",
     "node.data_directory",
@@ -85,6 +89,15 @@ const RESERVED: [&str; 21] = [
     "data_center.resync",
     "data_center.link_key_file",
     "data_center.members",
+    "listeners.directory",
+    "federation.network",
+    "federation.key_file",
+    "federation.directory_node",
+    "federation.bootstrap",
+    "federation.allow",
+    "federation.deny",
+    "federation.private_networks",
+    "federation.advertise",
 ];
 
 /// Names of the databases of a cluster, in the order of the spec.
@@ -113,6 +126,18 @@ pub fn render(cluster: &TimCluster, surroundings: &Surroundings) -> Result<Strin
     }
     if let Some(data_center) = &cluster.spec.data_center {
         merge(&mut table, data_center_sections(data_center, surroundings));
+    }
+    if let Some(spec) = &cluster.spec.federation {
+        federation::check(cluster)?;
+        // The other keys are in `federation::SETTINGS_FILE`.
+        for (key, value) in [
+            ("federation.network", spec.network.clone()),
+            ("federation.key_file", surroundings.federation_key_file.display().to_string()),
+            ("listeners.border", surroundings.border.to_string()),
+            ("listeners.directory", surroundings.directory.to_string()),
+        ] {
+            merge(&mut table, placed(key, value.into()));
+        }
     }
     let inline = inline(cluster)?;
     if let Some(key) = RESERVED.iter().find(|key| holds(&inline, key)) {
@@ -231,7 +256,7 @@ fn check(mut config: NodeConfig) -> Result<(), Report> {
     // On Kubernetes each pod's environment tells them.
     for told in [&mut config.node.name, &mut config.listeners.advertise_host] {
         if told.is_empty() {
-            "node".clone_into(told);
+            "node-0".clone_into(told);
         }
     }
     config.validate().map_err(|error| error.report().clone())
@@ -357,6 +382,7 @@ fn listener(cluster: &TimCluster, surroundings: &Surroundings, name: ListenerNam
         ListenerName::Client => surroundings.client,
         ListenerName::Admin => surroundings.admin,
         ListenerName::Border => surroundings.border,
+        ListenerName::Directory => surroundings.directory,
     };
     let mut listener = table([
         ("address", address.to_string().into()),
@@ -467,12 +493,14 @@ mod tests {
             client: any(5080),
             admin: any(5082),
             border: any(5084),
+            directory: any(5085),
             peer: any(5083),
             seeds: vec!["chat-nodes:5083".into()],
             data_directory: "/data".into(),
             keyring_file: "/k/keyring.toml".into(),
             storage_key_file: "/s/storage.key".into(),
             link_key_file: "/l/link.key".into(),
+            federation_key_file: "/f/cluster.key".into(),
             administrator_token_file: Some("/a/token".into()),
             tls_directory: "/tls".into(),
             dsn_directory: "/dsn".into(),

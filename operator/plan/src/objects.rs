@@ -7,6 +7,7 @@ mod attachments;
 mod config;
 mod data_center;
 mod databases;
+mod federation;
 mod listener_certificates;
 mod meta;
 mod overlay;
@@ -28,6 +29,7 @@ use tim_crds::{TimCluster, labels};
 use crate::{
     action::ObjectId,
     databases::Usage,
+    federation::{Resolved, resolve},
     intent::{Intent, config_hashes, hash},
     names,
     observed::Dsn,
@@ -67,6 +69,8 @@ pub mod paths {
     pub const S3: &str = "/etc/tim/s3";
     /// Directory of the link key.
     pub const LINK: &str = "/etc/tim/link";
+    /// Directory of the federation key and settings.
+    pub const FEDERATION: &str = "/etc/tim/federation";
     /// The node's volume.
     pub const DATA: &str = "/var/lib/tim";
     /// The program.
@@ -119,6 +123,7 @@ pub fn desired(
         Err(report) => problem = Some(report),
     }
     made.extend(services::border(&source));
+    made.extend(services::directory(&source));
     made.extend(policy::network_policy(&source));
     let workload = stateful_set::stateful_set(&source).unwrap_or_else(|report| {
         problem.get_or_insert(report);
@@ -140,6 +145,24 @@ impl Desired {
         let (secret, states) = databases::secret(usage, secrets);
         self.objects.insert(id_of(&secret), sealed(secret));
         states
+    }
+
+    /// Adds the Secret with the federation settings, and returns the value for [`crate::Observed::federation`].
+    /// `load_balancers` has the IP address or host name of each Service's load balancer, by the Service's name.
+    /// `neighbours` are as for [`resolve`].
+    pub fn add_federation(
+        &mut self,
+        cluster: &TimCluster,
+        load_balancers: &BTreeMap<String, String>,
+        neighbours: &[TimCluster],
+    ) -> Resolved {
+        let defaults = federation::default_addresses(cluster, load_balancers);
+        let resolved = resolve(cluster, defaults, neighbours).unwrap_or_default();
+        if let Some(settings) = &resolved.settings {
+            let secret = federation::settings_secret(cluster, settings);
+            self.objects.insert(id_of(&secret), sealed(secret));
+        }
+        resolved
     }
 
     /// Why some object cannot be made of the spec; for [`crate::Observed::config_problem`].

@@ -52,6 +52,8 @@ pub struct Observed {
     pub repartitions: Vec<RepartitionSummary>,
     /// The TimRepartitions of this cluster that have a [`crate::layout::step_number`], including finished ones.
     pub layout_steps: Vec<TimRepartition>,
+    /// `spec.federation` with its defaults; empty without that field.
+    pub federation: crate::federation::Resolved,
     /// Observations that have no counterpart in a local cluster.
     pub kubernetes: Kubernetes,
 }
@@ -65,7 +67,7 @@ pub struct Kubernetes {
     pub mounted: BTreeSet<ObjectId>,
     /// Names of the cluster's Secrets that have lost their owner reference.
     pub orphaned_secrets: BTreeSet<String>,
-    /// The storage key and volume claims that lack protection from pruning.
+    /// The retained keys and volume claims that lack protection from pruning.
     pub unprotected: BTreeSet<ObjectId>,
     /// Names of the scheduled pods that wait for their zone.
     pub without_zone: BTreeSet<String>,
@@ -112,6 +114,8 @@ pub struct Secrets {
     pub data_center_problem: Option<Report>,
     /// The storage key ring, if it exists and is well-formed.
     pub storage_keys: Option<KeyRing>,
+    /// The ID that the federation key yields, if that exists and is well-formed.
+    pub federation_id: Option<String>,
 }
 
 /// The storage key ring.
@@ -300,6 +304,8 @@ pub struct NodeReport {
     pub repartition_databases: Vec<String>,
     /// The state of each other data centre, by name.
     pub data_centers: Vec<(String, DataCenterState)>,
+    /// The number of peers in its routing table, if it serves the federation directory.
+    pub directory_peers: Option<u64>,
 }
 
 /// The state a node reports.

@@ -12,7 +12,7 @@ mod tests;
 pub use authority::{Authority, Holder, Leaf, inspect};
 pub(crate) use keys::decode_keys;
 pub use keys::{
-    STORAGE_KEYS_MAX, append_storage_keys, count_storage_keys, new_administrator_token, new_key_ring,
+    STORAGE_KEYS_MAX, append_storage_keys, count_storage_keys, new_administrator_token, new_federation_key, new_key_ring,
     new_link_key, new_storage_key,
 };
 
@@ -27,6 +27,8 @@ pub const KEY_RING_FILE: &str = "keyring.toml";
 pub const STORAGE_KEY_FILE: &str = "storage.key";
 /// File with the key from which the data centres derive their mutual TLS.
 pub const LINK_KEY_FILE: &str = "link.key";
+/// File with the seed of the cluster's Ed25519 key.
+pub const FEDERATION_KEY_FILE: &str = "cluster.key";
 /// The first administrator's token, in the Secret and at the node.
 pub const ADMINISTRATOR_TOKEN_FILE: &str = "token";
 /// File with the authority's certificates: the present one first, then those that leaves may still lean on.

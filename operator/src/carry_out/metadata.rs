@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tim_config::pod::NO_ZONE;
 use tim_crds::{TimCluster, labels};
 use tim_plan::action::ObjectId;
-use tim_plan::{SecretKind, names, ownership};
+use tim_plan::{names, ownership};
 
 /// Label of a Kubernetes node. Since 1.35, Kubernetes copies it to the node's pods.
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
@@ -23,11 +23,14 @@ pub(super) async fn adopt_secret(context: &Context, cluster: &TimCluster, name: 
     patch(context, cluster, &ObjectId::new("Secret", name), adoption).await
 }
 
-/// Protects the storage key or a volume claim from pruning.
+/// Protects a retained key or a volume claim from pruning.
 pub(super) async fn protect(context: &Context, seen: &Seen, id: &ObjectId) -> Result<(), Failure> {
     let snapshot = &seen.snapshot;
     let metadata = match id.kind.as_str() {
-        "Secret" => snapshot.secrets.metadata(SecretKind::Storage),
+        "Secret" => snapshot
+            .secrets
+            .retained()
+            .find(|metadata| metadata.name.as_ref() == Some(&id.name)),
         _ => names::node_of_claim(&id.name).and_then(|node| Some(&snapshot.claims.get(node)?.metadata)),
     };
     let Some(metadata) = metadata else {

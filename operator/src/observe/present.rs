@@ -31,7 +31,9 @@ pub(super) async fn read(
         ObjectId::new("Service", names::client_service(&name)),
         ObjectId::new("Service", names::admin_service(&name)),
         ObjectId::new("Service", names::border_service(&name)),
+        ObjectId::new("Service", names::directory_service(&name)),
         ObjectId::new("Secret", names::databases_secret(&name)),
+        ObjectId::new("Secret", names::federation_settings_secret(&name)),
         ObjectId::new("ConfigMap", names::legacy_config_map(&name)),
     ] {
         if let Some(object) = live_object(context, &namespace, &id).await? {

@@ -88,6 +88,21 @@ pub(crate) async fn repartitions(
     Ok(own.collect())
 }
 
+/// Reads the TimClusters that `federation.bootstrap` names and that exist.
+pub(crate) async fn neighbours(context: &Context, cluster: &TimCluster) -> Result<Vec<TimCluster>, Failure> {
+    let Some(federation) = &cluster.spec.federation else {
+        return Ok(Vec::new());
+    };
+    let api = Api::<TimCluster>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
+    let names: Vec<&str> = federation.bootstrap_clusters().collect();
+    let mut found = Vec::new();
+    for name in names {
+        let read = api.get_opt(name).await;
+        found.extend(read.map_err(Failure::api(format!("read TimCluster {name}")))?);
+    }
+    Ok(found)
+}
+
 async fn secret(context: &Context, cluster: &TimCluster, name: &str) -> Result<Option<Secret>, Failure> {
     Api::<Secret>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default())
         .get_opt(name)

@@ -36,6 +36,8 @@ pub(crate) struct Snapshot {
     /// Volume claims by the name of their node.
     pub(crate) claims: BTreeMap<String, PersistentVolumeClaim>,
     pub(super) repartitions: Vec<TimRepartition>,
+    /// The TimClusters that `federation.bootstrap` names.
+    pub(super) neighbours: Vec<TimCluster>,
     /// The latest warning about each pending pod, and about the StatefulSet if a pod is missing, by UID.
     pub(super) warnings: BTreeMap<String, Warning>,
     /// False if the snapshot depends on Events or on other controllers' objects, which are not watched.
@@ -76,6 +78,7 @@ impl Snapshot {
             listener_certificates: references::listener_certificates(context, cluster).await?,
             objects: present::read(context, cluster).await?,
             repartitions: references::repartitions(context, cluster).await?,
+            neighbours: references::neighbours(context, cluster).await?,
             stateful_set,
             pods,
             claims,
@@ -92,6 +95,16 @@ impl Snapshot {
         Ok(snapshot)
     }
 
+    /// Returns the host name or IP address of each Service's load balancer, by the Service's name.
+    pub(super) fn load_balancers(&self) -> BTreeMap<String, String> {
+        let hosts = self.objects.iter().filter_map(|(id, object)| {
+            let ingress = object.data.pointer("/status/loadBalancer/ingress/0")?;
+            let host = ingress.get("ip").or_else(|| ingress.get("hostname"))?;
+            Some((id.name.clone(), host.as_str()?.to_owned()))
+        });
+        hosts.collect()
+    }
+
     /// Returns the UIDs of the objects whose Events may explain a delay.
     fn waiting(&self) -> Vec<String> {
         let incomplete = self.stateful_set.iter().filter(|set| {
@@ -106,13 +119,14 @@ impl Snapshot {
     }
 
     fn has_name_conflict(&self, cluster: &TimCluster) -> bool {
+        let name = cluster.name_any();
         // Some names are needed only if the spec asks for the object.
         let is_needed = |id: &ObjectId| match id.kind.as_str() {
             "ConfigMap" => false,
             "NetworkPolicy" => cluster.spec.network_policy.enabled,
-            "Service" if id.name == names::border_service(&cluster.name_any()) => {
-                cluster.spec.data_center.is_some()
-            }
+            "Service" if id.name == names::border_service(&name) => cluster.spec.has_listener(ListenerName::Border),
+            "Service" if id.name == names::directory_service(&name) => cluster.spec.federation.is_some(),
+            "Secret" if id.name == names::federation_settings_secret(&name) => cluster.spec.federation.is_some(),
             _ => true,
         };
         let needed = self.objects.iter().filter(|(id, _)| is_needed(id));

@@ -108,6 +108,7 @@ fn the_configuration_is_one_that_nodes_accept() {
         admin: 20_002,
         peer: 20_003,
         border: None,
+        directory: None,
     };
     launcher
         .write_configuration(&cluster(), "chat-0", ports, vec!["127.0.0.1:20003".into()])

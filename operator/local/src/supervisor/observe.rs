@@ -5,14 +5,15 @@ use crate::certificates;
 use crate::poller::Answer;
 use crate::runner::Managed;
 use crate::workload::WorkloadRecord;
-use crate::{data_centers, databases, reservations};
+use crate::{data_centers, databases, federation, reservations};
 use jiff::Timestamp;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use tim_catalogue::Report;
 use tim_crds::TimCluster;
+use tim_crds::cluster::{Listener, ListenerName};
 use tim_plan::control_api;
 use tim_plan::databases::Usage;
+use tim_plan::federation::Resolved;
 use tim_plan::observed::{Node, NodePhase, Observed, ReportedState, Secrets, Trouble};
 
 /// An answer older than this says nothing about now.
@@ -24,13 +25,18 @@ impl Supervisor {
         // There are no images here: what runs is the program beside this one.
         cluster.spec.image = None;
         let further = databases::write_config_secrets(&self.store, &self.directory, &cluster)?;
-        self.runner.use_further_configuration(further.files);
+        let settings = cluster.spec.federation.iter();
+        let settings = settings.map(|_| self.directory.federation_settings());
+        self.runner
+            .use_further_configuration(settings.chain(further.files).collect());
         crate::presence::write(&self.store, &self.directory, &cluster)?;
         crate::attachments::write_credentials(&self.store, &self.directory, &cluster)?;
         let issued = certificates::write(&self.store, &self.directory, &cluster)?;
         issued.leave_out_missing(&mut cluster);
         self.runner.use_certificates(issued.folders);
-        let data_center_problem = self.follow_data_centers(&mut cluster)?;
+        let federation = self.follow_other_clusters(&mut cluster)?;
+        data_centers::supply_secret(&self.settings.directory, &cluster)?;
+        let data_center_problem = data_centers::write_link_key(&self.settings.directory, &cluster)?;
         let nodes: Vec<Node> = self
             .runner
             .nodes()
@@ -65,22 +71,35 @@ impl Supervisor {
             nodes,
             repartitions: self.repartition_summaries()?,
             layout_steps: self.layout_steps()?,
+            federation,
             kubernetes: Default::default(),
             cluster,
         })
     }
 
-    /// Fills in the members' addresses, so that the revision changes if a peer moves to another port, and writes the
-    /// link key. Returns why the shared Secret cannot be used.
-    fn follow_data_centers(&mut self, cluster: &mut TimCluster) -> Result<Option<Report>, SupervisorError> {
+    /// Reserves ports and writes the federation settings. Fills addresses and ports into the spec, so that the revision
+    /// changes when nodes must restart to use them.
+    fn follow_other_clusters(&mut self, cluster: &mut TimCluster) -> Result<Resolved, SupervisorError> {
         let directory = &self.settings.directory;
-        if cluster.spec.data_center.is_some() || reservations::exists(directory, &self.settings.cluster) {
-            let placement = reservations::reserve(directory, cluster, self.settings.client_port)?;
-            cluster.spec.data_center.clone_from(&placement.data_center);
-            self.runner.use_placement(placement);
+        if !cluster.spec.has_listener(ListenerName::Border) && !reservations::exists(directory, &self.settings.cluster) {
+            return Ok(Resolved::default());
         }
-        data_centers::supply_secret(directory, cluster)?;
-        Ok(data_centers::write_link_key(directory, cluster)?)
+        let placement = reservations::reserve(directory, cluster, self.settings.client_port)?;
+        cluster.spec.data_center.clone_from(&placement.data_center);
+        let ports = placement.own.filter(|_| cluster.spec.federation.is_some());
+        self.runner.use_placement(placement);
+        let Some(ports) = ports else {
+            return Ok(Resolved::default());
+        };
+        for name in ListenerName::BETWEEN_CLUSTERS {
+            // A declared listener comes first and has the same port.
+            let required = reservations::required_port(cluster, name).map(|port| Listener {
+                port,
+                ..Listener::default_of(name)
+            });
+            cluster.spec.listeners.extend(required);
+        }
+        Ok(federation::write_settings(directory, cluster, ports)?)
     }
 
     fn observe_node(&self, node: &Managed) -> Option<Node> {

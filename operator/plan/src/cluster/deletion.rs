@@ -42,9 +42,9 @@ pub(super) fn plan(observed: &Observed, _intent: &Intent) -> Vec<Action> {
             .keys()
             .all(|name| name == crate::names::ONLY_DATABASE);
     let nothing_stays = spec.storage.retain.when_deleted == RetainPolicy::Delete && only_volumes;
-    if nothing_stays && observed.secrets.present.contains(&SecretKind::Storage) {
-        actions.push(Action::DeleteSecret(SecretKind::Storage));
-    }
+    let keys = SecretKind::RETAINED.into_iter();
+    let obsolete = keys.filter(|kind| nothing_stays && observed.secrets.present.contains(kind));
+    actions.extend(obsolete.map(Action::DeleteSecret));
     actions.push(Action::RemoveFinalizer);
     actions
 }

@@ -158,6 +158,8 @@ fn secrets(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
     if let Some(report) = &observed.secrets.data_center_problem {
         problems.push(Problem::blocking(Area::Spec, report.clone()));
     }
+    let federation_key = super::federation::key_problem(observed);
+    problems.extend(federation_key.map(|report| Problem::blocking(Area::Spec, report)));
     let refusal = super::storage_key::refusal(observed);
     problems.extend(refusal.map(|report| Problem::stalling(Area::Objects, report)));
     let storage_key = SecretKind::Storage;
@@ -335,10 +337,12 @@ fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
     if let Some((code, details)) = report.database_causes.first() {
         return Some(Problem::noted(Area::Databases, relayed(code, details)));
     }
+    // An outage of other federated clusters shows only in `FederationConnected`.
+    let ignored = [node::DRAINING.code, node::DIRECTORY_WITHOUT_PEERS.code];
     let (code, details) = report
         .causes
         .iter()
-        .find(|(code, _)| *code != node::DRAINING.code)?;
+        .find(|(code, _)| !ignored.contains(&code.as_str()))?;
     Some(Problem::noted(
         Area::Nodes,
         relayed(code, &format!("{}: {details}", node.name)),

@@ -10,7 +10,7 @@ use tim_crds::{
     cluster::{Certificates, PartitionRange, Partitions},
 };
 
-use super::{Work, certificates, facts, problems::Problem, storage_key, volumes};
+use super::{Work, certificates, facts, federation, problems::Problem, storage_key, volumes};
 use crate::{
     action::Action,
     condition::{is_true, whole_seconds},
@@ -103,6 +103,7 @@ pub(super) fn build(
         certificates: certificates_of(observed, intent),
         storage_key: storage_key::status(observed, before.storage_key),
         data_centers: data_centers::of(observed, &before.data_centers),
+        federation: federation::status(observed),
     }
 }
 

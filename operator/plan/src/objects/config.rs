@@ -81,6 +81,7 @@ fn node_toml(cluster: &TimCluster) -> Result<String, Report> {
             client: any(cluster.spec.listener(ListenerName::Client).port),
             admin: any(cluster.spec.listener(ListenerName::Admin).port),
             border: any(cluster.spec.listener(ListenerName::Border).port),
+            directory: any(cluster.spec.listener(ListenerName::Directory).port),
             peer: any(PEER_PORT),
             seeds: vec![format!(
                 "{}.{namespace}.svc:{PEER_PORT}",
@@ -90,6 +91,7 @@ fn node_toml(cluster: &TimCluster) -> Result<String, Report> {
             keyring_file: format!("{}/{}", paths::CLUSTER, trust::KEY_RING_FILE).into(),
             storage_key_file: format!("{}/{}", paths::STORAGE, trust::STORAGE_KEY_FILE).into(),
             link_key_file: format!("{}/{}", paths::LINK, trust::LINK_KEY_FILE).into(),
+            federation_key_file: format!("{}/{}", paths::FEDERATION, trust::FEDERATION_KEY_FILE).into(),
             administrator_token_file: None,
             tls_directory: paths::TLS.into(),
             dsn_directory: paths::DATABASES.into(),

@@ -27,13 +27,6 @@ pub(super) fn with_service_addresses(cluster: &TimCluster) -> TimCluster {
     })
 }
 
-pub(super) fn port(source: &Source<'_>) -> Option<Value> {
-    let spec = &source.cluster.spec;
-    spec.data_center.as_ref()?;
-    let port = spec.listener(ListenerName::Border).port;
-    Some(json!({"name": "border", "containerPort": port, "protocol": "TCP"}))
-}
-
 pub(super) fn mount(source: &Source<'_>) -> Option<Value> {
     source.cluster.spec.data_center.as_ref()?;
     Some(json!({"name": VOLUME, "mountPath": paths::LINK, "readOnly": true}))

@@ -9,7 +9,7 @@ use tim_crds::{
 };
 
 use super::{
-    CONTAINER, Source, ZONE_VOLUME, attachments, config, data_center, listener_certificates,
+    CONTAINER, Source, ZONE_VOLUME, attachments, config, data_center, federation, listener_certificates,
     meta::{all_labels, selector_labels},
     overlay, paths, presence, requests,
 };
@@ -130,7 +130,10 @@ fn container(source: &Source<'_>) -> Value {
         "volumeMounts": mounts(source),
     });
     if let Some(ports) = container["ports"].as_array_mut() {
-        ports.extend(data_center::port(source));
+        let open = ListenerName::BETWEEN_CLUSTERS.into_iter();
+        ports.extend(open.filter(|name| spec.has_listener(*name)).map(
+            |name| json!({"name": name.as_str(), "containerPort": spec.listener(name).port, "protocol": "TCP"}),
+        ));
     }
     if !spec.pod.resources.is_empty() {
         container["resources"] = json!(spec.pod.resources);
@@ -152,7 +155,10 @@ fn command_line(source: &Source<'_>, words: &[&str]) -> Vec<String> {
     let databases = format!("{}/{LIST_FILE}", paths::DATABASES);
     let extra = (0..source.cluster.spec.config.secret_refs.len())
         .map(|index| format!("{}/{}", paths::EXTRA, config::extra_file(index)));
-    let files = [own, databases].into_iter().chain(extra);
+    let files = [own, databases]
+        .into_iter()
+        .chain(federation::settings_file(source))
+        .chain(extra);
     let words = words.iter().map(|word| (*word).to_owned());
     words
         .chain(files.flat_map(|file| ["--config".to_owned(), file]))
@@ -221,7 +227,8 @@ fn mounts(source: &Source<'_>) -> Value {
     let optional = presence::mount(source)
         .into_iter()
         .chain(attachments::mount(source))
-        .chain(data_center::mount(source));
+        .chain(data_center::mount(source))
+        .chain(federation::mount(source));
     mounts.chain(optional).collect()
 }
 
@@ -277,5 +284,6 @@ fn volumes(source: &Source<'_>) -> Value {
     volumes.extend(presence::volume(source));
     volumes.extend(attachments::volume(source));
     volumes.extend(data_center::volume(source));
+    volumes.extend(federation::volume(source));
     volumes.into()
 }

@@ -60,9 +60,11 @@ pub(super) fn network_policy(source: &Source<'_>) -> Option<Value> {
         json!({"from": [operator], "ports": [{"port": PEER_PORT, "protocol": "TCP"}]}),
         json!({"from": [{"namespaceSelector": {}}], "ports": [{"port": port(ListenerName::Admin), "protocol": "TCP"}]}),
     ];
-    if source.cluster.spec.data_center.is_some() {
-        // The source addresses of other sites are unknown. Mutual TLS authenticates them.
-        ingress.push(json!({"ports": [{"port": port(ListenerName::Border), "protocol": "TCP"}]}));
+    for name in ListenerName::BETWEEN_CLUSTERS {
+        if source.cluster.spec.has_listener(name) {
+            // The source addresses of other sites are unknown. Mutual TLS authenticates them.
+            ingress.push(json!({"ports": [{"port": port(name), "protocol": "TCP"}]}));
+        }
     }
     Some(json!({
         "apiVersion": "networking.k8s.io/v1",

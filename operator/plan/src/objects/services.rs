@@ -1,13 +1,16 @@
 //! Services: for the nodes among themselves, for clients, for administrators.
 
 use serde_json::{Value, json};
-use tim_crds::cluster::{ListenerName, PEER_PORT};
+use tim_crds::cluster::{ListenerName, PEER_PORT, ServiceType};
 
 use super::{
     Source,
     meta::{metadata, selector_labels},
 };
 use crate::names;
+
+/// Label that the StatefulSet controller sets on each pod.
+const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 
 /// Headless, with nodes that are not ready: they have to find each other in order to become so.
 pub(super) fn nodes(source: &Source<'_>) -> Value {
@@ -57,14 +60,39 @@ pub(super) fn admin(source: &Source<'_>) -> Value {
     )
 }
 
-/// For other data centres. It includes unready nodes, because a data centre becomes ready only after it has exchanged
-/// data with its peers.
+/// For other data centres or federated clusters.
 pub(super) fn border(source: &Source<'_>) -> Option<Value> {
-    source.cluster.spec.data_center.as_ref()?;
     let name = names::border_service(&source.intent.name);
-    // "tls" tells service meshes and load balancers to pass the connection through.
-    let mut service = of_listener(source, &name, ListenerName::Border, "border", "tls");
+    let mut service = between_clusters(source, &name, ListenerName::Border)?;
+    if source.cluster.spec.data_center.is_some() {
+        // A data centre becomes ready only after it has exchanged data with its peers.
+        service["spec"]["publishNotReadyAddresses"] = true.into();
+    }
+    Some(service)
+}
+
+/// For the directory on the first node. It includes the unready pod, because a peer dials back as soon as the node
+/// connects to it.
+pub(super) fn directory(source: &Source<'_>) -> Option<Value> {
+    let name = names::directory_service(&source.intent.name);
+    let mut service = between_clusters(source, &name, ListenerName::Directory)?;
+    service["spec"]["selector"][POD_NAME_LABEL] = names::node(&source.intent.name, 0).into();
     service["spec"]["publishNotReadyAddresses"] = true.into();
+    Some(service)
+}
+
+fn between_clusters(source: &Source<'_>, name: &str, listener: ListenerName) -> Option<Value> {
+    let spec = &source.cluster.spec;
+    if !spec.has_listener(listener) {
+        return None;
+    }
+    // "tls" tells service meshes and load balancers to pass the connection through. libp2p negotiates before TLS starts.
+    let protocol = if listener == ListenerName::Border { "tls" } else { "tcp" };
+    let mut service = of_listener(source, name, listener, listener.as_str(), protocol);
+    if spec.federation.is_some() && spec.listener(listener).service.type_ != ServiceType::ClusterIP {
+        // Preserves source addresses, which the quotas per subnet need.
+        service["spec"]["externalTrafficPolicy"] = "Local".into();
+    }
     Some(service)
 }
 

@@ -46,6 +46,14 @@ pub fn new_link_key() -> Result<Zeroizing<String>, TrustError> {
     new_storage_key()
 }
 
+/// Generates the seed of a federation key, which has the format of a storage key.
+///
+/// # Errors
+/// The system's random number generator failed.
+pub fn new_federation_key() -> Result<Zeroizing<String>, TrustError> {
+    new_storage_key()
+}
+
 /// Decodes the lines of `storage.key` or `link.key` as a node does. Returns `None` if it is empty or malformed.
 pub(crate) fn decode_keys(text: &[u8]) -> Option<Vec<Zeroizing<Vec<u8>>>> {
     let keys = str::from_utf8(text).ok()?.split_whitespace().map(|line| {

@@ -3,6 +3,7 @@
 mod data_centers;
 mod databases;
 mod failures;
+mod federation;
 mod layouts;
 mod model;
 mod pages;

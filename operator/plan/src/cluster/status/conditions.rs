@@ -7,7 +7,7 @@ use tim_crds::{Condition, cluster::Range};
 use super::Picture;
 use crate::{
     cluster::{
-        certificates, facts,
+        certificates, facts, federation,
         layout::State,
         problems::{Area, NODES_CREATED, Problem},
     },
@@ -35,6 +35,7 @@ pub(super) fn of(picture: &Picture<'_>, before: &[Condition]) -> Vec<Condition> 
         stalled(picture),
     ];
     judgements.extend(super::data_centers::in_sync(picture.observed));
+    judgements.extend(federation::connected(picture.observed));
     merge(
         before,
         judgements,

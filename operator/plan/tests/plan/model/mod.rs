@@ -145,6 +145,7 @@ impl Model {
             nodes: self.nodes.iter().map(|node| self.observe(node)).collect(),
             repartitions: self.repartitions.clone(),
             layout_steps: Vec::new(),
+            federation: Default::default(),
             kubernetes: Default::default(),
         };
         observed.desired_workload = Intent::of(&observed).revision;

@@ -23,6 +23,7 @@ fn node(name: &str, client: u16, notes: &[&str]) -> NodeView {
                 admin: client + 2,
                 peer: client + 3,
                 border: None,
+                directory: None,
             },
             client_tls: false,
             admin_tls: false,

@@ -1,0 +1,81 @@
+//! The federation key, `status.federation` and the condition `FederationConnected`. No other condition depends on the
+//! state of the network.
+
+use tim_catalogue::{
+    Report,
+    kubernetes::{FEDERATION_KEY_UNUSABLE, FEDERATION_NOT_CONNECTED},
+    node::DIRECTORY_WITHOUT_PEERS,
+};
+use tim_config::BootstrapPeer;
+use tim_crds::cluster::FederationStatus;
+
+use crate::{
+    action::SecretKind, condition::Judgement, names, observed::Observed,
+    trust::FEDERATION_KEY_FILE,
+};
+
+const CONNECTED: &str = "FederationConnected";
+
+/// Returns the ID that the status has already published.
+fn published_id(observed: &Observed) -> Option<&String> {
+    Some(&observed.cluster.status.as_ref()?.federation.as_ref()?.id)
+}
+
+/// Returns whether a key may be generated. Users' host records name the ID, so a lost key is never replaced.
+pub(super) fn may_create_key(observed: &Observed) -> bool {
+    observed.cluster.spec.federation.is_some() && published_id(observed).is_none()
+}
+
+/// Reports a key that is lost, malformed or not the one of the published ID.
+pub(super) fn key_problem(observed: &Observed) -> Option<Report> {
+    observed.cluster.spec.federation.as_ref()?;
+    let secrets = &observed.secrets;
+    let is_present = secrets.present.contains(&SecretKind::Federation);
+    let reason = match (&secrets.federation_id, published_id(observed)) {
+        (None, _) if is_present => format!("needs {FEDERATION_KEY_FILE} with 32 bytes in base64"),
+        (None, Some(_)) => "is missing; restore it from a backup".to_owned(),
+        (Some(id), Some(published)) if id != published => {
+            format!("is not the key of {published}; restore it from a backup")
+        }
+        _ => return None,
+    };
+    let cluster = observed.cluster.metadata.name.as_deref().unwrap_or_default();
+    let name = names::secret(cluster, SecretKind::Federation);
+    Some(Report::new(&FEDERATION_KEY_UNUSABLE, format!("Secret {name} {reason}")))
+}
+
+pub(super) fn status(observed: &Observed) -> Option<FederationStatus> {
+    observed.cluster.spec.federation.as_ref()?;
+    let id = published_id(observed).or(observed.secrets.federation_id.as_ref())?;
+    let peer = observed.federation.directory.clone().map(|address| BootstrapPeer {
+        address,
+        cluster: id.clone(),
+    });
+    Some(FederationStatus {
+        id: id.clone(),
+        bootstrap_address: peer.map(|peer| peer.to_string()),
+    })
+}
+
+/// Returns the condition, or `None` for a cluster without `spec.federation`.
+pub(super) fn connected(observed: &Observed) -> Option<Judgement> {
+    let spec = observed.cluster.spec.federation.as_ref()?;
+    let resolved = &observed.federation;
+    let reports = observed.nodes.iter().filter_map(|node| node.report.as_ref());
+    let mut causes = reports.clone().flat_map(|report| &report.causes);
+    let reported = causes.find(|(code, _)| code == DIRECTORY_WITHOUT_PEERS.code);
+    let peers = reports.filter_map(|report| report.directory_peers).max();
+    let reason = match (peers, resolved.unresolved.first()) {
+        _ if resolved.directory.is_none() => "the directory's load balancer has no address yet",
+        (Some(1..), _) => return Some(Judgement::yes(CONNECTED, "Connected", "the directory has peers")),
+        (_, Some(unresolved)) => unresolved.as_str(),
+        (None, None) => {
+            let message = "the node that serves the directory has not reported";
+            return Some(Judgement::unknown(CONNECTED, "NotReported", message));
+        }
+        (Some(0), None) if spec.bootstrap.is_empty() => "bootstrap is empty, and no other cluster has connected",
+        (Some(0), None) => reported.map_or("no bootstrap peer has responded yet", |(_, detail)| detail.as_str()),
+    };
+    let report = Report::new(&FEDERATION_NOT_CONNECTED, reason);
+    Some(Judgement::because(CONNECTED, "False", &report))
+}

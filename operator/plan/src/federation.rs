@@ -1,0 +1,120 @@
+//! Federation: the cluster's key, and the settings that nodes reload while they run.
+
+use tim_catalogue::Report;
+use tim_config::{BootstrapPeer, FederationAdvertise};
+use tim_crds::{
+    TimCluster,
+    cluster::{Advertise, Federation, ListenerName},
+};
+use tim_federation::{ClusterId, Ed25519Key, Signer as _};
+
+use crate::trust::decode_keys;
+
+/// Name of the configuration file with the settings that nodes reload.
+pub const SETTINGS_FILE: &str = "federation.toml";
+
+/// `spec.federation` with defaults and the addresses of other TimClusters filled in.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Resolved {
+    /// The text of [`SETTINGS_FILE`], or `None` if the spec is invalid. Nodes then keep their file.
+    pub settings: Option<String>,
+    /// The directory's advertised `HOST:PORT`, once it is known.
+    pub directory: Option<String>,
+    /// Why entries of `bootstrap` have no address.
+    pub unresolved: Vec<String>,
+}
+
+/// Returns the ID for the text of a key file, or `None` if it is malformed.
+pub fn cluster_id(key_file: &[u8]) -> Option<String> {
+    let keys = decode_keys(key_file).filter(|keys| keys.len() == 1)?;
+    let key = Ed25519Key::from_seed(keys.first()?.as_slice().try_into().ok()?);
+    Some(ClusterId(key.public_key()).to_string())
+}
+
+/// Returns the URL of the cluster's client listener at `HOST:PORT`.
+pub fn client_url(cluster: &TimCluster, address: &str) -> String {
+    let tls = cluster.spec.listener(ListenerName::Client).tls;
+    format!("{}://{address}/tim", if tls { "wss" } else { "ws" })
+}
+
+/// Resolves `spec.federation`, if the cluster has it. `neighbours` are the TimClusters that `bootstrap` names and that
+/// exist.
+pub fn resolve(cluster: &TimCluster, defaults: Advertise, neighbours: &[TimCluster]) -> Option<Resolved> {
+    let spec = cluster.spec.federation.as_ref()?;
+    let mut section = section(spec, defaults);
+    let mut unresolved = Vec::new();
+    // A list that all clusters share may name this one.
+    let others = spec
+        .bootstrap_clusters()
+        .filter(|name| Some(*name) != cluster.metadata.name.as_deref());
+    for name in others {
+        match neighbour_address(spec, name, neighbours) {
+            Ok(address) => section.bootstrap.push(address),
+            Err(reason) => unresolved.push(format!("bootstrap cluster {name} {reason}")),
+        }
+    }
+    let file = serde_json::json!({"federation": {
+        "bootstrap": section.bootstrap,
+        "allow": section.allow,
+        "deny": section.deny,
+        "private_networks": section.private_networks,
+        "advertise": section.advertise,
+    }});
+    Some(Resolved {
+        settings: toml::to_string(&file).ok().filter(|_| section.validate().is_ok()),
+        directory: Some(section.advertise.directory).filter(|address| !address.is_empty()),
+        unresolved,
+    })
+}
+
+/// Validates `spec.federation` as a node would.
+///
+/// # Errors
+/// A value is invalid (`TIM-C102`). The report begins with the field's path.
+pub fn check(cluster: &TimCluster) -> Result<(), Report> {
+    let Some(spec) = &cluster.spec.federation else {
+        return Ok(());
+    };
+    section(spec, Advertise::default()).validate().map_err(|error| {
+        let report = error.report();
+        let observed = report
+            .observed()
+            .replacen("federation.private_networks", "federation.privateNetworks", 1)
+            .replacen("advertise.client_url", "advertise.clientUrl", 1);
+        Report::new(report.cause(), format!("spec.{observed}")).with_remedy(report.remedy().to_owned())
+    })
+}
+
+fn section(spec: &Federation, defaults: Advertise) -> tim_config::Federation {
+    let or = |explicit: &Option<String>, default: Option<String>| explicit.clone().or(default).unwrap_or_default();
+    let addresses = spec.bootstrap.iter().filter_map(|peer| peer.address.clone());
+    tim_config::Federation {
+        network: spec.network.clone(),
+        bootstrap: addresses.collect(),
+        allow: spec.allow.clone(),
+        deny: spec.deny.clone(),
+        private_networks: spec.private_networks.clone(),
+        advertise: FederationAdvertise {
+            border: or(&spec.advertise.border, defaults.border),
+            directory: or(&spec.advertise.directory, defaults.directory),
+            client_url: or(&spec.advertise.client_url, defaults.client_url),
+        },
+        ..tim_config::Federation::default()
+    }
+}
+
+fn neighbour_address(own: &Federation, name: &str, neighbours: &[TimCluster]) -> Result<String, &'static str> {
+    let mut neighbours = neighbours.iter();
+    let neighbour = neighbours
+        .find(|neighbour| neighbour.metadata.name.as_deref() == Some(name))
+        .ok_or("does not exist")?;
+    let spec = neighbour.spec.federation.as_ref();
+    if spec.is_none_or(|spec| spec.network != own.network) {
+        return Err("is not in this network");
+    }
+    let status = neighbour.status.as_ref();
+    status
+        .and_then(|status| status.federation.as_ref()?.bootstrap_address.clone())
+        .filter(|address| BootstrapPeer::parse(address).is_some())
+        .ok_or("has no address yet")
+}
