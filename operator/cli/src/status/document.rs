@@ -1,6 +1,7 @@
 //! The status as a document for programs. Fields are only added within a version of the schema.
 
 use super::data_centers::{self, DataCenterRow};
+use super::federation::{self, FederationRow};
 use super::observation::{NodeObservation, Observation};
 use super::room;
 use super::verdict::{self, Judgement};
@@ -60,6 +61,8 @@ pub struct StatusDocument {
     pub repartitions: Vec<RepartitionRow>,
     /// Replication to each other data centre; empty without `spec.dataCenter` or if no node responds.
     pub data_centers: Vec<DataCenterRow>,
+    /// State in the network of federated clusters; null without `spec.federation` or if no node responds.
+    pub federation: Option<FederationRow>,
     /// Conditions of the `TimCluster` resource.
     pub conditions: Vec<ConditionRow>,
 }
@@ -249,6 +252,7 @@ impl StatusDocument {
             certificates_not_after: certificates_not_after(observation),
             repartitions: observation.repartitions.iter().map(RepartitionRow::of).collect(),
             data_centers: data_centers::rows(observation),
+            federation: federation::row(observation),
             conditions: observation.conditions.iter().map(ConditionRow::of).collect(),
         }
     }

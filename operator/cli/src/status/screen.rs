@@ -15,7 +15,7 @@ pub struct Detail {
     pub verbose: bool,
 }
 
-/// The lines, none wider than the limit.
+/// The lines. Only a bootstrap address may be wider than the limit.
 pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<String> {
     let mut lines = headline(status);
     lines.push(String::new());
@@ -24,6 +24,7 @@ pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<Str
     lines.extend(partitions(status));
     lines.push(String::new());
     lines.extend(super::data_centers::lines(&status.data_centers));
+    lines.extend(status.federation.iter().flat_map(super::federation::lines));
     lines.extend(footer(status, now));
     if detail.verbose {
         lines.extend(conditions(status));

@@ -26,6 +26,20 @@ pub(super) struct AdminStatus {
     certificates: Vec<Certificate>,
     drain: Option<Drain>,
     data_center: Option<DataCenter>,
+    federation: Option<Federation>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Federation {
+    id: String,
+    bootstrap_address: String,
+    serves_directory: bool,
+    peers: u64,
+    hosted: u64,
+    unpublished: u64,
+    owed: u64,
+    oldest_owed_seconds: u64,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -210,7 +224,23 @@ impl AdminStatus {
                 peers: own.peers.into_iter().map(Peer::reply).collect(),
                 ..control::DataCenterStatus::default()
             }),
+            federation: self.federation.map(Federation::reply),
             ..control::StatusReply::default()
+        }
+    }
+}
+
+impl Federation {
+    fn reply(self) -> control::FederationStatus {
+        control::FederationStatus {
+            id: self.id,
+            bootstrap_address: self.bootstrap_address,
+            serves_directory: self.serves_directory,
+            peers: self.peers,
+            hosted: self.hosted,
+            unpublished: self.unpublished,
+            owed: self.owed,
+            oldest_owed_seconds: self.oldest_owed_seconds,
         }
     }
 }

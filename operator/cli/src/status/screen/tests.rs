@@ -53,6 +53,7 @@ fn document() -> StatusDocument {
             node("chat-2", "silent", &"no answer; ".repeat(20)),
         ],
         data_centers: Vec::new(),
+        federation: None,
         room_to_lose_a_node: false,
         no_room_because: Some("needs 3 serving".into()),
         certificates_not_after: Some("2027-01-20T00:00:00Z".into()),

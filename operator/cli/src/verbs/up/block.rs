@@ -51,15 +51,21 @@ pub(super) fn summary(seen: &[ClusterView], started: &[&str], context: &Context)
             Some(_) => (&other, "reply from another data centre"),
             None => (&one, "reply from a second terminal"),
         };
-        lines.extend(suggestions(vec![
-            (
-                format!("{command} chat --cluster {one} --as alice bob"),
-                "chat with bob".into(),
-            ),
-            (
-                format!("{command} chat --cluster {peer_cluster} --as bob alice"),
-                why.into(),
-            ),
+        let mut tries = if first.cluster.spec.federation.is_some() && second.cluster.spec.federation.is_some() {
+            across_the_network(command, &one, &other)
+        } else {
+            vec![
+                (
+                    format!("{command} chat --cluster {one} --as alice bob"),
+                    "chat with bob".into(),
+                ),
+                (
+                    format!("{command} chat --cluster {peer_cluster} --as bob alice"),
+                    why.into(),
+                ),
+            ]
+        };
+        tries.extend([
             (
                 format!("{command} down {one}"),
                 format!("stop one cluster; {command} up starts it again"),
@@ -68,7 +74,8 @@ pub(super) fn summary(seen: &[ClusterView], started: &[&str], context: &Context)
                 format!("{command} status --cluster {other}"),
                 "show the state of another".into(),
             ),
-        ]));
+        ]);
+        lines.extend(suggestions(tries));
     }
     lines.push(if context.detached {
         format!("Running in the background; {command} down --all stops the clusters and keeps their data.")
@@ -76,6 +83,23 @@ pub(super) fn summary(seen: &[ClusterView], started: &[&str], context: &Context)
         format!("Ctrl-C stops {} and keeps the data.", started.join(", "))
     });
     lines
+}
+
+fn across_the_network(command: &str, one: &str, other: &str) -> Vec<(String, String)> {
+    vec![
+        (
+            format!("{command} network join --cluster {one} --as alice"),
+            "get an address for alice".into(),
+        ),
+        (
+            format!("{command} network join --cluster {other} --as bob"),
+            "get one for bob on another cluster".into(),
+        ),
+        (
+            format!("{command} chat --cluster {one} --as alice ADDRESS"),
+            "chat with bob's address".into(),
+        ),
+    ]
 }
 
 fn nodes(nodes: &[NodeView]) -> Vec<String> {
@@ -191,6 +215,12 @@ fn next(seen: &ClusterView, context: &Context) -> Vec<String> {
         ));
     }
     tries.extend(chat_page(seen));
+    if seen.cluster.spec.federation.is_some() {
+        tries.push((
+            format!("{command} network join --cluster {name} --as alice"),
+            "get an address for chats with other clusters".to_owned(),
+        ));
+    }
     let victim = seen.nodes.get(1).or(seen.nodes.first()).and_then(NodeView::pid);
     if let Some(pid) = victim.filter(|_| seen.nodes.len() > 1) {
         tries.push((

@@ -13,11 +13,14 @@ use tim_local::documents::Loaded;
 use tim_local::objects::ObjectStore;
 use tim_local::process::ProcessId;
 use tim_local::supervisor::Stop;
+use tim_local::view::ClusterView;
 use tim_local::{data_centers, reservations, view};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 const INTERVAL: Duration = Duration::from_millis(100);
+/// Longest wait for ready federated clusters to connect to each other.
+const CONNECT_MAX: Duration = Duration::from_secs(15);
 
 /// A supervisor that this command started.
 struct Member {
@@ -129,6 +132,7 @@ impl Group<'_> {
     async fn follow(&mut self, mut stopping: watch::Receiver<Stop>, limit: Duration) -> Outcome {
         let deadline = Instant::now() + limit;
         let (mut outcome, mut is_starting) = (Ok(Exit::Done), true);
+        let mut connect_deadline = None;
         while !self.members.is_empty() {
             for (name, was_ready, ended) in self.poll() {
                 if matches!(ended, Ok(Exit::Done)) || !matches!(outcome, Ok(Exit::Done)) {
@@ -149,9 +153,9 @@ impl Group<'_> {
                     return Err(detach::not_ready(&member.name, limit));
                 }
                 None if is_starting && !self.members.is_empty() => {
-                    is_starting = false;
-                    self.show_summary().await?;
-                    if self.start.arguments.detach {
+                    let deadline = *connect_deadline.get_or_insert_with(|| Instant::now() + CONNECT_MAX);
+                    is_starting = !self.show_summary(Instant::now() >= deadline).await?;
+                    if !is_starting && self.start.arguments.detach {
                         break;
                     }
                 }
@@ -202,16 +206,34 @@ impl Group<'_> {
         }
     }
 
-    async fn show_summary(&self) -> Outcome<()> {
+    /// Prints the summary once the federated clusters are connected, or the wait is overdue. Returns whether it did.
+    async fn show_summary(&self, is_overdue: bool) -> Outcome<bool> {
         let mut seen = Vec::new();
         for name in self.names {
             let cluster = view::observe(&self.start.directory, name, NODE_ANSWER_MAX).await;
             seen.push(cluster.map_err(|error| Failure::unexpected(&error))?);
         }
+        for name in seen.iter().filter_map(|cluster| unconnected(cluster, self.names)) {
+            if !is_overdue {
+                return Ok(false);
+            }
+            let message = format!("{name} has no directory peer yet; see tim status --cluster {name} --verbose");
+            self.start.terminal.message(message);
+        }
         let started: Vec<&str> = self.members.iter().map(|member| member.name.as_str()).collect();
         for line in block::summary(&seen, &started, &self.start.block_context()) {
             self.start.terminal.result(line);
         }
-        Ok(())
+        Ok(true)
     }
+}
+
+/// Returns the cluster's name if it bootstraps from another of `names` and its directory has no peer.
+fn unconnected<'a>(seen: &'a ClusterView, names: &[String]) -> Option<&'a str> {
+    let own = seen.cluster.metadata.name.as_deref()?;
+    let mut bootstrap = seen.cluster.spec.federation.as_ref()?.bootstrap_clusters();
+    let expects_peer = bootstrap.any(|other| other != own && names.iter().any(|name| name == other));
+    let reply = seen.nodes.first()?.reply.as_ref();
+    let has_peer = reply.is_some_and(|reply| reply.federation.iter().any(|status| status.peers > 0));
+    (expects_peer && !has_peer).then_some(own)
 }

@@ -1,0 +1,102 @@
+//! The cluster's state in its network, combined from all nodes.
+
+use super::Observation;
+use crate::quantity::{count, long_duration};
+use schemars::JsonSchema;
+use serde::Serialize;
+use tim_proto::control::v1::FederationStatus;
+
+/// The cluster's state in its network.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FederationRow {
+    /// The cluster's ID, for the `allow` and `deny` lists of other clusters.
+    pub id: String,
+    /// The value for `bootstrap[].address` of other clusters; null while the directory's node does not respond.
+    pub bootstrap_address: Option<String>,
+    /// Clusters in the directory's routing table; null while the directory's node does not respond.
+    pub peers: Option<u64>,
+    /// User addresses that the cluster hosts; null while the directory's node does not respond.
+    pub hosted: Option<u64>,
+    /// Records that the directory has not confirmed yet; null while the directory's node does not respond.
+    pub unpublished: Option<u64>,
+    /// Conversations and cursors with changes that another cluster has not confirmed.
+    pub owed: u64,
+    /// Age of the oldest such change; null if nothing is owed.
+    pub oldest_owed_seconds: Option<u64>,
+}
+
+pub(super) fn row(observation: &Observation) -> Option<FederationRow> {
+    let replies = observation.nodes.iter().filter_map(|node| node.reply.as_ref());
+    let reports: Vec<&FederationStatus> = replies.filter_map(|reply| reply.federation.as_ref()).collect();
+    let directory = reports.iter().find(|report| report.serves_directory);
+    // Each node counts only the databases that it ships from.
+    let owed = reports.iter().map(|report| report.owed).fold(0, u64::saturating_add);
+    let oldest = reports.iter().map(|report| report.oldest_owed_seconds).max();
+    Some(FederationRow {
+        id: reports.first()?.id.clone(),
+        bootstrap_address: directory
+            .map(|report| report.bootstrap_address.clone())
+            .filter(|address| !address.is_empty()),
+        peers: directory.map(|report| report.peers),
+        hosted: directory.map(|report| report.hosted),
+        unpublished: directory.map(|report| report.unpublished),
+        owed,
+        oldest_owed_seconds: oldest.filter(|_| owed > 0),
+    })
+}
+
+/// Returns the section and an empty line. The addresses are never wrapped, so that they can be copied.
+pub(super) fn lines(row: &FederationRow) -> Vec<String> {
+    let or_dash = |number: Option<u64>| number.map_or_else(|| "-".to_owned(), count);
+    let oldest = row
+        .oldest_owed_seconds
+        .map(|seconds| format!(" (oldest {})", long_duration(seconds)));
+    let counts = format!(
+        "Federation: peers {}, hosted {}, unpublished {}, owed {}{}.",
+        or_dash(row.peers),
+        or_dash(row.hosted),
+        or_dash(row.unpublished),
+        count(row.owed),
+        oldest.unwrap_or_default()
+    );
+    let bootstrap = row.bootstrap_address.as_deref().unwrap_or("-");
+    vec![
+        counts,
+        format!("  ID         {}", row.id),
+        format!("  bootstrap  {bootstrap}"),
+        String::new(),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::verdict::tests::healthy;
+
+    #[test]
+    fn backlogs_add_up_and_directory_counts_are_unknown_without_its_node() {
+        let mut observed = healthy();
+        assert_eq!(row(&observed), None);
+        for (node, (owed, oldest_owed_seconds)) in observed.nodes.iter_mut().zip([(0, 0), (1, 14), (2, 3)]) {
+            node.reply.as_mut().unwrap().federation = Some(FederationStatus {
+                id: "ID".into(),
+                serves_directory: owed == 0,
+                peers: if owed == 0 { 2 } else { 0 },
+                owed,
+                oldest_owed_seconds,
+                ..FederationStatus::default()
+            });
+        }
+        let counts = |observed: &Observation| lines(&row(observed).unwrap()).remove(0);
+        assert_eq!(
+            counts(&observed),
+            "Federation: peers 2, hosted 0, unpublished 0, owed 3 (oldest 14s)."
+        );
+        observed.nodes[0].reply = None;
+        assert_eq!(
+            counts(&observed),
+            "Federation: peers -, hosted -, unpublished -, owed 3 (oldest 14s)."
+        );
+    }
+}
