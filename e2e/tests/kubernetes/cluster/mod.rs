@@ -7,6 +7,7 @@ mod coexistence;
 mod data_centers;
 mod databases;
 mod deletion;
+mod federation;
 mod life;
 mod network;
 mod quiet;
