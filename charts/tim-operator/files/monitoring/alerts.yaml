@@ -240,6 +240,24 @@ groups:
       description: '{{ $value }} accounts of {{ $labels.namespace }}/{{ $labels.timcluster }} are blocked until they get a new password.'
       runbook: docs/how-to/alerts.md#timdatacenterduplicateaccounts
 
+  - alert: TimFederationIsolated
+    expr: max by (namespace, timcluster) (tim_directory_peers{job="tim-node"}) < 1
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: A federated cluster has too few directory peers.
+      description: The directory of {{ $labels.namespace }}/{{ $labels.timcluster }} has {{ $value }} peers.
+      runbook: docs/how-to/alerts.md#timfederationisolated
+
+  - alert: TimFederationUnpublished
+    expr: max by (namespace, timcluster) (tim_directory_unpublished{job="tim-node"} and tim_directory_peers{job="tim-node"} != 0) > 0
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: The directory does not confirm a cluster's records.
+      description: '{{ $value }} records of {{ $labels.namespace }}/{{ $labels.timcluster }} are not published.'
+      runbook: docs/how-to/alerts.md#timfederationunpublished
+
   - alert: TimWebhookErrors
     expr: |-
       sum by (namespace, timcluster) (rate(tim_webhook_duration_seconds_count{job="tim-node", tim_webhook_outcome="failed"}[5m]))

@@ -386,6 +386,31 @@ tests:
     - {labels: '{alertname="TimDataCenterClockOffset", namespace="n", timcluster="chat", tim_border_peer="east"}', value: 1}
     - {labels: '{alertname="TimDataCenterClockOffset", namespace="n", timcluster="chat", tim_border_peer="north"}', value: 1}
 
+- name: a federated cluster is isolated or unpublished, but not one that restarts
+  interval: 1m
+  input_series:
+  - series: 'tim_directory_peers{job="tim-node", namespace="n", timcluster="alone", pod="alone-0"}'
+    values: 0x61
+  - series: 'tim_directory_unpublished{job="tim-node", namespace="n", timcluster="alone", pod="alone-0"}'
+    values: 1x61
+  - series: 'tim_directory_peers{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 3x61
+  - series: 'tim_directory_unpublished{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 2x61
+  - series: 'tim_directory_peers{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 0x3 1x57
+  - series: 'tim_directory_unpublished{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 5x9 0x51
+  promql_expr_test:
+  - expr: *node
+    eval_time: 14m
+    exp_samples: []
+  - expr: *node
+    eval_time: 60m
+    exp_samples:
+    - {labels: '{alertname="TimFederationIsolated", namespace="n", timcluster="alone"}', value: 1}
+    - {labels: '{alertname="TimFederationUnpublished", namespace="n", timcluster="chat"}', value: 1}
+
 - name: an account name is created twice
   interval: 1m
   input_series:

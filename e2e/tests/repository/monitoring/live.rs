@@ -28,7 +28,8 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const HISTORY_COMMAND: u8 = 21;
 
-/// Two local data centres with one node each, stopped on drop. `chat` has every optional feature that has metrics.
+/// Two local data centres and a federated cluster with one node each, stopped on drop. `chat` has every other optional
+/// feature that has metrics.
 struct Node {
     directory: TempDir,
 }
@@ -56,6 +57,7 @@ impl Node {
         let manifest = json!({"apiVersion": "v1", "kind": "List", "items": [
             cluster("chat", spec),
             cluster("west", json!({"dataCenter": data_center("west")})),
+            cluster("federated", json!({"federation": {"network": "test"}})),
             {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "redis"}, "stringData": {"url": redis_url}},
         ]});
         std::fs::write(
@@ -135,7 +137,7 @@ fn record_operator_metrics() {
 }
 
 /// The targets, labelled by the Prometheus Operator's defaults and the chart's relabelings.
-async fn scrape_configs(node: &str, operator: &str) -> Value {
+async fn scrape_configs(nodes: [&str; 2], operator: &str) -> Value {
     let monitor = render("podmonitor", json!({"podMonitor": {"enabled": true}})).await;
     let endpoint = &monitor["spec"]["podMetricsEndpoints"][0];
     let relabelings = endpoint["relabelings"].to_string();
@@ -148,7 +150,7 @@ async fn scrape_configs(node: &str, operator: &str) -> Value {
         {
             "job_name": "ops/chat-operator-nodes",
             "metrics_path": endpoint["path"],
-            "static_configs": [{"targets": [node], "labels": pod}],
+            "static_configs": [{"targets": nodes, "labels": pod}],
             "relabel_configs": serde_json::from_str::<Value>(&relabelings).unwrap(),
         },
         {
@@ -299,7 +301,10 @@ async fn every_query_finds_its_metrics_and_labels() -> Result<()> {
     let status: Value =
         serde_json::from_slice(&node.tim(&["status", "chat", "--wait-for=healthy", "--output=json"])?)?;
     let admin = text(&status["nodes"][0]["adminUrl"]).trim_start_matches("http://");
-    let prometheus = Prometheus::start(scrape_configs(admin, &mocks).await).await?;
+    // A data centre cannot federate, so this node is scraped as a second one of the same cluster.
+    let federated: Value = serde_json::from_slice(&node.tim(&["status", "federated", "--output=json"])?)?;
+    let federated = text(&federated["nodes"][0]["adminUrl"]).trim_start_matches("http://");
+    let prometheus = Prometheus::start(scrape_configs([admin, federated], &mocks).await).await?;
 
     let server: Server = text(&status["nodes"][0]["clientUrl"]).parse()?;
     let (reader, mut events) = log_in(&server, "reader", Confirm::default()).await?;
