@@ -1,4 +1,4 @@
-//! Ships the owed conversations of one database to one peer data centre.
+//! Ships the owed conversations of one database to one peer: a data centre, or another cluster in a network.
 //!
 //! The [`Shipper`] polls the owed rows, reads the events that they name and sends them in [`Shipment`]s. A shipment ends with the
 //! heads of the log at that place, and the peer answers [`Answer::Present`] only if it has them. One such answer therefore
@@ -166,6 +166,8 @@ pub enum Event {
     Failed(RequestId),
     /// A stream has broken, and its requests will not be answered.
     Disconnected(Stream),
+    /// Rows have become owed; see [`Config::polls`].
+    Owed,
     /// A deadline was reached.
     Timer,
 }
@@ -215,6 +217,8 @@ pub struct Config {
     pub read_bytes: usize,
     /// The most rows in one list.
     pub list_rows: usize,
+    /// If `false`, the shell reports new rows with [`Event::Owed`], and the shipper lists rows only when it expects some.
+    pub polls: bool,
     /// The interval between lists of the newest rows. It grows by 1 ms per 20 rows found.
     pub poll_ms: u64,
     /// The same after a second without rows.
@@ -225,6 +229,8 @@ pub struct Config {
     pub settle_ms: u64,
     /// How long foreign events are left to their origin.
     pub relay_delay_ms: u64,
+    /// Sends the foreign events of rooms at once, because their origin does not reach every peer.
+    pub relays_rooms: bool,
     /// Older rows are backlog. A busy conversation also gives up its place after this long if others are waiting.
     pub live_age_ms: u64,
     /// The timeout of a request.
@@ -254,11 +260,13 @@ impl Default for Config {
             read_events: 512,
             read_bytes: 1 << 20,
             list_rows: 1_024,
+            polls: true,
             poll_ms: 15,
             idle_poll_ms: 50,
             scan_ms: 500,
             settle_ms: 100,
             relay_delay_ms: 500,
+            relays_rooms: false,
             live_age_ms: 5_000,
             timeout_ms: 15_000,
             baseline_timeout_ms: 600_000,

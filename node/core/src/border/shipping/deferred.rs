@@ -14,17 +14,20 @@ const CONVERSATIONS_MAX: usize = 4_096;
 pub(super) struct Deferred(BTreeMap<ConversationId, (Moment, u32)>);
 
 impl Deferred {
-    pub(super) fn defer(&mut self, now: Moment, conversation: ConversationId, backoff: Backoff) {
+    /// Returns the end of the pause.
+    pub(super) fn defer(&mut self, now: Moment, conversation: ConversationId, backoff: Backoff) -> Moment {
         let failures = self.0.remove(&conversation).map_or(0, |(_, failures)| failures);
         if self.0.len() >= CONVERSATIONS_MAX {
             self.0.pop_first();
         }
         let until = now.plus_ms(backoff.delay_ms(failures));
         self.0.insert(conversation, (until, failures.saturating_add(1)));
+        until
     }
 
-    pub(super) fn is_waiting(&self, now: Moment, conversation: &ConversationId) -> bool {
-        self.0.get(conversation).is_some_and(|(until, _)| *until > now)
+    pub(super) fn waits_until(&self, now: Moment, conversation: &ConversationId) -> Option<Moment> {
+        let until = self.0.get(conversation).map(|(until, _)| *until);
+        until.filter(|until| *until > now)
     }
 
     pub(super) fn remove(&mut self, conversation: &ConversationId) {

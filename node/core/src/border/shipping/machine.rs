@@ -116,6 +116,7 @@ impl Shipper {
                 }
             }
             Event::Disconnected(stream) => self.disconnected(now, stream),
+            Event::Owed => self.list_by(now),
             Event::Timer => self.expire(now, effects),
         }
         if now < self.paused_until {
@@ -152,7 +153,7 @@ impl Shipper {
         self.release(&request);
         match (request, event) {
             (Request::List(scan, limit), Event::Listed(_, rows)) => self.listed(now, (scan, limit), &rows),
-            (Request::Settle(rows), Event::Settled(_)) => self.settled(&rows),
+            (Request::Settle(rows), Event::Settled(_)) => self.settled(now, &rows),
             (Request::Read(stream, parts), Event::Read(_, pages)) if pages.len() == parts.len() => {
                 let pages = parts.into_iter().zip(pages);
                 let shipments = pages.filter_map(|(part, page)| self.page(now, part, page, effects));
@@ -192,7 +193,7 @@ impl Shipper {
             self.failures = self.failures.saturating_add(1);
         }
         match request {
-            Request::List(..) => {}
+            Request::List(..) => self.list_by(now),
             Request::Settle(rows) => self.settle_failed(rows),
             Request::Read(_, parts) | Request::Send(_, parts, _) => {
                 for part in parts {
@@ -306,7 +307,8 @@ impl Shipper {
     fn defer(&mut self, now: Moment, part: Part) {
         if self.progress_of(part).is_some() {
             self.remove(&part.conversation);
-            self.deferred.defer(now, part.conversation, self.config.deferral);
+            let until = self.deferred.defer(now, part.conversation, self.config.deferral);
+            self.list_by(until);
             self.rows.slow_scan(now.plus_ms(self.config.idle_poll_ms));
         }
     }
@@ -386,12 +388,12 @@ impl Shipper {
 
     /// Returns a shipment of the events to send now, and schedules an offer if the page ends with others.
     fn select(&mut self, now: Moment, part: Part, events: Vec<LogEvent>) -> Option<(Part, Shipment)> {
-        let ends = self.ends;
+        let (ends, relays_rooms) = (self.ends, self.config.relays_rooms);
         let progress = self.progress_of(part)?;
         progress.read(events.first()?.seq, events.last()?.seq);
         let (mut selected, mut last_selected, mut tail) = (Vec::new(), None, None);
         for event in events {
-            if progress.select(&event, ends) {
+            if progress.select(&event, ends, relays_rooms) {
                 selected.push(event.submission);
                 (last_selected, tail) = (Some((event.seq, event.heads)), None);
             } else {

@@ -1,6 +1,7 @@
 //! How far one conversation has been shipped, and where it continues after a failure.
 
 use super::{LogEvent, Owed, Stream};
+use crate::conversation::Operation;
 use crate::id::{DataCenterNumber, Seq};
 use crate::time::Moment;
 
@@ -109,7 +110,7 @@ impl Progress {
     }
 
     /// Returns whether to send an event now.
-    pub(super) fn select(&mut self, event: &LogEvent, ends: Ends) -> bool {
+    pub(super) fn select(&mut self, event: &LogEvent, ends: Ends, relays_rooms: bool) -> bool {
         let origin = event.submission.event().map(|(event, _)| event.mid.origin());
         if self.rewind.is_some() || origin == Some(ends.own) {
             return true;
@@ -117,7 +118,8 @@ impl Progress {
         if origin == Some(ends.peer) {
             return false;
         }
-        let is_relayed = event.seq <= self.relay_until;
+        let is_of_room = matches!(event.submission.operation, Operation::Room(_));
+        let is_relayed = event.seq <= self.relay_until || relays_rooms && is_of_room;
         if !is_relayed {
             self.left_out = Some(event.seq);
         }

@@ -85,6 +85,7 @@ impl Log {
             key_epoch: None,
             body: Bytes::from_static(BODY),
             replicated: Some(Arc::new(Replicated::Event(header))),
+            federated: None,
         };
         LogEvent {
             seq: Seq(seq),
@@ -305,6 +306,25 @@ fn own_events_are_sent_once_without_waiting_for_answers() {
     world.run(1_000);
     world.assert_level();
     assert_eq!(world.shipments().concat(), (1..=50).collect::<Vec<_>>());
+}
+
+#[test]
+fn shipper_that_does_not_poll_lists_rows_when_woken_and_when_a_retry_is_due() {
+    let mut world = World::new(Config {
+        polls: false,
+        ..small_windows()
+    });
+    world.run(10);
+    (0..100).for_each(|number| world.append(number, OWN, 1));
+    world.log(0).answer = Some(Answer::Unavailable);
+    world.run(10_000);
+    assert_eq!(world.sent, []);
+    world.handle(Event::Owed);
+    world.run(10_000);
+    assert_eq!(world.logs.values().filter(|log| log.owed.is_some()).count(), 1);
+    world.log(0).answer = None;
+    world.run(11_000);
+    world.assert_level();
 }
 
 #[test]

@@ -12,6 +12,8 @@ use crate::time::Moment;
 const SPARE_ROWS: usize = 64;
 const ROWS_PER_EXTRA_MS: usize = 20;
 const IDLE_AFTER_MS: u64 = 1_000;
+/// A shipper that does not poll lists the rows after this long, in case it has missed some.
+const RECHECK_MS: u64 = 60_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Task {
@@ -82,11 +84,21 @@ impl Shipper {
         due.min().filter(|_| !rows.is_busy)
     }
 
+    /// Makes a shipper that does not poll list the newest rows at `at` or sooner.
+    pub(super) fn list_by(&mut self, at: Moment) {
+        if !self.config.polls {
+            self.rows.poll_at = self.rows.poll_at.min(at);
+        }
+    }
+
     pub(super) fn request_rows(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         let Some((_, task)) = self.rows_due().filter(|(due, _)| *due <= now) else {
             return;
         };
         self.rows.is_busy = true;
+        if task == Task::Poll && !self.config.polls {
+            self.rows.poll_at = now.plus_ms(RECHECK_MS);
+        }
         let (scan, limit) = match task {
             Task::Poll => (Scan::Newest, 2 * self.rows.live_rows + SPARE_ROWS),
             Task::Scan => (Scan::Next, self.room(Stream::Backlog)),
@@ -132,13 +144,15 @@ impl Shipper {
             true => self.config.poll_ms,
             false => self.config.idle_poll_ms,
         };
-        self.rows.poll_at = now.plus_ms(interval_ms + pause_ms);
+        if self.config.polls {
+            self.rows.poll_at = now.plus_ms(interval_ms + pause_ms);
+        }
         self.rows.scan_at = (!is_complete).then_some(self.rows.scan_at.unwrap_or(now));
         self.rows.live_rows = rows.iter().filter(|owed| self.is_live(owed)).count();
         self.rows.is_crowded = is_crowded;
     }
 
-    pub(super) fn settled(&mut self, rows: &[Settled]) {
+    pub(super) fn settled(&mut self, now: Moment, rows: &[Settled]) {
         for row in rows {
             let Some(progress) = self.conversations.get_mut(&row.conversation) else {
                 continue;
@@ -151,6 +165,8 @@ impl Shipper {
             if progress.is_acknowledged() && !self.rows.acknowledged.contains_key(&row.conversation) {
                 self.remove(&row.conversation);
                 self.deferred.remove(&row.conversation);
+                // The row may have grown, and others may have waited for its place.
+                self.list_by(now);
             }
         }
     }
@@ -191,8 +207,12 @@ impl Shipper {
                 }
                 return true;
             }
-            None if self.deferred.is_waiting(now, &conversation) => return true,
-            None => {}
+            None => {
+                if let Some(until) = self.deferred.waits_until(now, &conversation) {
+                    self.list_by(until);
+                    return true;
+                }
+            }
         }
         let stream = match is_live && self.room(Stream::Live) > 0 {
             true => Stream::Live,
