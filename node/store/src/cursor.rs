@@ -168,7 +168,7 @@ impl Transaction {
     }
 
     async fn owe_cursors(&mut self, moved: &[&CursorAdvance], rule: Rule) -> Result<(), StoreError> {
-        if self.database.topology().is_none() {
+        if self.database.topology().is_none() && !self.database.is_federated() {
             return Ok(());
         }
         let subject = |advance: &&CursorAdvance| {

@@ -49,6 +49,10 @@ impl Databases {
         }
         if let Ok(outcomes) = &result {
             self.queue_committed(&conversations, outcomes);
+            let mut submissions = conversations.iter().flat_map(|batch| &batch.submissions);
+            if submissions.any(|submission| submission.federated.is_some()) {
+                self.owed_to_router.send_replace(());
+            }
         }
         batch_result(result)
     }

@@ -6,13 +6,13 @@ use tim_core::border::shipping::{LogRange, Page, Settled};
 use tim_core::conversation::{CursorPosition, EventRef};
 use tim_core::id::{ConversationId, DataCenterNumber, DatabaseName};
 use tim_store::replication::{
-    Backlog, BaselineCursor, BaselinePage, CursorId, ForeignCursor, Owed, OwedQuery, Resend, Subject,
+    Backlog, BaselineCursor, BaselinePage, CursorId, ForeignCursor, Owed, OwedPeer, OwedQuery, Resend, SignedLog, Subject,
 };
 use tim_store::{Database, StoreError};
 
 impl Databases {
     /// Runs an operation on one database and records its outcome.
-    async fn on_database<T, F>(
+    pub(super) async fn on_database<T, F>(
         &self,
         name: &DatabaseName,
         writes: bool,
@@ -28,13 +28,15 @@ impl Databases {
     }
 
     /// Lists a page of a database's owed rows.
-    pub async fn owed(&self, name: &DatabaseName, query: OwedQuery) -> Result<Vec<Owed>, Report> {
+    pub async fn owed(&self, name: &DatabaseName, query: OwedQuery<impl Into<OwedPeer>>) -> Result<Vec<Owed>, Report> {
+        let query = query.generalise();
         self.on_database(name, false, |database| async move { database.owed(query).await })
             .await
     }
 
     /// Counts a database's rows that are owed to a peer.
-    pub async fn backlog(&self, name: &DatabaseName, peer: DataCenterNumber) -> Result<Backlog, Report> {
+    pub async fn backlog(&self, name: &DatabaseName, peer: impl Into<OwedPeer>) -> Result<Backlog, Report> {
+        let peer: OwedPeer = peer.into();
         self.on_database(
             name,
             false,
@@ -47,7 +49,7 @@ impl Databases {
     pub async fn settle_owed(
         &self,
         name: &DatabaseName,
-        peer: DataCenterNumber,
+        peer: OwedPeer,
         settled: &[Settled],
     ) -> Result<(), Report> {
         self.on_database(name, true, |database| async move {
@@ -91,7 +93,8 @@ impl Databases {
     }
 
     /// Deletes the rows that were cleared during a repartition.
-    pub async fn purge_owed(&self, name: &DatabaseName, peer: DataCenterNumber) -> Result<(), Report> {
+    pub async fn purge_owed(&self, name: &DatabaseName, peer: impl Into<OwedPeer>) -> Result<(), Report> {
+        let peer: OwedPeer = peer.into();
         self.on_database(
             name,
             true,
@@ -126,6 +129,16 @@ impl Databases {
             wanted,
             |(conversation, _)| &conversation.0[..],
             |database, wanted| async move { database.has_events(&wanted).await },
+        )
+        .await
+    }
+
+    /// Returns the name and extent of each conversation's log, or `None` if it has no signed event.
+    pub async fn signed_logs(&self, conversations: &[ConversationId]) -> Result<Vec<Option<SignedLog>>, Report> {
+        self.of_each(
+            conversations,
+            |conversation| &conversation.0[..],
+            |database, conversations| async move { Box::pin(database.signed_logs(&conversations)).await },
         )
         .await
     }

@@ -72,6 +72,15 @@ impl LocalAccounts {
         })
     }
 
+    /// Returns the accounts for which `is_wanted` holds.
+    pub fn matching(&self, is_wanted: impl Fn(&AccountId) -> bool) -> Vec<AccountId> {
+        let mut accounts = Vec::new();
+        for part in &self.0 {
+            accounts.extend(part.lock().keys().filter(|account| is_wanted(account)).cloned());
+        }
+        accounts
+    }
+
     /// The accounts that come after another one, at most so many.
     pub fn list(&self, after: Option<&AccountId>, limit: usize) -> Vec<OnlineAccount> {
         let first = after.map_or(0, part_of);

@@ -6,12 +6,14 @@
 mod clear;
 mod list;
 mod mark;
+mod route;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 use tim_core::id::{ConversationId, DataCenterNumber, Seq, Slot};
 use tim_core::placement;
+use tim_federation::ClusterId;
 
 use super::CursorId;
 use crate::keys::RowKey;
@@ -21,9 +23,30 @@ use crate::store::Database;
 pub use list::{Backlog, MAX_OWED_LISTED, OwedOrder, OwedQuery};
 pub(crate) use mark::Marks;
 pub use mark::Resend;
+pub use route::Routed;
 
 /// `kind` of a row that was cleared while its range was being copied.
 const CLEARED: i16 = 0;
+
+/// `peer` of [`OwedPeer::Router`]. It sorts after the data centres and before the keys of clusters.
+const ROUTER: RowKey = 256_u128.to_be_bytes();
+
+/// The recipient of an owed row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OwedPeer {
+    /// Another data centre.
+    DataCenter(DataCenterNumber),
+    /// The clusters that hold the subject. A commit cannot look them up, so [`Database::route_owed`] replaces the row later.
+    Router,
+    /// Another cluster in the network.
+    Cluster(ClusterId),
+}
+
+impl From<DataCenterNumber> for OwedPeer {
+    fn from(number: DataCenterNumber) -> Self {
+        Self::DataCenter(number)
+    }
+}
 
 /// The thing that is owed. It is stored with postcard, so variants are only added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,12 +64,14 @@ pub enum Subject {
     },
     /// An account's read position and preferences in a conversation.
     MemberState(MemberStateId),
+    /// Asks [`OwedPeer::Router`] to offer a conversation to one cluster, or to the usual ones, without a new event.
+    Offer(ConversationId, Option<ClusterId>),
 }
 
 /// The kinds of [`Subject`], which are listed separately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OwedKind {
-    /// [`Subject::Conversation`].
+    /// [`Subject::Conversation`] and [`Subject::Offer`].
     Conversation = 1,
     /// [`Subject::Cursor`].
     Cursor = 2,
@@ -104,7 +129,7 @@ impl Owed {
 impl Subject {
     fn kind(&self) -> OwedKind {
         match self {
-            Self::Conversation(_) => OwedKind::Conversation,
+            Self::Conversation(_) | Self::Offer(..) => OwedKind::Conversation,
             Self::Cursor(_) => OwedKind::Cursor,
             Self::Account { .. } => OwedKind::Account,
             Self::MemberState(_) => OwedKind::MemberState,
@@ -114,6 +139,7 @@ impl Subject {
     fn slot(&self) -> Slot {
         match self {
             Self::Conversation(conversation)
+            | Self::Offer(conversation, _)
             | Self::Cursor(CursorId { conversation, .. })
             | Self::MemberState(MemberStateId { conversation, .. }) => placement::slot(&conversation.0),
             Self::Account { slot, .. } => *slot,
@@ -128,12 +154,17 @@ impl Database {
             Subject::Cursor(id) => self.keys().cursor(&id.conversation, &id.account, id.class),
             Subject::Account { key, .. } => *key,
             Subject::MemberState(id) => self.keys().member_state(&id.conversation, &id.account),
+            Subject::Offer(conversation, cluster) => self.keys().offer(conversation, cluster.as_ref()),
         }
     }
-}
 
-fn peer_key(peer: DataCenterNumber) -> RowKey {
-    u128::from(peer.0).to_be_bytes()
+    fn peer_key(&self, peer: impl Into<OwedPeer>) -> RowKey {
+        match peer.into() {
+            OwedPeer::DataCenter(number) => u128::from(number.0).to_be_bytes(),
+            OwedPeer::Router => ROUTER,
+            OwedPeer::Cluster(cluster) => self.keys().owed_peer(&cluster),
+        }
+    }
 }
 
 fn wall_ns() -> i64 {

@@ -49,6 +49,31 @@ impl Database {
         epoch: Epoch,
         standings: &[Standing],
     ) -> Result<Vec<AccountId>, StoreError> {
+        self.room_rows(conversation, epoch, standings, |member| member.account)
+            .await
+    }
+
+    /// Returns the rows of all accounts that have, or had, a relation to a room.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn room_members(
+        &self,
+        conversation: &ConversationId,
+        epoch: Epoch,
+    ) -> Result<Vec<RoomMember>, StoreError> {
+        let standings: Vec<Standing> = (0..=u8::MAX).filter_map(Standing::from_byte).collect();
+        self.room_rows(conversation, epoch, &standings, |member| member)
+            .await
+    }
+
+    async fn room_rows<T>(
+        &self,
+        conversation: &ConversationId,
+        epoch: Epoch,
+        standings: &[Standing],
+        keep: fn(RoomMember) -> T,
+    ) -> Result<Vec<T>, StoreError> {
         let mut accounts = Vec::new();
         let mut behind: Option<RowKey> = None;
         loop {
@@ -64,7 +89,7 @@ impl Database {
                 .await?;
             let is_last = page.len() < PAGE_ROWS;
             behind = page.last().map(|(key, _)| *key);
-            accounts.extend(page.into_iter().map(|(_, account)| account));
+            accounts.extend(page.into_iter().map(|(_, member)| keep(member)));
             if is_last {
                 return Ok(accounts);
             }
@@ -118,7 +143,7 @@ impl Transaction {
         epoch: Epoch,
         standings: &[Standing],
         behind: Option<RowKey>,
-    ) -> Result<Vec<(RowKey, AccountId)>, StoreError> {
+    ) -> Result<Vec<(RowKey, RoomMember)>, StoreError> {
         self.admit_one(&id.0, epoch, Access::Read).await?;
         let conversation = self.database.keys().conversation(id);
         let codes: Vec<String> = standings
@@ -143,7 +168,7 @@ impl Transaction {
             .map(|row| {
                 let key = read::key(row, 0).map_err(|error| self.database.error(error))?;
                 let member = self.database.member(&conversation, &key, row, 1)?;
-                Ok((key, member.account))
+                Ok((key, member))
             })
             .collect()
     }

@@ -4,6 +4,8 @@
 mod owed;
 #[path = "replication/removal.rs"]
 mod removal;
+#[path = "replication/routing.rs"]
+mod routing;
 #[path = "replication/site.rs"]
 pub(crate) mod site;
 

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sea_orm::Value;
 use tim_core::border::shipping::Settled;
-use tim_core::id::{DataCenterNumber, Slot};
+use tim_core::id::Slot;
 use tim_core::placement;
 
-use super::{CLEARED, MAX_OWED_LISTED, Owed, OwedKey, OwedKind, peer_key, wall_ns};
+use super::{CLEARED, MAX_OWED_LISTED, Owed, OwedKey, OwedKind, OwedPeer, wall_ns};
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::keys::RowKey;
 use crate::queries::Query;
 use crate::read;
 use crate::replication::rows::signed;
@@ -21,15 +22,15 @@ use crate::transaction::{Transaction, summary};
 
 // Indexes into the columns of `OWED`.
 const KIND: usize = 3;
-const FIRST: usize = 4;
-const LAST: usize = 5;
-const SINCE: usize = 6;
-const VERSION: usize = 8;
+pub(super) const FIRST: usize = 4;
+pub(super) const LAST: usize = 5;
+pub(super) const SINCE: usize = 6;
+pub(super) const VERSION: usize = 8;
 
 /// Changes a locked row; its second argument is the index of the row's key.
-type Change<'a> = dyn Fn(&mut Row, usize) + Sync + 'a;
+pub(super) type Change<'a> = dyn Fn(&mut Row, usize) + Sync + 'a;
 
-fn clear(row: &mut Row) {
+pub(super) fn clear(row: &mut Row) {
     row[KIND] = Cell::Number(CLEARED.into());
 }
 
@@ -42,11 +43,12 @@ impl Database {
     ///
     /// # Errors
     /// Any of the database. Safe to repeat.
-    pub async fn settle_owed(&self, peer: DataCenterNumber, settled: &[Settled]) -> Result<(), StoreError> {
+    pub async fn settle_owed(&self, peer: impl Into<OwedPeer>, settled: &[Settled]) -> Result<(), StoreError> {
+        let peer = self.peer_key(peer);
         let key = |settled: &Settled| OwedKey {
             slot: placement::slot(&settled.conversation.0),
             subject: self.keys().conversation(&settled.conversation),
-            peer: peer_key(peer),
+            peer,
         };
         let keys: Vec<OwedKey> = settled.iter().map(key).collect();
         let now_ns = wall_ns();
@@ -88,7 +90,8 @@ impl Database {
     ///
     /// # Errors
     /// Any of the database. Safe to repeat.
-    pub async fn drop_owed(&self, peer: DataCenterNumber) -> Result<(), StoreError> {
+    pub async fn drop_owed(&self, peer: impl Into<OwedPeer>) -> Result<(), StoreError> {
+        let peer = self.peer_key(peer);
         for kind in [CLEARED].into_iter().chain(OwedKind::ALL.map(|kind| kind as i16)) {
             self.scan_owed(peer, kind, &|row, _| clear(row)).await?;
         }
@@ -99,17 +102,12 @@ impl Database {
     ///
     /// # Errors
     /// Any of the database. Safe to repeat.
-    pub async fn purge_owed(&self, peer: DataCenterNumber) -> Result<(), StoreError> {
-        self.scan_owed(peer, CLEARED, &|_, _| ()).await
+    pub async fn purge_owed(&self, peer: impl Into<OwedPeer>) -> Result<(), StoreError> {
+        self.scan_owed(self.peer_key(peer), CLEARED, &|_, _| ()).await
     }
 
     /// Applies `change` to all of a peer's rows of one kind, a page per transaction.
-    async fn scan_owed(
-        &self,
-        peer: DataCenterNumber,
-        kind: i16,
-        change: &Change<'_>,
-    ) -> Result<(), StoreError> {
+    async fn scan_owed(&self, peer: RowKey, kind: i16, change: &Change<'_>) -> Result<(), StoreError> {
         let mut after = (i64::MIN, Vec::new());
         loop {
             let start = &after;
@@ -145,7 +143,7 @@ impl Database {
 }
 
 impl Transaction {
-    async fn change_owed(&mut self, keys: &[OwedKey], change: &Change<'_>) -> Result<(), StoreError> {
+    pub(super) async fn change_owed(&mut self, keys: &[OwedKey], change: &Change<'_>) -> Result<(), StoreError> {
         let slots: Vec<Slot> = keys.iter().map(|key| key.slot).collect();
         self.take(&slots).await?;
         let is_writable = |key: &OwedKey| self.writable_fence(key.slot).is_some();
@@ -209,7 +207,7 @@ impl Transaction {
     /// Returns `since_ns` and the key of the next rows of a peer and kind.
     async fn owed_keys(
         &self,
-        peer: DataCenterNumber,
+        peer: RowKey,
         kind: i16,
         (since_ns, subject): &(i64, Vec<u8>),
     ) -> Result<Vec<(i64, OwedKey)>, StoreError> {
@@ -217,7 +215,7 @@ impl Transaction {
             "SELECT slot, subject, peer, since_ns FROM tim_owed WHERE peer = ? AND kind = ? \
              AND since_ns >= ? AND (since_ns > ? OR subject > ?) ORDER BY since_ns, subject LIMIT {MAX_OWED_LISTED}"
         );
-        let mut values: Vec<Value> = vec![peer_key(peer).to_vec().into(), kind.into()];
+        let mut values: Vec<Value> = vec![peer.to_vec().into(), kind.into()];
         values.extend([(*since_ns).into(), (*since_ns).into(), subject.clone().into()]);
         self.order_by_index().await?;
         let rows = self.rows(summary("SELECT", OWED.name), &text, values).await?;

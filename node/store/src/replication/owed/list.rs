@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use sea_orm::{QueryResult, Value};
 use tim_core::id::{DataCenterNumber, Seq, Slot};
 
-use super::{CLEARED, Owed, OwedKey, OwedKind, OwedPosition, peer_key};
+use super::{CLEARED, Owed, OwedKey, OwedKind, OwedPeer, OwedPosition};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
@@ -19,7 +19,7 @@ use crate::transaction::{Transaction, summary};
 pub const MAX_OWED_LISTED: u32 = 1_024;
 
 /// The most rows of each kind that [`Database::backlog`] counts.
-const COUNTED_MAX: u32 = 100_000;
+pub(super) const COUNTED_MAX: u32 = 100_000;
 
 /// The order of a listing, by the time since which a row is owed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,15 +32,27 @@ pub enum OwedOrder {
 
 /// A page of owed rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct OwedQuery {
+pub struct OwedQuery<P = DataCenterNumber> {
     /// The peer.
-    pub peer: DataCenterNumber,
+    pub peer: P,
     /// The kind of subject.
     pub kind: OwedKind,
     /// The order and the start.
     pub order: OwedOrder,
     /// The most rows, up to [`MAX_OWED_LISTED`].
     pub limit: u32,
+}
+
+impl<P: Into<OwedPeer>> OwedQuery<P> {
+    /// Returns the same query with its peer as an [`OwedPeer`].
+    pub fn generalise(self) -> OwedQuery<OwedPeer> {
+        OwedQuery {
+            peer: self.peer.into(),
+            kind: self.kind,
+            order: self.order,
+            limit: self.limit,
+        }
+    }
 }
 
 /// Everything that one database owes to one peer.
@@ -57,7 +69,8 @@ impl Database {
     ///
     /// # Errors
     /// Any of the database.
-    pub async fn owed(&self, query: OwedQuery) -> Result<Vec<Owed>, StoreError> {
+    pub async fn owed(&self, query: OwedQuery<impl Into<OwedPeer>>) -> Result<Vec<Owed>, StoreError> {
+        let query = query.generalise();
         self.transact(Access::Read, &move |transaction| {
             Box::pin(async move {
                 let owed = transaction.list_owed(query).await?;
@@ -71,7 +84,8 @@ impl Database {
     ///
     /// # Errors
     /// Any of the database.
-    pub async fn backlog(&self, peer: DataCenterNumber) -> Result<Backlog, StoreError> {
+    pub async fn backlog(&self, peer: impl Into<OwedPeer>) -> Result<Backlog, StoreError> {
+        let peer = self.peer_key(peer);
         self.transact(Access::Read, &move |transaction| {
             Box::pin(async move {
                 let backlog = transaction.backlog(peer).await?;
@@ -98,8 +112,8 @@ impl Database {
 }
 
 impl Transaction {
-    async fn list_owed(&self, query: OwedQuery) -> Result<Vec<Owed>, StoreError> {
-        let peer = peer_key(query.peer);
+    async fn list_owed(&self, query: OwedQuery<OwedPeer>) -> Result<Vec<Owed>, StoreError> {
+        let peer = self.database.peer_key(query.peer);
         let mut values: Vec<Value> = vec![peer.to_vec().into(), (query.kind as i16).into()];
         let mut text = String::from(
             "SELECT slot, subject, first_seq, last_seq, since_ns, sealed, version FROM tim_owed \
@@ -136,7 +150,7 @@ impl Transaction {
         Ok(rows.iter().filter_map(decode).collect())
     }
 
-    async fn backlog(&self, peer: DataCenterNumber) -> Result<Backlog, StoreError> {
+    async fn backlog(&self, peer: RowKey) -> Result<Backlog, StoreError> {
         let mut ranges = Vec::new();
         let text = format!(
             "SELECT COUNT(*), MIN(since_ns) FROM (SELECT since_ns FROM tim_owed WHERE peer = ? AND kind = ?{} \
@@ -146,7 +160,7 @@ impl Transaction {
         self.order_by_index().await?;
         let mut backlog = Backlog::default();
         for kind in OwedKind::ALL {
-            let mut values: Vec<Value> = vec![peer_key(peer).to_vec().into(), (kind as i16).into()];
+            let mut values: Vec<Value> = vec![peer.to_vec().into(), (kind as i16).into()];
             values.extend(ranges.iter().cloned());
             for row in self.rows(summary("SELECT", OWED.name), &text, values).await? {
                 let error = |error| self.database.error(error);

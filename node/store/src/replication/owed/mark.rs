@@ -3,14 +3,18 @@
 use std::collections::BTreeMap;
 
 use tim_core::id::{DataCenterNumber, Seq, Slot};
+use tim_federation::Address;
 
-use super::{OwedKey, OwedKind, Subject, peer_key, wall_ns};
+use super::clear::{FIRST, LAST};
+use super::{OwedKey, OwedPeer, Subject, wall_ns};
 use crate::admit::BY_CONVERSATION;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::{Access, Fence};
+use crate::member_state::MemberStateId;
 use crate::queries::Query;
 use crate::read;
+use crate::replication::CursorId;
 use crate::replication::rows::{place, signed};
 use crate::schema::{CONVERSATION, OWED};
 use crate::statement::{Cell, KeyRows, Manner, Row, join, key_rows};
@@ -54,11 +58,17 @@ impl Marks {
         &mut self,
         database: &Database,
         subject: &Subject,
-        peers: impl IntoIterator<Item = (DataCenterNumber, Seq, Seq)>,
+        peers: impl IntoIterator<Item = (impl Into<OwedPeer>, Seq, Seq)>,
     ) -> Result<(), StoreError> {
         let (slot, key, now_ns) = (subject.slot(), database.subject_key(subject), wall_ns());
         for (peer, first, last) in peers {
-            let peer = peer_key(peer);
+            let recipient: OwedPeer = peer.into();
+            let peer = database.peer_key(recipient);
+            let sealed = match recipient {
+                // The key does not reveal the cluster.
+                OwedPeer::Cluster(cluster) => database.encrypt(place(&OWED, &[&key, &peer]), &(subject, cluster))?,
+                _ => database.encrypt(place(&OWED, &[&key, &peer]), subject)?,
+            };
             let row = vec![
                 Cell::Number(i64::from(slot.0)),
                 Cell::bytes(&key),
@@ -67,18 +77,18 @@ impl Marks {
                 Cell::Number(signed(first.0)),
                 Cell::Number(signed(last.0)),
                 Cell::Number(now_ns),
-                Cell::Bytes(database.encrypt(place(&OWED, &[&key, &peer]), subject)?),
+                Cell::Bytes(sealed),
                 // A row that is deleted and marked again must not repeat a version that a sender has read.
                 Cell::Number(now_ns),
             ];
-            self.rows.insert(
-                OwedKey {
-                    slot,
-                    subject: key,
-                    peer,
-                },
-                row,
-            );
+            let key = OwedKey {
+                slot,
+                subject: key,
+                peer,
+            };
+            let row = self.rows.entry(key).or_insert(row);
+            row[FIRST] = Cell::Number(row[FIRST].as_number().min(signed(first.0)));
+            row[LAST] = Cell::Number(row[LAST].as_number().max(signed(last.0)));
         }
         Ok(())
     }
@@ -91,10 +101,11 @@ impl Database {
     /// Any of the database. Safe to repeat.
     pub async fn mark_owed(
         &self,
-        peer: DataCenterNumber,
+        peer: impl Into<OwedPeer>,
         subjects: &[Subject],
         resend: Resend,
     ) -> Result<(), StoreError> {
+        let peer: OwedPeer = peer.into();
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
                 let slots: Vec<Slot> = subjects.iter().map(Subject::slot).collect();
@@ -122,6 +133,9 @@ impl Transaction {
         subjects: &[Subject],
         except: Option<DataCenterNumber>,
     ) -> Result<(), StoreError> {
+        if self.database.is_federated() {
+            return self.owe_to_router(subjects, except.is_none()).await;
+        }
         let Some(topology) = self.database.topology().filter(|topology| topology.is_active) else {
             return Ok(());
         };
@@ -129,6 +143,20 @@ impl Transaction {
         for subject in subjects {
             let peers = topology.peers.iter().filter(|peer| Some(**peer) != except);
             marks.add(&self.database, subject, peers.map(|peer| (*peer, Seq(0), Seq(0))))?;
+        }
+        self.write_marks(marks).await
+    }
+
+    /// Marks the cursors and member states of addresses. They are not signed, so only local changes are passed on.
+    async fn owe_to_router(&mut self, subjects: &[Subject], is_local: bool) -> Result<(), StoreError> {
+        let mut marks = Marks::default();
+        for subject in subjects.iter().filter(|_| is_local) {
+            if let Subject::Cursor(CursorId { account, .. }) | Subject::MemberState(MemberStateId { account, .. }) =
+                subject
+                && Address::of(account).is_some()
+            {
+                marks.add(&self.database, subject, [(OwedPeer::Router, Seq(0), Seq(0))])?;
+            }
         }
         self.write_marks(marks).await
     }
@@ -158,11 +186,11 @@ impl Transaction {
     async fn heads_of(&self, subjects: &[Subject]) -> Result<Vec<Seq>, StoreError> {
         let mut keys = KeyRows::new();
         for (index, subject) in subjects.iter().enumerate() {
-            if subject.kind() == OwedKind::Conversation {
+            if let Subject::Conversation(conversation) | Subject::Offer(conversation, _) = subject {
                 keys.row()
                     .number(index as i64)
                     .number(i64::from(subject.slot().0))
-                    .bytes(&self.database.subject_key(subject));
+                    .bytes(&self.database.keys().conversation(conversation));
             }
         }
         let query = Query::over(keys, summary("SELECT", CONVERSATION.name), || {

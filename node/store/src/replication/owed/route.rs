@@ -1,0 +1,196 @@
+//! The owed rows of a cluster in a network: from the router's rows to one row per recipient cluster.
+
+use sea_orm::{QueryResult, Value};
+use tim_core::id::{ConversationId, Epoch, Seq, Slot};
+use tim_core::placement;
+use tim_federation::ClusterId;
+
+use super::clear::{FIRST, LAST, SINCE, VERSION, clear};
+use super::list::COUNTED_MAX;
+use super::{Backlog, CLEARED, Marks, Owed, OwedKey, OwedPeer, ROUTER, Subject, wall_ns};
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::read;
+use crate::replication::rows::{place, signed};
+use crate::schema::{OWED, REPLICA};
+use crate::statement::{Cell, Row};
+use crate::store::Database;
+use crate::transaction::summary;
+
+/// A listed row of [`OwedPeer::Router`], and the clusters that it is owed to.
+#[derive(Debug, Clone)]
+pub struct Routed {
+    /// The row.
+    pub row: Owed,
+    /// Each cluster with its first and last owed entry. Without any, the row is only cleared.
+    pub to: Vec<(ClusterId, Seq, Seq)>,
+}
+
+impl Database {
+    /// Replaces rows of the router with rows of clusters, in one transaction. What was marked after the listing stays owed to
+    /// the router, and so do rows in a range that accepts no writes.
+    ///
+    /// # Errors
+    /// Any of the database. Safe to repeat.
+    pub async fn route_owed(&self, routed: &[Routed]) -> Result<(), StoreError> {
+        let keys: &[OwedKey] = &routed.iter().map(|one| one.row.key).collect::<Vec<_>>();
+        let now_ns = wall_ns();
+        let advance = &move |row: &mut Row, index: usize| advance_routed(row, &routed[index].row, now_ns);
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                transaction.change_owed(keys, advance).await?;
+                let mut marks = Marks::default();
+                for Routed { row, to } in routed {
+                    let subject = match &row.subject {
+                        Subject::Offer(conversation, _) => Subject::Conversation(*conversation),
+                        other => other.clone(),
+                    };
+                    if transaction.writable_fence(row.key.slot).is_some() {
+                        for (cluster, first, last) in to {
+                            marks.add(self, &subject, [(OwedPeer::Cluster(*cluster), *first, *last)])?;
+                        }
+                    }
+                }
+                transaction.write_marks(marks).await?;
+                Ok((transaction, ()))
+            })
+        })
+        .await
+    }
+
+    /// Returns the clusters that have rows here, cleared or not. It takes one index lookup per cluster.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn owed_clusters(&self) -> Result<Vec<ClusterId>, StoreError> {
+        let text = "SELECT subject, peer, sealed FROM tim_owed WHERE peer > ? \
+                    ORDER BY peer, kind, since_ns, subject LIMIT 1";
+        let (mut clusters, mut after) = (Vec::new(), ROUTER);
+        loop {
+            let rows = self
+                .transact(Access::Read, &move |transaction| {
+                    Box::pin(async move {
+                        transaction.order_by_index().await?;
+                        let values = vec![after.to_vec().into()];
+                        let rows = transaction.rows(summary("SELECT", OWED.name), text, values).await?;
+                        Ok((transaction, rows))
+                    })
+                })
+                .await?;
+            let Some(row) = rows.first() else {
+                return Ok(clusters);
+            };
+            after = read::key(row, 1).map_err(|error| self.error(error))?;
+            match self.recipient(row) {
+                Ok(OwedPeer::Cluster(cluster)) => clusters.push(cluster),
+                Ok(_) => {}
+                Err(error) => tracing::warn!(code = error.cause().code, "skipping an owed row: {}", error.report()),
+            }
+        }
+    }
+
+    /// Returns the recipients that a signed conversation's events are owed to.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn owed_peers(&self, conversation: &ConversationId, epoch: Epoch) -> Result<Vec<OwedPeer>, StoreError> {
+        let text = &format!("SELECT subject, peer, sealed FROM tim_owed WHERE slot = ? AND subject = ? AND kind <> {CLEARED}");
+        let (slot, key) = (placement::slot(&conversation.0), self.keys().conversation(conversation));
+        let rows = self
+            .transact(Access::Read, &move |mut transaction| {
+                Box::pin(async move {
+                    transaction.admit_one(&conversation.0, epoch, Access::Read).await?;
+                    let values = vec![(slot.0 as i32).into(), key.to_vec().into()];
+                    let rows = transaction.rows(summary("SELECT", OWED.name), text, values).await?;
+                    Ok((transaction, rows))
+                })
+            })
+            .await?;
+        rows.iter().map(|row| self.recipient(row)).collect()
+    }
+
+    /// Counts the rows of all recipients, up to 100,000.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn total_backlog(&self) -> Result<Backlog, StoreError> {
+        let rows = self
+            .transact(Access::Read, &move |transaction| {
+                Box::pin(async move {
+                    let mut values = Vec::new();
+                    let text = format!(
+                        "SELECT COUNT(*), MIN(since_ns) FROM (SELECT since_ns FROM tim_owed \
+                         WHERE kind <> {CLEARED}{} LIMIT {COUNTED_MAX}) AS counted",
+                        transaction.and_served(&mut values).await?
+                    );
+                    let rows = transaction.rows(summary("SELECT", OWED.name), &text, values).await?;
+                    Ok((transaction, rows))
+                })
+            })
+            .await?;
+        let Some(row) = rows.first() else {
+            return Ok(Backlog::default());
+        };
+        Ok(Backlog {
+            rows: read::number(row, 0).map_err(|error| self.error(error))?,
+            oldest_ns: row.try_get_by_index(1).map_err(|error| self.error(error))?,
+        })
+    }
+
+    /// Lists the replicated conversations in the served ranges, in key order after `after`. Damaged rows are left out, and the
+    /// list ends with an empty page.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn replicated_conversations(
+        &self,
+        after: Option<ConversationId>,
+        limit: u32,
+    ) -> Result<Vec<ConversationId>, StoreError> {
+        let slot = after.map_or(Slot(0), |id| placement::slot(&id.0)).0 as i32;
+        let key = &after.map_or_else(Vec::new, |id| self.keys().conversation(&id).to_vec());
+        let rows = self
+            .transact(Access::Read, &move |transaction| {
+                Box::pin(async move {
+                    let mut values: Vec<Value> = vec![slot.into(), slot.into(), key.clone().into()];
+                    let text = format!(
+                        "SELECT conversation, sealed, version FROM tim_replica \
+                         WHERE slot >= ? AND (slot > ? OR conversation > ?){} ORDER BY slot, conversation LIMIT {limit}",
+                        transaction.and_served(&mut values).await?
+                    );
+                    let rows = transaction.rows(summary("SELECT", REPLICA.name), &text, values).await?;
+                    Ok((transaction, rows))
+                })
+            })
+            .await?;
+        let decode = |row: &QueryResult| self.replica_at(&read::key(row, 0).ok()?, row, 1).ok();
+        Ok(rows.iter().filter_map(decode).map(|stored| stored.conversation).collect())
+    }
+
+    /// Decodes the columns `subject`, `peer` and `sealed` of a row of the router or a cluster.
+    fn recipient(&self, row: &QueryResult) -> Result<OwedPeer, StoreError> {
+        let error = |error| self.error(error);
+        let subject: RowKey = read::key(row, 0).map_err(error)?;
+        let peer: RowKey = read::key(row, 1).map_err(error)?;
+        if peer == ROUTER {
+            return Ok(OwedPeer::Router);
+        }
+        let sealed = row.try_get_by_index(2).map_err(error)?;
+        let (_, cluster): (Subject, ClusterId) = self.decrypt(place(&OWED, &[&subject, &peer]), sealed)?;
+        Ok(OwedPeer::Cluster(cluster))
+    }
+}
+
+/// Removes from a locked row what it held when it was listed.
+fn advance_routed(row: &mut Row, listed: &Owed, now_ns: i64) {
+    if row[VERSION].as_number() == listed.version {
+        return clear(row);
+    }
+    row[SINCE] = Cell::Number(now_ns);
+    let (first, last) = (signed(listed.first.0), signed(listed.last.0));
+    let has_grown = row[FIRST].as_number() == first && row[LAST].as_number() > last;
+    if has_grown && matches!(listed.subject, Subject::Conversation(_)) {
+        row[FIRST] = Cell::Number(last + 1);
+    }
+}
