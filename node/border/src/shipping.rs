@@ -1,6 +1,6 @@
 //! The border gateway: for each database and peer, one node ships the owed events, cursors and member states.
 
-mod driver;
+pub(crate) mod driver;
 mod outbound;
 mod traces;
 
@@ -10,8 +10,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tim_catalogue::{Report, node as causes};
-use tim_core::border::shipping::Blockage;
+use tim_core::border::shipping::{Blockage, Config, Shipper};
 use tim_core::id::{ConversationId, DataCenterNumber, DatabaseName};
+use tim_core::mutation::Mutations;
 use tim_node_runtime::clock;
 use tim_node_runtime::datacenters::{Backlog, Member, PeerState, PeerStatus};
 use tim_telemetry::{Counter, attribute, counter, names, observe_f64};
@@ -88,7 +89,7 @@ async fn serve(border: &Border, peer: Member) {
 }
 
 /// Returns the result of a task that was not aborted, and passes a panic on to the supervisor.
-fn resume_panic<T>(result: Result<T, tokio::task::JoinError>) -> Option<T> {
+pub(crate) fn resume_panic<T>(result: Result<T, tokio::task::JoinError>) -> Option<T> {
     match result.map_err(tokio::task::JoinError::try_into_panic) {
         Ok(value) => Some(value),
         Err(Ok(panic)) => std::panic::resume_unwind(panic),
@@ -121,12 +122,28 @@ impl Gateway {
     async fn run(self: Arc<Self>) {
         let ship = |kind| states::ship(&self.border, &self.peer, &self.database, kind);
         tokio::join!(
-            Box::pin(driver::run(&self)),
+            Box::pin(self.ship_events()),
             Box::pin(ship(states::Kind::Cursors)),
             Box::pin(ship(states::Kind::MemberStates)),
             Box::pin(self.report_backlog()),
             Box::pin(self.purge()),
         );
+    }
+
+    /// Ships while the peer is connected, and leaves the database alone while it is not.
+    async fn ship_events(self: &Arc<Self>) {
+        let (data_centers, peer) = (&self.border.data_centers, self.peer.number);
+        loop {
+            data_centers.connected(peer).await;
+            let own = data_centers.number();
+            let shipper = Shipper::new(Config::default(), own, peer, Mutations::default(), clock::now());
+            let queue = driver::Queue {
+                databases: Arc::clone(&self.border.runtime.databases),
+                database: self.database.clone(),
+                peer: peer.into(),
+            };
+            driver::run(shipper, queue, outbound::Outbound::new(self)).await;
+        }
     }
 
     async fn report_backlog(&self) {
@@ -184,6 +201,6 @@ impl Drop for Gateway {
 }
 
 /// Returns the time since a moment in Unix nanoseconds.
-fn age(since_ns: i64) -> Duration {
+pub(crate) fn age(since_ns: i64) -> Duration {
     Duration::from_nanos(u64::try_from(clock::wall_ns().saturating_sub(since_ns)).unwrap_or(0))
 }

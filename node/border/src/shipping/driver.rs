@@ -1,100 +1,123 @@
-//! Carries out the effects of a [`Shipper`].
+//! Carries out the effects of a [`Shipper`], for a data centre or for another cluster.
 
-use super::outbound::{self, Outbound};
-use super::{Gateway, age, resume_panic};
+use super::{age, resume_panic};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tim_catalogue::Report;
-use tim_core::border::shipping::{Answer, Config, Effect, Event, Owed, RequestId, Scan, Shipment, Shipper};
-use tim_core::id::ConversationId;
-use tim_core::mutation::Mutations;
+use tim_core::border::shipping::{
+    Answer, Blockage, Effect, Event, Owed, RequestId, Scan, Shipment, Shipper, Stream,
+};
+use tim_core::id::{ConversationId, DatabaseName};
 use tim_node_runtime::clock;
-use tim_store::replication::{self, OwedKind, OwedOrder, OwedPosition, OwedQuery, Subject};
+use tim_node_runtime::databases::Databases;
+use tim_store::replication::{self, OwedKind, OwedOrder, OwedPeer, OwedPosition, OwedQuery, Subject};
 use tokio::task::JoinSet;
 
 /// The longest time before the driver notices that the link is down.
 const SLEEP_MAX: Duration = Duration::from_millis(200);
 
-/// Ships while the peer is connected, and leaves the database alone while it is not.
-pub(super) async fn run(gateway: &Arc<Gateway>) {
-    loop {
-        gateway.border.data_centers.connected(gateway.peer.number).await;
-        let driver = Driver {
-            gateway: Arc::clone(gateway),
-            outbound: Outbound::new(&gateway.border, &gateway.peer),
-            tasks: JoinSet::new(),
-            position: Arc::default(),
+/// A shipper's connection to its peer.
+pub(crate) trait Link {
+    /// Returns whether to go on. `idle` is the time since a conversation was in progress.
+    fn is_open(&self, idle: Duration) -> bool;
+    /// Waits for an answer or another event. It must be cancel-safe.
+    fn next(&mut self) -> impl Future<Output = Event> + Send;
+    fn send(&mut self, id: RequestId, stream: Stream, shipments: Vec<Shipment>);
+    fn send_baseline(&self, conversation: ConversationId) -> BoxFuture<'static, Result<Answer, Report>>;
+    fn disconnect(&mut self, stream: Stream);
+    fn block(&self, conversation: ConversationId, blockage: &Blockage);
+}
+
+/// The rows that one database owes to one peer.
+#[derive(Debug, Clone)]
+pub(crate) struct Queue {
+    pub(crate) databases: Arc<Databases>,
+    pub(crate) database: DatabaseName,
+    pub(crate) peer: OwedPeer,
+}
+
+impl Queue {
+    pub(crate) async fn list(
+        &self,
+        kind: OwedKind,
+        order: OwedOrder,
+        limit: usize,
+    ) -> Result<Vec<replication::Owed>, Report> {
+        let query = OwedQuery {
+            peer: self.peer,
+            kind,
+            order,
+            limit: u32::try_from(limit).unwrap_or(u32::MAX),
         };
-        driver.run().await;
+        self.databases.owed(&self.database, query).await
     }
 }
 
-struct Driver {
-    gateway: Arc<Gateway>,
-    outbound: Outbound,
+/// Ships while the link is open.
+pub(crate) async fn run(mut shipper: Shipper, queue: Queue, link: impl Link) {
+    let mut driver = Driver {
+        queue,
+        link,
+        tasks: JoinSet::new(),
+        position: Arc::default(),
+    };
+    let (mut effects, mut busy_at) = (Vec::new(), Instant::now());
+    while driver.link.is_open(busy_at.elapsed()) {
+        let wait = shipper.deadline().map(|deadline| deadline.since_ms(clock::now()));
+        let event = match wait.map_or(SLEEP_MAX, Duration::from_millis).min(SLEEP_MAX) {
+            Duration::ZERO => Event::Timer,
+            wait => tokio::select! {
+                Some(result) = driver.tasks.join_next() => resume_panic(result).unwrap_or(Event::Timer),
+                event = driver.link.next() => event,
+                () = tokio::time::sleep(wait) => Event::Timer,
+            },
+        };
+        let is_woken = matches!(event, Event::Owed);
+        shipper.handle(clock::now(), event, &mut effects);
+        if is_woken || !shipper.is_idle() {
+            busy_at = Instant::now();
+        }
+        for effect in effects.drain(..) {
+            driver.effect(effect);
+        }
+    }
+}
+
+struct Driver<L> {
+    queue: Queue,
+    link: L,
     tasks: JoinSet<Event>,
     /// Where [`Scan::Next`] continues.
     position: Arc<Mutex<Option<OwedPosition>>>,
 }
 
-impl Driver {
-    async fn run(mut self) {
-        let (data_centers, peer) = (
-            Arc::clone(&self.gateway.border.data_centers),
-            self.gateway.peer.number,
-        );
-        let (config, own) = (Config::default(), data_centers.number());
-        let mut shipper = Shipper::new(config, own, peer, Mutations::default(), clock::now());
-        let mut effects = Vec::new();
-        while data_centers.channel(peer).is_some() {
-            let wait = shipper.deadline().map(|deadline| deadline.since_ms(clock::now()));
-            let event = match wait.map_or(SLEEP_MAX, Duration::from_millis).min(SLEEP_MAX) {
-                Duration::ZERO => Event::Timer,
-                wait => tokio::select! {
-                    Some(result) = self.tasks.join_next() => resume_panic(result).unwrap_or(Event::Timer),
-                    event = self.outbound.next() => event,
-                    () = tokio::time::sleep(wait) => Event::Timer,
-                },
-            };
-            shipper.handle(clock::now(), event, &mut effects);
-            for effect in effects.drain(..) {
-                self.effect(effect);
-            }
-        }
-    }
-
+impl<L: Link> Driver<L> {
     fn effect(&mut self, effect: Effect) {
-        let gateway = Arc::clone(&self.gateway);
-        let databases = Arc::clone(&gateway.border.runtime.databases);
+        let queue = self.queue.clone();
         match effect {
             Effect::List(id, scan, limit) => {
                 let position = Arc::clone(&self.position);
                 self.spawn(id, async move {
-                    Ok(Event::Listed(id, list(&gateway, scan, limit, &position).await?))
+                    Ok(Event::Listed(id, list(&queue, scan, limit, &position).await?))
                 });
             }
             Effect::Read(id, ranges, bytes) => self.spawn(id, async move {
-                Ok(Event::Read(
-                    id,
-                    databases.read_logs(&gateway.database, &ranges, bytes).await?,
-                ))
+                let pages = queue.databases.read_logs(&queue.database, &ranges, bytes).await?;
+                Ok(Event::Read(id, pages))
             }),
             Effect::Settle(id, rows) => self.spawn(id, async move {
-                databases
-                    .settle_owed(&gateway.database, gateway.peer.number, &rows)
-                    .await?;
+                queue.databases.settle_owed(&queue.database, queue.peer, &rows).await?;
                 Ok(Event::Settled(id))
             }),
-            Effect::SendBaseline(id, conversation) => self.spawn(id, async move {
-                Ok(Event::Answered(
-                    id,
-                    vec![send_baseline(&gateway, conversation).await?],
-                ))
-            }),
-            Effect::Send(id, stream, shipments) => self.outbound.send(id, stream, &shipments),
-            Effect::Disconnect(stream) => self.outbound.disconnect(stream),
-            Effect::Blocked(conversation, blockage) => gateway.block(conversation, &blockage),
+            Effect::SendBaseline(id, conversation) => {
+                let answer = self.link.send_baseline(conversation);
+                self.spawn(id, async move { Ok(Event::Answered(id, vec![answer.await?])) });
+            }
+            Effect::Send(id, stream, shipments) => self.link.send(id, stream, shipments),
+            Effect::Disconnect(stream) => self.link.disconnect(stream),
+            Effect::Blocked(conversation, blockage) => self.link.block(conversation, &blockage),
         }
     }
 
@@ -111,7 +134,7 @@ impl Driver {
 }
 
 async fn list(
-    gateway: &Gateway,
+    queue: &Queue,
     scan: Scan,
     limit: usize,
     position: &Mutex<Option<OwedPosition>>,
@@ -120,18 +143,7 @@ async fn list(
         Scan::Newest => OwedOrder::Newest,
         Scan::Next => OwedOrder::Oldest(*position.lock()),
     };
-    let query = OwedQuery {
-        peer: gateway.peer.number,
-        kind: OwedKind::Conversation,
-        order,
-        limit: u32::try_from(limit).unwrap_or(u32::MAX),
-    };
-    let rows = gateway
-        .border
-        .runtime
-        .databases
-        .owed(&gateway.database, query)
-        .await?;
+    let rows = queue.list(OwedKind::Conversation, order, limit).await?;
     if scan == Scan::Next {
         *position.lock() = rows
             .last()
@@ -148,31 +160,4 @@ async fn list(
         _ => None,
     };
     Ok(rows.into_iter().filter_map(convert).collect())
-}
-
-async fn send_baseline(gateway: &Gateway, conversation: ConversationId) -> Result<Answer, Report> {
-    let mut cursor = None;
-    loop {
-        let page = gateway
-            .border
-            .runtime
-            .databases
-            .baseline(&conversation, cursor)
-            .await?;
-        if !page.parts.is_empty() {
-            let shipment = Shipment {
-                conversation,
-                events: page.parts,
-                heads: Vec::new(),
-            };
-            match outbound::send_one(&gateway.border, &gateway.peer, &shipment).await {
-                Answer::Present => {}
-                answer => return Ok(answer),
-            }
-        }
-        cursor = page.next;
-        if cursor.is_none() {
-            return Ok(Answer::Present);
-        }
-    }
 }

@@ -1,12 +1,18 @@
 //! The two streams from a gateway to its peer.
 
+use super::Gateway;
+use super::driver::Link;
 use crate::shipments::{decode_answer, encode_shipment};
 use crate::{Border, MESSAGE_BYTES_MAX};
+use futures::future::BoxFuture;
 use futures::{Stream as FuturesStream, StreamExt as _};
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
-use tim_core::border::shipping::{Answer, Event, RequestId, Shipment, Stream};
+use tim_catalogue::Report;
+use tim_core::border::shipping::{Answer, Blockage, Event, RequestId, Shipment, Stream};
 use tim_core::conversation::Submission;
+use tim_core::id::ConversationId;
 use tim_node_runtime::datacenters::Member;
 use tim_proto::border::v1::replication_client::ReplicationClient;
 use tim_proto::border::v1::{ShipRequest, ShipResponse};
@@ -30,26 +36,47 @@ struct Connection {
 
 /// The shipper's windows bound the queues in here.
 pub(super) struct Outbound {
-    border: Border,
-    peer: Member,
+    gateway: Arc<Gateway>,
     connections: [Option<Connection>; 2],
     events: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
     sent: Counter,
 }
 
 impl Outbound {
-    pub(super) fn new(border: &Border, peer: &Member) -> Self {
+    pub(super) fn new(gateway: &Arc<Gateway>) -> Self {
         Self {
-            border: border.clone(),
-            peer: peer.clone(),
+            gateway: Arc::clone(gateway),
             connections: [None, None],
             events: mpsc::unbounded_channel(),
             sent: counter(&names::BORDER_EVENTS_SENT),
         }
     }
 
-    /// Waits for an answer or for a stream to break.
-    pub(super) async fn next(&mut self) -> Event {
+    fn connect(&self, stream: Stream) -> Option<Connection> {
+        let channel = self.gateway.border.data_centers.channel(self.gateway.peer.number)?;
+        let (requests, queue) = mpsc::unbounded_channel();
+        let (events, data_center) = (self.events.0.clone(), self.gateway.peer.name.clone());
+        let reader = tokio::spawn(async move {
+            if let Err(status) = Box::pin(read(channel, queue, &events)).await {
+                tracing::debug!(data_center, %status, "the replication stream broke");
+            }
+            drop(events.send(Event::Disconnected(stream)));
+        });
+        Some(Connection {
+            requests,
+            spans: HashMap::new(),
+            _reader: AbortOnDropHandle::new(reader),
+        })
+    }
+}
+
+impl Link for Outbound {
+    fn is_open(&self, _: Duration) -> bool {
+        let Gateway { border, peer, .. } = &*self.gateway;
+        border.data_centers.channel(peer.number).is_some()
+    }
+
+    async fn next(&mut self) -> Event {
         // `self` holds a sender, so the queue never closes.
         let event = self.events.1.recv().await.unwrap_or(Event::Timer);
         match &event {
@@ -64,15 +91,15 @@ impl Outbound {
         event
     }
 
-    pub(super) fn disconnect(&mut self, stream: Stream) {
+    fn disconnect(&mut self, stream: Stream) {
         self.connections[stream as usize] = None;
     }
 
-    pub(super) fn send(&mut self, id: RequestId, stream: Stream, shipments: &[Shipment]) {
-        let peer = attribute(&names::BORDER_PEER, self.peer.name.clone());
+    fn send(&mut self, id: RequestId, stream: Stream, shipments: Vec<Shipment>) {
+        let peer = attribute(&names::BORDER_PEER, self.gateway.peer.name.clone());
         let mut spans = Vec::new();
         let mut trace_of = |submission: &Submission| {
-            let parent = self.border.runtime.engine.sampled.get(&submission.key)?;
+            let parent = self.gateway.border.runtime.engine.sampled.get(&submission.key)?;
             let mut span = Span::child(&names::BORDER_SHIP, Kind::Client, Some(parent));
             span.set(peer.clone());
             let context = span.context();
@@ -102,21 +129,13 @@ impl Outbound {
         self.sent.add(events as u64, &[peer]);
     }
 
-    fn connect(&self, stream: Stream) -> Option<Connection> {
-        let channel = self.border.data_centers.channel(self.peer.number)?;
-        let (requests, queue) = mpsc::unbounded_channel();
-        let (events, data_center) = (self.events.0.clone(), self.peer.name.clone());
-        let reader = tokio::spawn(async move {
-            if let Err(status) = Box::pin(read(channel, queue, &events)).await {
-                tracing::debug!(data_center, %status, "the replication stream broke");
-            }
-            drop(events.send(Event::Disconnected(stream)));
-        });
-        Some(Connection {
-            requests,
-            spans: HashMap::new(),
-            _reader: AbortOnDropHandle::new(reader),
-        })
+    fn send_baseline(&self, conversation: ConversationId) -> BoxFuture<'static, Result<Answer, Report>> {
+        let gateway = Arc::clone(&self.gateway);
+        Box::pin(async move { send_baseline(&gateway, conversation).await })
+    }
+
+    fn block(&self, conversation: ConversationId, blockage: &Blockage) {
+        self.gateway.block(conversation, blockage);
     }
 }
 
@@ -142,7 +161,7 @@ async fn read(
 }
 
 /// Sends one shipment on a stream of its own, as backlog.
-pub(super) async fn send_one(border: &Border, peer: &Member, shipment: &Shipment) -> Answer {
+async fn send_one(border: &Border, peer: &Member, shipment: &Shipment) -> Answer {
     let request = ShipRequest {
         id: 0,
         backlog: true,
@@ -155,4 +174,31 @@ pub(super) async fn send_one(border: &Border, peer: &Member, shipment: &Shipment
     });
     let answer = tokio::time::timeout(ANSWER_TIMEOUT, call).await;
     answer.ok().flatten().unwrap_or(Answer::Unavailable)
+}
+
+async fn send_baseline(gateway: &Gateway, conversation: ConversationId) -> Result<Answer, Report> {
+    let mut cursor = None;
+    loop {
+        let page = gateway
+            .border
+            .runtime
+            .databases
+            .baseline(&conversation, cursor)
+            .await?;
+        if !page.parts.is_empty() {
+            let shipment = Shipment {
+                conversation,
+                events: page.parts,
+                heads: Vec::new(),
+            };
+            match send_one(&gateway.border, &gateway.peer, &shipment).await {
+                Answer::Present => {}
+                answer => return Ok(answer),
+            }
+        }
+        cursor = page.next;
+        if cursor.is_none() {
+            return Ok(Answer::Present);
+        }
+    }
 }

@@ -58,7 +58,7 @@ pub(crate) async fn merge(
     Ok(received.merged)
 }
 
-fn encode(id: &CursorId, position: &CursorPosition) -> ShippedCursor {
+pub(crate) fn encode(id: &CursorId, position: &CursorPosition) -> ShippedCursor {
     let (heads, seq) = match position {
         CursorPosition::Seq(seq) => (Vec::new(), seq.0),
         CursorPosition::Heads(heads) => (encode_heads(heads), 0),
@@ -72,7 +72,7 @@ fn encode(id: &CursorId, position: &CursorPosition) -> ShippedCursor {
     }
 }
 
-fn decode(cursor: &ShippedCursor) -> Option<ForeignCursor> {
+pub(crate) fn decode(cursor: &ShippedCursor) -> Option<ForeignCursor> {
     let id = CursorId {
         conversation: decode_conversation(&cursor.conversation)?,
         account: AccountId::new(&cursor.account).ok()?,

@@ -93,7 +93,7 @@ async fn notify(border: &Border, outcomes: Vec<(&MemberStateId, MemberStateOutco
     }
 }
 
-fn encode(id: &MemberStateId, state: MemberState) -> ShippedMemberState {
+pub(crate) fn encode(id: &MemberStateId, state: MemberState) -> ShippedMemberState {
     ShippedMemberState {
         conversation: encode_conversation(&id.conversation),
         account: id.account.as_str().to_owned(),
@@ -101,7 +101,7 @@ fn encode(id: &MemberStateId, state: MemberState) -> ShippedMemberState {
     }
 }
 
-fn decode(shipped: &ShippedMemberState) -> Option<(MemberStateId, MemberState)> {
+pub(crate) fn decode(shipped: &ShippedMemberState) -> Option<(MemberStateId, MemberState)> {
     let id = MemberStateId {
         conversation: decode_conversation(&shipped.conversation)?,
         account: AccountId::new(&shipped.account).ok()?,
