@@ -1,0 +1,254 @@
+//! Sends what this cluster owes to others.
+//!
+//! One node per database is its *gateway*. Its [`router`] turns the rows that commits have marked into one row per cluster, and
+//! wakes a [`worker`] for each. A worker exists only while its cluster is owed something.
+
+mod link;
+mod router;
+mod routes;
+mod worker;
+
+use super::{Federation, sweep};
+use crate::shipping::driver::Queue;
+use crate::shipping::{age, resume_panic};
+use parking_lot::Mutex;
+use routes::Routes;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tim_catalogue::Report;
+use tim_core::id::DatabaseName;
+use tim_federation::ClusterId;
+use tim_node_runtime::clock;
+use tim_store::replication::{Backlog, MAX_OWED_LISTED, OwedKind, OwedOrder, OwedPeer};
+use tim_telemetry::{counter, names, observe_f64};
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::mpsc;
+use tokio::task::{AbortHandle, JoinSet};
+use worker::{Job, Worker};
+
+/// How often a node checks for which databases it is the gateway.
+const OWNERSHIP_INTERVAL: Duration = Duration::from_millis(200);
+const BACKLOG_INTERVAL: Duration = Duration::from_millis(500);
+/// Counting a large backlog takes at most this fraction of the time.
+const COUNTING_SHARE: u32 = 50;
+/// How often a gateway looks for rows that its router did not write, besides after each change of the partition map.
+const DISCOVERY_INTERVAL: Duration = Duration::from_mins(1);
+/// Rows are dropped after 30 days. The sweep repairs a cluster that returns later.
+const EXPIRY_NS: i64 = 30 * 24 * 60 * 60 * 1_000_000_000;
+const REROUTE_ATTEMPTS: u32 = 10;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Runs until the process ends.
+pub(super) async fn run(federation: Federation) {
+    tokio::join!(
+        Box::pin(serve_databases(&federation)),
+        Box::pin(follow_moves(&federation)),
+        Box::pin(sweep::compare_rooms(&federation)),
+    );
+}
+
+/// Starts and stops this node's gateways, and reports their backlog.
+async fn serve_databases(federation: &Federation) {
+    let total = Arc::new(Mutex::new((0_u64, Duration::ZERO)));
+    let (rows, oldest) = (Arc::clone(&total), Arc::clone(&total));
+    observe_f64(&names::FEDERATION_BACKLOG, move || vec![(rows.lock().0 as f64, Vec::new())]);
+    observe_f64(&names::FEDERATION_BACKLOG_AGE, move || {
+        vec![(oldest.lock().1.as_secs_f64(), Vec::new())]
+    });
+    let (runtime, mut tasks) = (&federation.runtime, JoinSet::new());
+    let mut running: HashMap<DatabaseName, (Arc<Gateway>, AbortHandle)> = HashMap::new();
+    loop {
+        let mut owned = runtime.databases.migrated();
+        owned.retain(|database| runtime.owns(&[b"federation\0", database.as_bytes()].concat()));
+        for (_, (_, task)) in running.extract_if(|database, _| !owned.contains(database)) {
+            task.abort();
+        }
+        for database in owned {
+            running.entry(database).or_insert_with_key(|database| {
+                let (gateway, started) = Gateway::new(federation, database);
+                (Arc::clone(&gateway), tasks.spawn(gateway.run(started)))
+            });
+        }
+        let backlogs: Vec<Backlog> = running.values().map(|(gateway, _)| *gateway.backlog.lock()).collect();
+        let owed = backlogs.iter().map(|backlog| backlog.rows).sum();
+        let oldest = backlogs.iter().filter_map(|backlog| backlog.oldest_ns).min();
+        let oldest = oldest.map(age).unwrap_or_default();
+        *total.lock() = (owed, oldest);
+        federation.network.report_backlog(owed, oldest);
+        tokio::time::sleep(OWNERSHIP_INTERVAL).await;
+        while let Some(result) = tasks.try_join_next() {
+            resume_panic(result);
+        }
+    }
+}
+
+/// Offers an address's conversations to its new hosts. The sweep repairs what is missed here.
+async fn follow_moves(federation: &Federation) {
+    let mut changes = federation.network.changes();
+    loop {
+        let change = match changes.recv().await {
+            Ok(change) => change,
+            Err(RecvError::Lagged(count)) => {
+                tracing::debug!(count, "changed host records were not routed");
+                continue;
+            }
+            Err(RecvError::Closed) => return std::future::pending().await,
+        };
+        if change.previous.is_some_and(|previous| previous.hosts == change.record.hosts) {
+            continue;
+        }
+        let account = change.record.address.account();
+        for _ in 0..REROUTE_ATTEMPTS {
+            match Box::pin(federation.runtime.databases.reroute(&account)).await {
+                Ok(()) => break,
+                Err(report) => pause_after(&report).await,
+            }
+        }
+    }
+}
+
+/// Logs an error that `Databases` has reported already, and waits before a retry.
+async fn pause_after(report: &Report) {
+    tracing::debug!(code = report.cause().code, "{report}");
+    tokio::time::sleep(RETRY_PAUSE).await;
+}
+
+/// The gateway of one database.
+pub(super) struct Gateway {
+    pub(super) federation: Federation,
+    pub(super) database: DatabaseName,
+    pub(super) routes: Routes,
+    workers: Mutex<HashMap<(ClusterId, Job), Arc<Worker>>>,
+    /// Workers that wait for their task. `workers` bounds the queue.
+    started: mpsc::UnboundedSender<Arc<Worker>>,
+    backlog: Mutex<Backlog>,
+}
+
+impl Gateway {
+    fn new(federation: &Federation, database: &DatabaseName) -> (Arc<Self>, mpsc::UnboundedReceiver<Arc<Worker>>) {
+        let (started, receiver) = mpsc::unbounded_channel();
+        let gateway = Self {
+            federation: federation.clone(),
+            database: database.clone(),
+            routes: Routes::new(federation),
+            workers: Mutex::default(),
+            started,
+            backlog: Mutex::default(),
+        };
+        (Arc::new(gateway), receiver)
+    }
+
+    async fn run(self: Arc<Self>, started: mpsc::UnboundedReceiver<Arc<Worker>>) {
+        tokio::join!(
+            Box::pin(router::route_events(&self)),
+            Box::pin(router::route_states(&self)),
+            Box::pin(self.run_workers(started)),
+            Box::pin(self.discover()),
+            Box::pin(self.count_backlog()),
+            Box::pin(sweep::run(&self.federation, &self.database)),
+        );
+    }
+
+    pub(super) fn queue(&self, peer: OwedPeer) -> Queue {
+        Queue {
+            databases: Arc::clone(&self.federation.runtime.databases),
+            database: self.database.clone(),
+            peer,
+        }
+    }
+
+    /// Wakes or starts a worker. Its rows must be committed.
+    fn wake(&self, cluster: ClusterId, job: Job) {
+        let mut workers = self.workers.lock();
+        let worker = workers.entry((cluster, job)).or_insert_with(|| {
+            let worker = Arc::new(Worker::new(cluster, job));
+            drop(self.started.send(Arc::clone(&worker)));
+            worker
+        });
+        worker.wake();
+    }
+
+    /// Removes a worker that has found no rows. Returns `false` if it was woken since it looked.
+    fn retire(&self, worker: &Worker) -> bool {
+        let mut workers = self.workers.lock();
+        !worker.was_woken() && workers.remove(&(worker.cluster, worker.job)).is_some()
+    }
+
+    /// Returns `false` for a cluster whose events wait for a connection.
+    fn is_reachable(&self, cluster: ClusterId) -> bool {
+        let workers = self.workers.lock();
+        !workers.get(&(cluster, Job::Events)).is_some_and(|worker| worker.is_down())
+    }
+
+    async fn run_workers(self: &Arc<Self>, mut started: mpsc::UnboundedReceiver<Arc<Worker>>) {
+        let mut tasks = JoinSet::new();
+        loop {
+            tokio::select! {
+                Some(worker) = started.recv() => drop(tasks.spawn(Box::pin(worker.run(Arc::clone(self))))),
+                Some(result) = tasks.join_next() => resume_panic(result).unwrap_or_default(),
+            }
+        }
+    }
+
+    /// Takes over the rows of an earlier gateway and of ranges that have moved here, and drops expired rows.
+    async fn discover(&self) {
+        let databases = &self.federation.runtime.databases;
+        loop {
+            let (map, begun) = (databases.map(), Instant::now());
+            if let Err(report) = Box::pin(self.discover_once()).await {
+                pause_after(&report).await;
+                continue;
+            }
+            while Arc::ptr_eq(&map, &databases.map()) && begun.elapsed() < DISCOVERY_INTERVAL {
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    async fn discover_once(&self) -> Result<(), Report> {
+        let databases = &self.federation.runtime.databases;
+        databases.purge_owed(&self.database, OwedPeer::Router).await?;
+        for cluster in databases.owed_clusters(&self.database).await? {
+            let queue = self.queue(OwedPeer::Cluster(cluster));
+            databases.purge_owed(&self.database, queue.peer).await?;
+            for job in [Job::Events, Job::States] {
+                for kind in job.kinds() {
+                    let is_running = self.workers.lock().contains_key(&(cluster, job));
+                    if expire(&queue, *kind).await? && !is_running {
+                        self.wake(cluster, job);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn count_backlog(&self) {
+        loop {
+            let begun = Instant::now();
+            // `Databases` reports a database that fails.
+            if let Ok(backlog) = self.federation.runtime.databases.total_backlog(&self.database).await {
+                *self.backlog.lock() = backlog;
+            }
+            let pause = begun.elapsed() * COUNTING_SHARE;
+            tokio::time::sleep(pause.clamp(BACKLOG_INTERVAL, BACKLOG_INTERVAL * 10)).await;
+        }
+    }
+}
+
+/// Drops a page of the rows that have been owed for 30 days. Returns whether other rows may remain.
+async fn expire(queue: &Queue, kind: OwedKind) -> Result<bool, Report> {
+    let before_ns = clock::wall_ns() - EXPIRY_NS;
+    let oldest = queue.list(kind, OwedOrder::Oldest(None), 1).await?;
+    if oldest.iter().all(|row| row.since_ns >= before_ns) {
+        return Ok(!oldest.is_empty());
+    }
+    let mut rows = queue.list(kind, OwedOrder::Oldest(None), MAX_OWED_LISTED as usize).await?;
+    let listed = rows.len();
+    rows.retain(|row| row.since_ns < before_ns);
+    queue.databases.clear_owed(&queue.database, &rows).await?;
+    counter(&names::FEDERATION_EXPIRED).add(rows.len() as u64, &[]);
+    tracing::info!(rows = rows.len(), "dropped changes that a cluster has not acknowledged for 30 days");
+    Ok(rows.len() < listed || listed >= MAX_OWED_LISTED as usize)
+}

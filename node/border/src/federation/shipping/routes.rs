@@ -1,0 +1,100 @@
+//! The holders of a gateway's conversations. They are cached, because a room's take a query over all its members.
+
+use crate::federation::Federation;
+use moka::sync::Cache;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_core::conversation::ConversationState;
+use tim_core::id::{ConversationId, Seq};
+use tim_federation::{Conversation, Holders};
+
+const PARTICIPANTS_MAX: u64 = 100_000;
+/// Bounds the effect of a changed host record that did not cause an offer.
+const CACHED_FOR: Duration = Duration::from_secs(10);
+/// The most host records of one conversation that are looked up at a time.
+const LOOKUPS_MAX: usize = 16;
+
+/// The holders of a stored conversation.
+#[derive(Debug, Clone)]
+pub(in crate::federation) struct Route {
+    pub(in crate::federation) holders: Arc<Holders>,
+    /// The conversation's state, read before the holders.
+    pub(in crate::federation) state: Arc<ConversationState>,
+}
+
+type Found = HashMap<ConversationId, Route>;
+
+pub(in crate::federation) struct Routes {
+    federation: Federation,
+    cache: Cache<ConversationId, Route>,
+}
+
+impl Routes {
+    pub(super) fn new(federation: &Federation) -> Self {
+        let weight = |_: &ConversationId, route: &Route| {
+            u32::try_from(route.holders.participants.len()).unwrap_or(u32::MAX)
+        };
+        let cache = Cache::builder().weigher(weight).max_capacity(PARTICIPANTS_MAX);
+        Self {
+            federation: federation.clone(),
+            cache: cache.time_to_live(CACHED_FOR).build(),
+        }
+    }
+
+    /// Makes the next call read the conversation's host records again.
+    pub(super) fn invalidate(&self, conversation: &ConversationId) {
+        self.cache.invalidate(conversation);
+    }
+
+    /// Returns routes that are at least as new as the last result of [`Self::current`]. Conversations that are not stored are
+    /// left out.
+    pub(in crate::federation) async fn cached(&self, mut conversations: BTreeSet<ConversationId>) -> Result<Found, Report> {
+        let hits = conversations.iter().filter_map(|id| Some((*id, self.cache.get(id)?)));
+        let mut found: Found = hits.collect();
+        conversations.retain(|id| !found.contains_key(id));
+        found.extend(Box::pin(self.current(conversations)).await?);
+        Ok(found)
+    }
+
+    /// Returns routes with the present members. Only the host records of a room's members may come from the cache.
+    pub(super) async fn current(&self, conversations: BTreeSet<ConversationId>) -> Result<Found, Report> {
+        let (databases, ids) = (&self.federation.runtime.databases, Vec::from_iter(conversations));
+        let (mut found, mut outdated) = (Found::new(), Vec::new());
+        for (id, state) in ids.iter().zip(databases.conversation_states(&ids).await?) {
+            let (cached, state) = (self.cache.get(id), Arc::new(state));
+            let name = cached.as_ref().map(|route| route.holders.conversation);
+            let since = members_since(&state);
+            match cached.filter(|route| since.is_some() && members_since(&route.state) == since) {
+                Some(route) => drop(found.insert(*id, Route { state, ..route })),
+                None => outdated.push((*id, state, name)),
+            }
+        }
+        let unnamed = outdated.iter().filter(|(.., name)| name.is_none()).map(|(id, ..)| *id);
+        let unnamed: Vec<ConversationId> = unnamed.collect();
+        let mut logs = databases.signed_logs(&unnamed).await?.into_iter();
+        let with_name = |(id, state, name): (_, _, Option<Conversation>)| {
+            Some(((id, state), name.or_else(|| Some(logs.next()??.name))?))
+        };
+        let (states, names): (Vec<_>, Vec<_>) = outdated.into_iter().filter_map(with_name).unzip();
+        for ((id, state), holders) in states.into_iter().zip(databases.holders(&names).await?) {
+            let unknown = holders.members().filter(|one| one.record.is_none());
+            for participant in unknown.take(LOOKUPS_MAX) {
+                self.federation.network.refresh(&participant.address);
+            }
+            for participant in holders.members().take(LOOKUPS_MAX) {
+                self.federation.network.keep_fresh(&participant.address);
+            }
+            let holders = Arc::new(holders);
+            let route = Route { holders, state };
+            self.cache.insert(id, route.clone());
+            found.insert(id, route);
+        }
+        Ok(found)
+    }
+}
+
+fn members_since(state: &ConversationState) -> Option<Seq> {
+    state.room.as_ref().map(|room| room.members_since)
+}

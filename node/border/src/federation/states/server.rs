@@ -1,0 +1,167 @@
+//! Merges the cursors and member states of other clusters' users.
+
+use super::{ITEMS_MAX, Role};
+use crate::federation::{Federation, caller};
+use crate::states::{cursors, member_states};
+use tim_catalogue::Report;
+use tim_core::conversation::MemberState;
+use tim_core::device::DeviceList;
+use tim_core::id::{AccountId, ConversationId, DeviceClass};
+use tim_federation::{Address, ClusterId, Conversation};
+use tim_node_network::MESSAGE_BYTES_MAX;
+use tim_node_service::messenger::Chat;
+use tim_proto::border::v1::{MergeCursorsResponse, MergeMemberStatesRequest, MergeMemberStatesResponse};
+use tim_proto::federation::v1::DeviceCursors;
+use tim_proto::federation::v1::states_server::{States, StatesServer};
+use tim_store::replication::ForeignCursor;
+use tim_store::{MemberStateId, MemberStateOutcome};
+use tonic::{Request, Response, Status};
+
+pub(in crate::federation) fn service(federation: &Federation) -> StatesServer<Server> {
+    StatesServer::new(Server(federation.clone())).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+pub(in crate::federation) struct Server(Federation);
+
+/// What becomes of an item.
+enum Verdict {
+    Merge(Role, Chat),
+    /// The user's other host is ahead of the copy of the conversation.
+    Retry,
+    /// It is reported as merged, so that the caller learns nothing.
+    Discard,
+}
+
+#[tonic::async_trait]
+impl States for Server {
+    async fn merge_cursors(&self, request: Request<DeviceCursors>) -> Result<Response<MergeCursorsResponse>, Status> {
+        let (peer, items) = (caller(&request)?, request.into_inner().cursors);
+        self.charge(peer, items.len()).await?;
+        let items = items.into_iter().map(|item| Some((cursors::decode(&item.cursor?)?, item.device)));
+        let items: Option<Vec<_>> = items.collect();
+        let items = items.ok_or_else(|| Status::invalid_argument("a cursor is malformed"))?;
+        let merged = Box::pin(self.cursors(peer, items)).await;
+        let merged = merged.map_err(|report| crate::status(&report))?;
+        Ok(Response::new(MergeCursorsResponse { merged }))
+    }
+
+    async fn merge_member_states(
+        &self,
+        request: Request<MergeMemberStatesRequest>,
+    ) -> Result<Response<MergeMemberStatesResponse>, Status> {
+        let (peer, items) = (caller(&request)?, request.into_inner().states);
+        self.charge(peer, items.len()).await?;
+        let items: Option<Vec<_>> = items.iter().map(member_states::decode).collect();
+        let items = items.ok_or_else(|| Status::invalid_argument("a member state is malformed"))?;
+        let merged = Box::pin(self.member_states(peer, items)).await;
+        let merged = merged.map_err(|report| crate::status(&report))?;
+        Ok(Response::new(MergeMemberStatesResponse { merged }))
+    }
+}
+
+impl Server {
+    async fn charge(&self, peer: ClusterId, items: usize) -> Result<(), Status> {
+        if items > ITEMS_MAX {
+            return Err(Status::invalid_argument(format!("more than {ITEMS_MAX} items; split the request")));
+        }
+        self.0.network.charge(peer, items.saturating_sub(1), 0).await;
+        Ok(())
+    }
+
+    async fn cursors(&self, peer: ClusterId, items: Vec<(ForeignCursor, String)>) -> Result<Vec<bool>, Report> {
+        let databases = &self.0.runtime.databases;
+        let subjects = items.iter().map(|(cursor, _)| (cursor.id.conversation, cursor.id.account.clone()));
+        let (conversations, accounts): (Vec<_>, Vec<_>) = subjects.unzip();
+        let verdicts = Box::pin(self.authorise(peer, &conversations, &accounts)).await?;
+        let mut merged: Vec<bool> = verdicts.iter().map(|one| !matches!(one, Verdict::Retry)).collect();
+        let devices = databases.device_lists(&accounts).await?;
+        let (mut indexes, mut accepted) = (Vec::new(), Vec::new());
+        for (index, (mut cursor, device)) in items.into_iter().enumerate() {
+            if let Verdict::Merge(Role::OtherHost, _) = verdicts[index]
+                && let Some(class) = local_class(&devices[index], cursor.id.class, &device)
+            {
+                cursor.id.class = class;
+                indexes.push(index);
+                accepted.push(cursor);
+            }
+        }
+        let results = databases.merge_cursors(peer.number(), &accepted).await?;
+        for (index, is_merged) in indexes.into_iter().zip(results) {
+            merged[index] = is_merged;
+        }
+        Ok(merged)
+    }
+
+    async fn member_states(&self, peer: ClusterId, items: Vec<(MemberStateId, MemberState)>) -> Result<Vec<bool>, Report> {
+        let subjects = items.iter().map(|(id, _)| (id.conversation, id.account.clone()));
+        let (conversations, accounts): (Vec<_>, Vec<_>) = subjects.unzip();
+        let verdicts = Box::pin(self.authorise(peer, &conversations, &accounts)).await?;
+        let merged = verdicts.iter().map(|one| !matches!(one, Verdict::Retry)).collect();
+        let (mut chats, mut accepted) = (Vec::new(), Vec::new());
+        for ((id, state), verdict) in items.into_iter().zip(verdicts) {
+            if let Verdict::Merge(role, chat) = verdict
+                && let Some(state) = role.share(state)
+            {
+                chats.push(chat);
+                accepted.push((id, state));
+            }
+        }
+        let outcomes = self.0.runtime.databases.merge_member_states(peer.number(), &accepted).await?;
+        for (((id, _), chat), outcome) in accepted.iter().zip(chats).zip(outcomes) {
+            let MemberStateOutcome::Applied { before, after } = outcome else {
+                continue;
+            };
+            if before.read != after.read {
+                self.0.service.notify_read(&id.account, &chat, after.read);
+            }
+            if (before.pinned, before.muted) != (after.pinned, after.muted) {
+                self.0.service.notify_own_change(&id.account, &chat);
+            }
+        }
+        Ok(merged)
+    }
+
+    /// Accepts an item if the peer hosts its account, and the account takes part in the stored conversation.
+    async fn authorise(
+        &self,
+        peer: ClusterId,
+        conversations: &[ConversationId],
+        accounts: &[AccountId],
+    ) -> Result<Vec<Verdict>, Report> {
+        let (databases, local) = (&self.0.runtime.databases, self.0.network.id());
+        let Some(addresses) = accounts.iter().map(Address::of).collect::<Option<Vec<_>>>() else {
+            return Ok(accounts.iter().map(|_| Verdict::Discard).collect());
+        };
+        let (hosts, logs) = (databases.hosts(&addresses).await?, databases.signed_logs(conversations).await?);
+        let mut verdicts = Vec::new();
+        for (index, (host, log)) in hosts.into_iter().zip(logs).enumerate() {
+            let (address, hosts) = (addresses[index], host.map(|host| host.record.hosts.clone()).unwrap_or_default());
+            let role = if hosts.contains(&local) { Role::OtherHost } else { Role::Holder };
+            let chat = match log.map(|log| log.name) {
+                _ if !hosts.contains(&peer) => {
+                    verdicts.push(Verdict::Discard);
+                    continue;
+                }
+                Some(Conversation::Direct(one, other)) if one == address => Some(Chat::Peer(other.account())),
+                Some(Conversation::Direct(one, other)) if other == address => Some(Chat::Peer(one.account())),
+                Some(Conversation::Room(name)) => {
+                    let row = databases.room_member(&name.id(), &accounts[index]).await?;
+                    row.map(|_| Chat::Room(name.id()))
+                }
+                _ => None,
+            };
+            verdicts.push(match (chat, role) {
+                (Some(chat), role) => Verdict::Merge(role, chat),
+                (None, Role::OtherHost) => Verdict::Retry,
+                (None, _) => Verdict::Discard,
+            });
+        }
+        Ok(verdicts)
+    }
+}
+
+/// Returns the class that a cursor has here. Each host assigns classes to named devices itself, usually the same ones.
+fn local_class(devices: &DeviceList, class: DeviceClass, device: &str) -> Option<DeviceClass> {
+    let is_free = devices.identity_of(class).is_none();
+    devices.class_of(device).or(is_free.then_some(class))
+}

@@ -1,0 +1,229 @@
+//! Compares heads with other holders. It repairs what owed rows do not cover: a restored backup, dropped rows, and a ring
+//! neighbour that does not relay.
+
+use super::Federation;
+use futures::StreamExt as _;
+use rand::seq::IndexedRandom as _;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_core::conversation::EventRef;
+use tim_core::id::{ConversationId, DatabaseName};
+use tim_federation::{Address, ClusterId, Conversation, Holders, RoomName};
+use tim_node_network::{Error, MESSAGE_BYTES_MAX};
+use tim_peer::shipments::{HEADS_MAX, RECORDS_MAX, decode_heads, encode_heads, encode_name};
+use tim_proto::federation::v1::comparison_result::Status as Outcome;
+use tim_proto::federation::v1::events_client::EventsClient;
+use tim_proto::federation::v1::{CompareRequest, Comparison, ComparisonResult};
+use tim_store::Listed;
+use tonic::Status;
+
+/// The most conversations in one call. It stays within a message's limits even if each has the maximum number of heads.
+const PAGE: usize = 100;
+const PAGE_PAUSE: Duration = Duration::from_secs(1);
+const PEERS_AT_ONCE: usize = 8;
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+/// The first pass begins at once. While passes are incomplete, the pause doubles from here up to [`SWEEP_INTERVAL`].
+const RETRY_MIN: Duration = Duration::from_secs(2);
+const SWEEP_INTERVAL: Duration = Duration::from_hours(1);
+const ROOM_INTERVAL: Duration = Duration::from_secs(30);
+/// The most addresses of one conversation that are looked up because their host has failed.
+const LOOKUPS_MAX: usize = 4;
+
+/// The result of comparing one conversation with a peer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Compared {
+    /// The peer does not know itself or this cluster as a holder.
+    Refused,
+    /// The peer cannot read it just now.
+    Unavailable,
+    Done {
+        /// The peer's heads; none if it has no copy.
+        heads: Vec<EventRef>,
+        /// The peer has this cluster's heads.
+        is_shared: bool,
+    },
+}
+
+/// Compares all conversations of a database, hourly.
+pub(super) async fn run(federation: &Federation, database: &DatabaseName) {
+    let mut retry = RETRY_MIN;
+    loop {
+        // `Databases` reports the error.
+        let is_complete = Box::pin(pass(federation, database)).await.unwrap_or(false);
+        retry = if is_complete { SWEEP_INTERVAL } else { retry };
+        tokio::time::sleep(retry).await;
+        retry = SWEEP_INTERVAL.min(retry * 2);
+    }
+}
+
+/// Compares the rooms of the addresses that are online on this node, every 30 s.
+pub(super) async fn compare_rooms(federation: &Federation) {
+    let runtime = &federation.runtime;
+    loop {
+        tokio::time::sleep(ROOM_INTERVAL).await;
+        let mut rooms = BTreeSet::new();
+        for account in runtime.local_accounts.matching(|account| Address::of(account).is_some()) {
+            // `Databases` reports the errors.
+            for listed in runtime.databases.listed(&account).await.unwrap_or_default() {
+                if let Listed::Room(room) = listed.what {
+                    rooms.extend(RoomName::of(&room));
+                }
+            }
+        }
+        let rooms: Vec<Conversation> = rooms.into_iter().map(Conversation::Room).collect();
+        for page in rooms.chunks(PAGE) {
+            drop(Box::pin(compare_with_holders(federation, page)).await);
+        }
+    }
+}
+
+/// Returns whether every peer answered.
+async fn pass(federation: &Federation, database: &DatabaseName) -> Result<bool, Report> {
+    let (databases, mut after, mut is_complete) = (&federation.runtime.databases, None, true);
+    loop {
+        let page = databases.replicated_conversations(database, after, PAGE as u32).await?;
+        if page.is_empty() {
+            return Ok(is_complete);
+        }
+        after = page.last().copied();
+        let logs = databases.signed_logs(&page).await?;
+        let names: Vec<Conversation> = logs.into_iter().flatten().map(|log| log.name).collect();
+        is_complete &= Box::pin(compare_with_holders(federation, &names)).await?;
+        tokio::time::sleep(PAGE_PAUSE).await;
+    }
+}
+
+/// Compares a direct conversation with each other holder, and a room with a random one. Returns whether all of them answered.
+async fn compare_with_holders(federation: &Federation, conversations: &[Conversation]) -> Result<bool, Report> {
+    let (local, all) = (federation.network.id(), federation.runtime.databases.holders(conversations).await?);
+    let mut by_peer: BTreeMap<ClusterId, Vec<&Holders>> = BTreeMap::new();
+    for holders in all.iter().filter(|holders| holders.includes(local)) {
+        let mut peers = holders.clusters();
+        peers.retain(|peer| *peer != local);
+        if let Conversation::Room(_) = holders.conversation {
+            peers = Vec::from_iter(peers.choose(&mut rand::rng()).copied());
+        }
+        for peer in peers {
+            by_peer.entry(peer).or_default().push(holders);
+        }
+    }
+    let mut calls = Vec::new();
+    for (peer, shared) in by_peer {
+        calls.push(Box::pin(compare_with(federation, peer, shared)));
+    }
+    let answered: Vec<bool> = futures::stream::iter(calls).buffer_unordered(PEERS_AT_ONCE).collect().await;
+    Ok(!answered.contains(&false))
+}
+
+async fn compare_with(federation: &Federation, peer: ClusterId, shared: Vec<&Holders>) -> bool {
+    let results = exchange(federation, peer, &shared, false).await;
+    let results = results.unwrap_or_else(|status| {
+        tracing::debug!(cluster = %peer, %status, "cannot compare heads");
+        vec![Compared::Unavailable; shared.len()]
+    });
+    for (holders, result) in shared.iter().zip(&results) {
+        if !matches!(result, Compared::Done { .. }) {
+            refresh_records(federation, holders, peer);
+        }
+    }
+    !results.contains(&Compared::Unavailable)
+}
+
+/// Compares a few conversations with a peer. Each side then ships what the other lacks.
+pub(super) async fn compare(
+    federation: &Federation,
+    peer: ClusterId,
+    conversations: &[Conversation],
+    wants_records: bool,
+) -> Result<Vec<Compared>, Status> {
+    let holders = federation.runtime.databases.holders(conversations).await;
+    let holders = holders.map_err(|report| crate::status(&report))?;
+    Box::pin(exchange(federation, peer, &Vec::from_iter(&holders), wants_records)).await
+}
+
+async fn exchange(
+    federation: &Federation,
+    peer: ClusterId,
+    holders: &[&Holders],
+    wants_records: bool,
+) -> Result<Vec<Compared>, Status> {
+    let status = |report: Report| crate::status(&report);
+    let channel = Box::pin(federation.network.channel(peer)).await?;
+    let request = Box::pin(request(federation, holders, wants_records)).await.map_err(status)?;
+    let mut client = EventsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let response = tokio::time::timeout(CALL_TIMEOUT, Box::pin(client.compare(request))).await;
+    let response = response.map_err(|_| Status::deadline_exceeded("the peer did not answer"))?;
+    let results = response?.into_inner().results;
+    if results.len() != holders.len() {
+        return Err(Status::invalid_argument("expected one result per comparison"));
+    }
+    if wants_records {
+        let records = results.iter().flat_map(|result| &result.records);
+        for bytes in Vec::from_iter(records.take(RECORDS_MAX)) {
+            let record = federation.network.verify(bytes).map_err(Error::Record)?;
+            Box::pin(federation.network.learn(&record)).await?;
+        }
+    }
+    let ids: Vec<ConversationId> = holders.iter().map(|holders| holders.conversation.id()).collect();
+    Box::pin(evaluate(federation, peer, &ids, &results)).await.map_err(status)
+}
+
+async fn request(federation: &Federation, all: &[&Holders], wants_records: bool) -> Result<CompareRequest, Report> {
+    let (databases, local) = (&federation.runtime.databases, federation.network.id());
+    let ids: Vec<ConversationId> = all.iter().map(|holders| holders.conversation.id()).collect();
+    let mut comparisons = Vec::new();
+    for (holders, log) in all.iter().zip(databases.signed_logs(&ids).await?) {
+        let mut record = holders.hosted_by(local).find_map(|one| one.record.clone());
+        if record.is_none() {
+            // The copy of a room does not show the local user's admission yet.
+            let members = databases.copy_members(&holders.conversation.id()).await?;
+            let mut records = databases.hosts(&members).await?.into_iter().flatten().map(|host| host.record);
+            record = records.find(|record| record.hosts.contains(&local));
+        }
+        comparisons.push(Comparison {
+            conversation: Some(encode_name(holders.conversation)),
+            heads: log.map(|log| encode_heads(&log.heads)).unwrap_or_default(),
+            records: Vec::from_iter(record.map(|record| record.bytes().clone())),
+            wants_records,
+        });
+    }
+    Ok(CompareRequest { comparisons })
+}
+
+/// Decodes the results, and offers the peer the conversations that it is behind in.
+async fn evaluate(
+    federation: &Federation,
+    peer: ClusterId,
+    ids: &[ConversationId],
+    results: &[ComparisonResult],
+) -> Result<Vec<Compared>, Report> {
+    let databases = &federation.runtime.databases;
+    let (mut compared, mut behind, mut empty) = (Vec::new(), Vec::new(), Vec::new());
+    for (id, result) in ids.iter().zip(results) {
+        let heads = decode_heads(&result.heads).filter(|heads| heads.len() <= HEADS_MAX);
+        compared.push(match (result.status(), heads) {
+            (Outcome::Refused, _) => Compared::Refused,
+            (Outcome::Compared, Some(heads)) => {
+                let is_shared = result.has_heads;
+                match (is_shared, heads.is_empty()) {
+                    (true, _) => {}
+                    (false, true) => empty.push(*id),
+                    (false, false) => behind.push(*id),
+                }
+                Compared::Done { heads, is_shared }
+            }
+            _ => Compared::Unavailable,
+        });
+    }
+    databases.offer(&behind, Some(peer)).await?;
+    databases.offer_log(&empty, peer).await?;
+    Ok(compared)
+}
+
+/// Looks up the participants of a cluster that fails or refuses, in the background. They may have moved.
+pub(super) fn refresh_records(federation: &Federation, holders: &Holders, cluster: ClusterId) {
+    for participant in holders.hosted_by(cluster).take(LOOKUPS_MAX) {
+        federation.network.refresh(&participant.address);
+    }
+}

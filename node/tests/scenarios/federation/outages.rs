@@ -1,0 +1,63 @@
+//! Owed events outlast outages, and the sweep repairs what is no longer owed.
+
+#![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
+
+use crate::support::federation::users::{Master, Owner, User, befriend, ciphertext, eventually, join};
+use crate::support::federation::{ALPHA, BETA, Federation};
+use std::process::Command;
+
+/// Makes a stopped cluster's owed rows 31 days older.
+fn age_owed_rows(net: &Federation, site: usize) {
+    let script = "import sqlite3, sys; c = sqlite3.connect(sys.argv[1]); \
+                  c.execute('UPDATE tim_owed SET since_ns = since_ns - 31 * 86400 * 1000000000'); c.commit()";
+    let file = net[site].directory.path().join(format!("data/{}.db", net[site].databases[0]));
+    let status = Command::new("python3").args(["-c", script]).arg(file).status();
+    assert!(status.unwrap().success());
+}
+
+async fn reopen(net: &Federation, site: usize, (name, id): (&str, &str)) -> User {
+    Owner::log_in(net, site, (name, id)).await.open("phone").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn events_survive_a_restart_a_restore_and_the_expiry_of_their_rows() {
+    let mut net = Federation::start(&[1, 1]).await;
+    let (alice_owner, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
+    let (bob_owner, mut bob) = join(&net, BETA, "bob", Master(2)).await;
+    let (alice_login, bob_login) = (("alice", alice_owner.id.as_str()), ("bob", bob_owner.id.as_str()));
+    befriend(&mut alice, &mut bob).await;
+
+    // The sender restarts while the receiver is down.
+    net.kill(BETA);
+    let backup = net.backup(BETA);
+    alice.send(&bob.id, "owed").await;
+    net.until(ALPHA, "a row is owed", |status| status["owed"] != 0).await;
+    net.restart(ALPHA).await;
+    net.run(BETA).await;
+    bob = reopen(&net, BETA, bob_login).await;
+    assert_eq!(ciphertext(&bob.receive().await), "owed");
+    bob.send(&alice.id, "lost with the disk").await;
+    alice = reopen(&net, ALPHA, alice_login).await;
+    assert_eq!(ciphertext(&alice.receive().await), "lost with the disk");
+    net.nothing_owed().await;
+
+    // The receiver stays down for 30 days, and returns with its backup.
+    net.kill(BETA);
+    alice.send(&bob.id, "expired").await;
+    let history = alice.history(&bob.id).await;
+    assert_eq!(history.len(), 3);
+    net.until(ALPHA, "a row is owed", |status| status["owed"] != 0).await;
+    net.kill(ALPHA);
+    age_owed_rows(&net, ALPHA);
+    net.run(ALPHA).await;
+    let is_counted = |_, body: &str| body.lines().any(|line| line.starts_with("tim_federation_expired"));
+    net[ALPHA].until(0, "/metrics", "rows have expired", is_counted).await;
+    net.until(ALPHA, "nothing is owed", |status| status["owed"] == 0).await;
+    net.restore(BETA, &backup);
+    net.run(BETA).await;
+    bob = reopen(&net, BETA, bob_login).await;
+    eventually("the sweep refills the restored host", async || {
+        bob.history(&alice.id).await == history
+    })
+    .await;
+}

@@ -1,0 +1,79 @@
+//! A room on three clusters.
+
+#![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
+
+use crate::support::federation::users::{Master, User, befriend, ciphertext, eventually, in_chat, join};
+use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
+use tim_wire::extension::{TimRequest, event, op};
+use tim_wire::structs::business;
+
+fn was_sent(net: &Federation, [one, other]: [usize; 2], text: &str) -> bool {
+    let traffic = [net.traffic(one, other), net.traffic(other, one)].concat();
+    traffic.windows(text.len()).any(|window| window == text.as_bytes())
+}
+
+async fn expect(user: &mut User, texts: &[&str]) {
+    for text in texts {
+        assert_eq!(ciphertext(&user.receive().await), *text);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn room_stays_in_order_around_a_cut_link_and_follows_its_members() {
+    let net = Federation::start(&[1, 1, 1]).await;
+    let (_alice, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
+    let (_bob, mut bob) = join(&net, BETA, "bob", Master(2)).await;
+    let (_carol, mut carol) = join(&net, GAMMA, "carol", Master(3)).await;
+    befriend(&mut alice, &mut bob).await;
+    befriend(&mut alice, &mut carol).await;
+    let room = alice.create_room().await;
+    alice.pull(&room, &mut bob).await;
+    alice.pull(&room, &mut carol).await;
+    alice.send(&room, "welcome").await;
+    expect(&mut bob, &["welcome"]).await;
+    expect(&mut carol, &["welcome"]).await;
+
+    // Beta and gamma share no friends: they know each other only through the room.
+    net.cut(ALPHA, GAMMA);
+    alice.send(&room, "question").await;
+    expect(&mut bob, &["question"]).await;
+    let answer = bob.send(&room, "answer").await;
+    expect(&mut carol, &["question", "answer"]).await;
+    carol.send(&room, "thanks").await;
+    expect(&mut alice, &["answer", "thanks"]).await;
+    expect(&mut bob, &["thanks"]).await;
+    let read = TimRequest {
+        mid: Some(answer),
+        ..in_chat(op::READ, &room)
+    };
+    carol.client.call(read).await;
+    let receipt = bob.client.event(event::READ).await;
+    assert_eq!((receipt.account.as_ref(), receipt.mid), (Some(&carol.id), Some(answer)));
+
+    net.heal(ALPHA, GAMMA);
+    let history = alice.history(&room).await;
+    assert_eq!(history.len(), 4);
+    assert_eq!(bob.history(&room).await, history);
+    assert_eq!(carol.history(&room).await, history);
+
+    remove_member(&net, &room, [&mut alice, &mut bob, &mut carol]).await;
+    let epoch = alice.epoch(&room).await;
+    assert!(bob.business(business::LEAVE_ROOM, &room, None).await.ok);
+    eventually("the founder's host knows that bob has left", async || {
+        alice.epoch(&room).await != epoch
+    })
+    .await;
+    net.nothing_owed().await;
+}
+
+/// The removed member's host gets the removal and nothing after it.
+async fn remove_member(net: &Federation, room: &str, [alice, bob, carol]: [&mut User; 3]) {
+    assert!(alice.business(business::KICK_ROOM, room, Some(&carol.id)).await.ok);
+    alice.send(room, "without-carol").await;
+    carol.notice(business::KICK_ROOM).await;
+    expect(bob, &["without-carol"]).await;
+    net.nothing_owed().await;
+    assert!(was_sent(net, [ALPHA, BETA], "without-carol"));
+    assert!(!was_sent(net, [ALPHA, GAMMA], "without-carol"));
+    assert!(!was_sent(net, [BETA, GAMMA], "without-carol"));
+}
