@@ -30,6 +30,16 @@ pub struct KeysVersion {
 }
 
 impl KeysVersion {
+    /// The version of a record that is cached from another cluster. Any keys that an account has stored are greater.
+    pub const CACHED: Self = Self {
+        generations: 0,
+        record_changes: 0,
+        changes: 0,
+        record_hash: 0,
+        vault_hash: 0,
+        generation_hash: 0,
+    };
+
     /// Returns the token for the next compare-and-swap. It depends only on the bytes, so it is valid in every data centre.
     #[must_use]
     pub fn token(&self) -> String {

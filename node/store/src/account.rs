@@ -1,5 +1,6 @@
 //! Accounts: made once, found by their keyed id, with a sealed credential and a sealed profile.
 
+mod address;
 mod devices;
 mod digest;
 mod encryption_keys;
@@ -24,6 +25,7 @@ use crate::statement::{Cell, Row, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
+pub use address::ADDRESS_CREDENTIAL;
 pub use devices::DeviceChange;
 pub use digest::AccountDigest;
 pub use encryption_keys::PutKeys;

@@ -156,6 +156,16 @@ impl StorageKeys {
         )
     }
 
+    /// The key of a cluster in `tim_owed`.
+    pub(crate) fn owed_peer(&self, cluster: &tim_federation::ClusterId) -> RowKey {
+        self.keyed(b"owed peer", &[&cluster.0])
+    }
+
+    /// The key of an offer in `tim_owed`.
+    pub(crate) fn offer(&self, conversation: &ConversationId, to: Option<&tim_federation::ClusterId>) -> RowKey {
+        self.keyed(b"offer", &[&conversation.0, &to.map_or([0; 32], |cluster| cluster.0)])
+    }
+
     /// The key of a member state in `tim_owed`.
     pub(crate) fn member_state(&self, conversation: &ConversationId, account: &AccountId) -> RowKey {
         self.keyed(b"member state", &[&conversation.0, account.as_bytes()])
@@ -187,6 +197,16 @@ impl StorageKeys {
     /// The key of a sender's push notice in a conversation.
     pub(crate) fn push_notice(&self, conversation: &ConversationId, sender: &AccountId) -> RowKey {
         self.keyed(b"push notice", &[&conversation.0, sender.as_bytes()])
+    }
+
+    /// The key of a row in `tim_peer`.
+    pub(crate) fn peer_cluster(&self, id: &[u8]) -> RowKey {
+        self.keyed(b"peer cluster", &[id])
+    }
+
+    /// The key of a hosting task.
+    pub(crate) fn hosting_task(&self, subject: &RowKey, identity: &[u8]) -> RowKey {
+        self.keyed(b"hosting task", &[subject, identity])
     }
 
     /// The key of a login token.

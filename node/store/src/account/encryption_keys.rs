@@ -124,6 +124,33 @@ impl Database {
         .await
     }
 
+    /// Stores a foreign address's key record without a vault. Only [`Self::key_records`] returns it. It never replaces
+    /// keys with a vault.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    pub async fn cache_key_record(&self, epoch: Epoch, id: &AccountId, record: &Bytes) -> Result<(), StoreError> {
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
+                let lock = transaction.row_lock();
+                let exists = transaction.account(id, lock).await?.is_some();
+                let before = transaction.keys_row(id, lock).await?;
+                if exists && before.as_ref().is_none_or(|row| row.keys.version == KeysVersion::CACHED) {
+                    let keys = AccountKeys {
+                        version: KeysVersion::CACHED,
+                        record: record.clone(),
+                        vault: Bytes::new(),
+                    };
+                    let version = before.map_or(1, |row| row.version + 1);
+                    transaction.write_keys(id, &keys, false, version).await?;
+                }
+                Ok((transaction, ()))
+            })
+        })
+        .await
+    }
+
     /// Returns up to 1,000 accounts whose encrypted conversations still need new key epochs.
     ///
     /// # Errors
@@ -205,7 +232,8 @@ impl Database {
 
 impl Transaction {
     pub(super) async fn account_keys(&self, id: &AccountId) -> Result<Option<AccountKeys>, StoreError> {
-        Ok(self.keys_row(id, "").await?.map(|row| row.keys))
+        let keys = self.keys_row(id, "").await?.map(|row| row.keys);
+        Ok(keys.filter(|keys| keys.version != KeysVersion::CACHED))
     }
 
     /// Stores keys from another data centre. A new generation needs new key epochs here too, because local senders may have started
@@ -230,6 +258,7 @@ impl Transaction {
         }
         let before = self.keys_row(id, lock).await?;
         let current = before.as_ref().map(|row| row.keys.version);
+        let current = current.filter(|version| *version != KeysVersion::CACHED);
         let Ok(version) = update.apply(current) else {
             return Ok(PutKeys::StaleToken);
         };

@@ -1,0 +1,224 @@
+//! Addresses, their hosts and owners, and the other clusters of the network.
+
+use super::Databases;
+use bytes::Bytes;
+use tim_catalogue::Report;
+use tim_core::id::{AccountId, DatabaseName};
+use tim_federation::{Address, ClusterId, ClusterRecord, HostRecord, Signed};
+use tim_store::{ADDRESS_CREDENTIAL, Account, AccountRow, Claim, DIRECTORY_PEERS_ID, Host, HostChange, Peer};
+
+/// How long a claim excludes other addresses although its join has not finished, in milliseconds.
+const CLAIM_TIMEOUT_MS: i64 = 60_000;
+
+impl Databases {
+    /// Returns an address's newest record and how it is hosted here.
+    pub async fn host(&self, address: &Address) -> Result<Option<Host>, Report> {
+        Ok(self.hosts(std::slice::from_ref(address)).await?.pop().flatten())
+    }
+
+    /// [`Self::host`] for each address, with one query per database.
+    pub async fn hosts(&self, addresses: &[Address]) -> Result<Vec<Option<Host>>, Report> {
+        let accounts: Vec<AccountId> = addresses.iter().map(Address::account).collect();
+        self.of_each(&accounts, AccountId::as_bytes, |database, asked| async move {
+            database.hosts(&asked).await
+        })
+        .await
+    }
+
+    /// See [`tim_store::Database::change_host`].
+    pub async fn change_host(
+        &self,
+        address: &Address,
+        change: &(dyn Fn(&mut Option<Host>) + Send + Sync),
+    ) -> Result<HostChange, Report> {
+        let account = address.account();
+        self.at(account.as_bytes(), true, |database, epoch| async move {
+            database.change_host(epoch, address, change).await
+        })
+        .await
+    }
+
+    /// Stores a host record unless a newer one is stored.
+    pub async fn put_host_record(&self, record: &Signed<HostRecord>) -> Result<HostChange, Report> {
+        let replace = |host: &mut Option<Host>| {
+            let hosting = host.take().and_then(|host| host.hosting);
+            let record = record.clone();
+            *host = Some(Host { record, hosting });
+        };
+        self.change_host(&record.address, &replace).await
+    }
+
+    /// Returns the address that this cluster hosts for a local account.
+    pub async fn owned_host(&self, owner: &AccountId) -> Result<Option<Host>, Report> {
+        match self.claim(owner).await? {
+            Some(claim) => self.host_owned_by(&claim.address, owner).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Reserves an address as the only one of a local account. Returns the address that has the reservation afterwards.
+    pub async fn claim_address(&self, owner: &AccountId, address: &Address) -> Result<Address, Report> {
+        let (current, since_ms) = (self.claim(owner).await?, crate::clock::wall_ms());
+        if let Some(other) = current.filter(|claim| claim.address != *address)
+            && (since_ms - other.since_ms < CLAIM_TIMEOUT_MS
+                || self.host_owned_by(&other.address, owner).await?.is_some())
+        {
+            return Ok(other.address);
+        }
+        let claim = Some(Claim {
+            address: *address,
+            since_ms,
+        });
+        let mut expected = current;
+        // Only a concurrent release leaves no claim, and the second attempt expects that.
+        for _ in 0..2 {
+            if let Some(stored) = self.replace_claim(owner, expected, claim).await? {
+                return Ok(stored.address);
+            }
+            expected = None;
+        }
+        Ok(*address)
+    }
+
+    /// Ends a local account's reservation of an address.
+    pub async fn release_address(&self, owner: &AccountId, address: &Address) -> Result<(), Report> {
+        if let Some(claim) = self.claim(owner).await?.filter(|claim| claim.address == *address) {
+            self.replace_claim(owner, Some(claim), None).await?;
+        }
+        Ok(())
+    }
+
+    /// See [`tim_store::Database::hosted_addresses`].
+    pub async fn hosted_addresses(
+        &self,
+        name: &DatabaseName,
+        after: Option<&Address>,
+    ) -> Result<Vec<Host>, Report> {
+        let result = self.database(name)?.hosted_addresses(after).await;
+        self.note(name, &result, false);
+        result.map_err(|error| error.report())
+    }
+
+    /// See [`tim_store::Database::count_hosted`].
+    pub async fn count_hosted(&self, name: &DatabaseName) -> Result<u64, Report> {
+        let result = self.database(name)?.count_hosted().await;
+        self.note(name, &result, false);
+        result.map_err(|error| error.report())
+    }
+
+    /// Creates the account rows that addresses lack. They have no password.
+    pub async fn create_address_accounts(&self, addresses: &[Address]) -> Result<(), Report> {
+        let accounts: Vec<AccountId> = addresses.iter().map(Address::account).collect();
+        let rows = self.find_accounts(&accounts).await?;
+        for (id, row) in accounts.into_iter().zip(rows) {
+            if row == AccountRow::Missing {
+                let account = Account {
+                    id,
+                    password_hash: ADDRESS_CREDENTIAL.to_owned(),
+                    created_ns: crate::clock::wall_ns(),
+                    profile: Vec::new(),
+                    revoked_ms: 0,
+                };
+                self.create_account(&account).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a local account has a name that is reserved for addresses. It scans every database.
+    pub async fn has_address_like_account(&self) -> Result<bool, Report> {
+        let map = self.map();
+        for name in map.databases() {
+            let result = self.database(name)?.has_address_like_account().await;
+            self.note(name, &result, false);
+            if result.map_err(|error| error.report())? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// See [`tim_store::Database::cache_key_record`].
+    pub async fn cache_key_record(&self, account: &AccountId, record: &Bytes) -> Result<(), Report> {
+        self.at(account.as_bytes(), true, |database, epoch| async move {
+            database.cache_key_record(epoch, account, record).await
+        })
+        .await
+    }
+
+    /// See [`tim_store::Database::peer`].
+    pub async fn peer(&self, cluster: &ClusterId) -> Result<Peer, Report> {
+        self.at(&cluster.0, false, |database, epoch| async move {
+            database.peer(epoch, cluster).await
+        })
+        .await
+    }
+
+    /// Stores a cluster record unless a newer one is stored. Returns the cluster's row afterwards.
+    pub async fn put_cluster_record(&self, record: &Signed<ClusterRecord>) -> Result<Peer, Report> {
+        let learnt = Peer {
+            record: Some(record.clone()),
+            is_known: false,
+        };
+        self.merge_peer(&record.cluster, &learnt).await
+    }
+
+    /// Records that a cluster hosts a contact of a local address.
+    pub async fn mark_known(&self, cluster: &ClusterId) -> Result<(), Report> {
+        if !self.peer(cluster).await?.is_known {
+            let learnt = Peer {
+                record: None,
+                is_known: true,
+            };
+            self.merge_peer(cluster, &learnt).await?;
+        }
+        Ok(())
+    }
+
+    /// See [`tim_store::Database::directory_peers`].
+    pub async fn directory_peers(&self) -> Result<Vec<String>, Report> {
+        self.at(DIRECTORY_PEERS_ID, false, |database, epoch| async move {
+            database.directory_peers(epoch).await
+        })
+        .await
+    }
+
+    /// See [`tim_store::Database::put_directory_peers`].
+    pub async fn put_directory_peers(&self, peers: &[String]) -> Result<(), Report> {
+        self.at(DIRECTORY_PEERS_ID, true, |database, epoch| async move {
+            database.put_directory_peers(epoch, peers).await
+        })
+        .await
+    }
+
+    async fn merge_peer(&self, cluster: &ClusterId, learnt: &Peer) -> Result<Peer, Report> {
+        self.at(&cluster.0, true, |database, epoch| async move {
+            database.merge_peer(epoch, cluster, learnt).await
+        })
+        .await
+    }
+
+    async fn host_owned_by(&self, address: &Address, owner: &AccountId) -> Result<Option<Host>, Report> {
+        let is_owned = |host: &Host| host.hosting.as_ref().is_some_and(|hosting| hosting.owner == *owner);
+        Ok(self.host(address).await?.filter(is_owned))
+    }
+
+    async fn claim(&self, owner: &AccountId) -> Result<Option<Claim>, Report> {
+        self.at(owner.as_bytes(), false, |database, epoch| async move {
+            database.claim(epoch, owner).await
+        })
+        .await
+    }
+
+    async fn replace_claim(
+        &self,
+        owner: &AccountId,
+        expected: Option<Claim>,
+        claim: Option<Claim>,
+    ) -> Result<Option<Claim>, Report> {
+        self.at(owner.as_bytes(), true, |database, epoch| async move {
+            database.replace_claim(epoch, owner, expected, claim).await
+        })
+        .await
+    }
+}

@@ -1,0 +1,356 @@
+//! The newest host record of each address, and the local accounts that own the addresses that this cluster hosts.
+//!
+//! An address has one row in its own slot. Its owner has a *claim* in the owner's slot, which is written first. Either counts as
+//! ownership only together with the other.
+
+use sea_orm::{QueryResult, Value};
+use serde::{Deserialize, Serialize};
+use tim_core::id::{AccountId, Epoch};
+use tim_core::placement;
+use tim_federation::{Address, HostRecord, Signed};
+
+use crate::admit::{Admitted, BY_ACCOUNT};
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::hosting_task::{Task, Work};
+use crate::keys::RowKey;
+use crate::queries::Query;
+use crate::read;
+use crate::schema::HOST;
+use crate::seal::Place;
+use crate::statement::{Cell, join, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// The most addresses that [`Database::hosted_addresses`] returns.
+pub const HOSTED_PAGE: usize = 500;
+
+/// Changes an address's row and returns the work to queue. It may run more than once.
+pub type QueuingChange<'a> = &'a (dyn Fn(&mut Option<Host>) -> Vec<Work> + Send + Sync);
+
+/// What this cluster knows about an address.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Host {
+    /// The newest host record.
+    pub record: Signed<HostRecord>,
+    /// Present if a local account owns the address.
+    pub hosting: Option<Hosting>,
+}
+
+/// How this cluster hosts an address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hosting {
+    /// The local account that may log in as the address.
+    pub owner: AccountId,
+    /// The state.
+    pub state: HostingState,
+}
+
+/// The stages of hosting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HostingState {
+    /// The cluster is copying the address's keys and conversations.
+    Copying,
+    /// The cluster acts for the address.
+    Active,
+    /// The cluster is handing the address over, and accepts no new operations from it.
+    Leaving,
+}
+
+/// An address before and after [`Database::change_host`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HostChange {
+    /// `None` if the address was unknown.
+    pub before: Option<Host>,
+    /// The committed result.
+    pub after: Option<Host>,
+}
+
+impl HostChange {
+    /// Returns whether the change has stored a first or a newer record.
+    #[must_use]
+    pub fn has_new_record(&self) -> bool {
+        self.before.as_ref().map(|host| &host.record) != self.after.as_ref().map(|host| &host.record)
+    }
+
+    /// Returns the work that follows if a hosted address has a new record, or if its hosting has begun.
+    fn announcement(&self) -> Option<Work> {
+        self.after.as_ref()?.hosting.as_ref()?;
+        let before = self.before.as_ref();
+        let is_new = self.has_new_record() || before.is_none_or(|host| host.hosting.is_none());
+        let former = before.map(|host| host.record.hosts.clone()).unwrap_or_default();
+        is_new.then_some(Work::Changed { former })
+    }
+}
+
+/// A local account's claim to an address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Claim {
+    /// The address.
+    pub address: Address,
+    /// When it was claimed, in Unix milliseconds.
+    pub since_ms: i64,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Contents {
+    Address(Vec<u8>, Option<Hosting>),
+    /// A released claim keeps its row, so that a repartition sees a higher version.
+    Owner(Option<Claim>),
+}
+
+fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
+    Place {
+        table: &HOST,
+        column: "sealed",
+        keys,
+    }
+}
+
+impl Database {
+    /// Returns the row of each address, given as its account, in one query.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn hosts(
+        &self,
+        addresses: &[(AccountId, Epoch)],
+    ) -> Result<Vec<Admitted<Option<Host>>>, StoreError> {
+        let wanted = &self.wanted_accounts(addresses);
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let query = |transaction: &Transaction, keys| {
+                    let engine = transaction.engine();
+                    Query::over(keys, summary("SELECT", HOST.name), || {
+                        format!(
+                            "SELECT k.place, h.sealed FROM {keys} {join} tim_host h \
+                             ON h.slot = k.slot AND h.account = k.account",
+                            keys = key_rows(engine, &BY_ACCOUNT),
+                            join = join(engine),
+                        )
+                    })
+                };
+                let (rows, mut found) = transaction.admit_each::<Option<Host>, 1>(wanted, query).await?;
+                for row in rows {
+                    let index = read::place(&row, 0).map_err(|error| self.error(error))?;
+                    found[index] = Ok(self.host_of(self.host_contents(&wanted[index].keys[0], &row, 1)?)?);
+                }
+                Ok((transaction, found))
+            })
+        })
+        .await
+    }
+
+    /// Changes an address's row under its lock. The stored record is kept unless the new one supersedes it, and a row is never
+    /// removed.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database. After [`StoreError::CommitInDoubt`] it may be changed.
+    pub async fn change_host(
+        &self,
+        epoch: Epoch,
+        address: &Address,
+        change: &(dyn Fn(&mut Option<Host>) + Send + Sync),
+    ) -> Result<HostChange, StoreError> {
+        let change = |host: &mut Option<Host>| {
+            change(host);
+            Vec::new()
+        };
+        self.change_host_queuing(epoch, address, &change).await
+    }
+
+    /// Like [`Self::change_host`], and queues the work that `change` returns in the same transaction. It must be of kinds that
+    /// are stored with the address. A new record of a hosted address also queues [`Work::Changed`].
+    ///
+    /// # Errors
+    /// As for [`Self::change_host`].
+    pub async fn change_host_queuing(
+        &self,
+        epoch: Epoch,
+        address: &Address,
+        change: QueuingChange<'_>,
+    ) -> Result<HostChange, StoreError> {
+        let id = &address.account();
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
+                let (contents, version) = transaction.host_row(id, transaction.row_lock()).await?.unzip();
+                let before = contents.map_or(Ok(None), |contents| self.host_of(contents))?;
+                let mut after = before.clone();
+                let mut work = change(&mut after);
+                let mut after = after.filter(|host| host.record.address == *address);
+                if let Some(before) = &before {
+                    let after = after.get_or_insert_with(|| before.clone());
+                    if !after.record.supersedes(Some(&before.record)) {
+                        after.record.clone_from(&before.record);
+                    }
+                }
+                if let Some(host) = after.as_ref().filter(|_| after != before) {
+                    let contents = Contents::Address(host.record.to_stored(), host.hosting.clone());
+                    transaction.write_host_row(id, &contents, version).await?;
+                }
+                let changed = HostChange { before, after };
+                work.extend(changed.announcement());
+                let tasks: Vec<Task> = work.into_iter().map(|work| work.of(*address)).collect();
+                transaction.queue_tasks(&tasks).await?;
+                Ok((transaction, changed))
+            })
+        })
+        .await
+    }
+
+    /// Returns a local account's claim.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn claim(&self, epoch: Epoch, owner: &AccountId) -> Result<Option<Claim>, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_one(owner.as_bytes(), epoch, Access::Read)
+                    .await?;
+                let claim = match transaction.host_row(owner, "").await? {
+                    Some((Contents::Owner(claim), _)) => claim,
+                    _ => None,
+                };
+                Ok((transaction, claim))
+            })
+        })
+        .await
+    }
+
+    /// Replaces a local account's claim if it equals `expected`. Returns the claim afterwards.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    pub async fn replace_claim(
+        &self,
+        epoch: Epoch,
+        owner: &AccountId,
+        expected: Option<Claim>,
+        claim: Option<Claim>,
+    ) -> Result<Option<Claim>, StoreError> {
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_one(owner.as_bytes(), epoch, Access::Write)
+                    .await?;
+                let (current, version) = match transaction.host_row(owner, transaction.row_lock()).await? {
+                    Some((Contents::Owner(current), version)) => (current, Some(version)),
+                    Some((Contents::Address(..), _)) => return Ok((transaction, None)),
+                    None => (None, None),
+                };
+                if current != expected || current == claim {
+                    return Ok((transaction, current));
+                }
+                transaction
+                    .write_host_row(owner, &Contents::Owner(claim), version)
+                    .await?;
+                Ok((transaction, claim))
+            })
+        })
+        .await
+    }
+
+    /// Returns the next [`HOSTED_PAGE`] addresses that this cluster hosts, in any state.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn hosted_addresses(&self, after: Option<&Address>) -> Result<Vec<Host>, StoreError> {
+        let after = after.map(|address| self.keys().account(&address.account()));
+        self.transact(Access::Read, &move |transaction| {
+            Box::pin(async move {
+                let mut values: Vec<Value> = vec![after.map_or_else(Vec::new, |key| key.to_vec()).into()];
+                let served = transaction.and_served(&mut values).await?;
+                let text = format!(
+                    "SELECT account, sealed FROM tim_host WHERE hosted = 1 AND account > ?{served} \
+                     ORDER BY hosted, account LIMIT {HOSTED_PAGE}"
+                );
+                let mut hosts = Vec::new();
+                for row in transaction.rows(summary("SELECT", HOST.name), &text, values).await? {
+                    let key = read::key(&row, 0).map_err(|error| self.error(error))?;
+                    hosts.extend(self.host_of(self.host_contents(&key, &row, 1)?)?);
+                }
+                Ok((transaction, hosts))
+            })
+        })
+        .await
+    }
+
+    /// Returns how many addresses this cluster hosts in this database.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn count_hosted(&self) -> Result<u64, StoreError> {
+        self.transact(Access::Read, &move |transaction| {
+            Box::pin(async move {
+                let mut values = Vec::new();
+                let served = transaction.and_served(&mut values).await?;
+                let text = format!("SELECT COUNT(*) FROM tim_host WHERE hosted = 1{served}");
+                let rows = transaction.rows(summary("SELECT", HOST.name), &text, values).await?;
+                let count = rows.first().map_or(Ok(0), |row| read::number(row, 0));
+                Ok((transaction, count.map_err(|error| self.error(error))?))
+            })
+        })
+        .await
+    }
+
+    fn host_contents(&self, key: &RowKey, row: &QueryResult, column: usize) -> Result<Contents, StoreError> {
+        let sealed = row.try_get_by_index(column).map_err(|error| self.error(error))?;
+        self.decrypt(place(&[key]), sealed)
+    }
+
+    fn host_of(&self, contents: Contents) -> Result<Option<Host>, StoreError> {
+        let Contents::Address(record, hosting) = contents else {
+            return Ok(None);
+        };
+        let record = Signed::from_stored(&record).map_err(|_| self.undecodable(&HOST))?;
+        Ok(Some(Host { record, hosting }))
+    }
+}
+
+impl Transaction {
+    /// Returns the address that an account is, if this cluster hosts it. A local account costs no query.
+    pub(crate) async fn hosted_address(&self, id: &AccountId) -> Result<Option<Address>, StoreError> {
+        let Some(address) = Address::of(id).filter(|_| self.database.is_federated()) else {
+            return Ok(None);
+        };
+        let row = self.host_row(id, "").await?;
+        Ok(matches!(row, Some((Contents::Address(_, Some(_)), _))).then_some(address))
+    }
+
+    /// Returns a row's contents and version.
+    async fn host_row(&self, id: &AccountId, lock: &str) -> Result<Option<(Contents, i64)>, StoreError> {
+        let key = self.database.keys().account(id);
+        let text = format!("SELECT sealed, version FROM tim_host WHERE slot = ? AND account = ?{lock}");
+        let slot = placement::slot(id.as_bytes()).0 as i32;
+        let values = vec![slot.into(), key.to_vec().into()];
+        let rows = self.rows(summary("SELECT", HOST.name), &text, values).await?;
+        let Some(row) = rows.first() else {
+            return Ok(None);
+        };
+        let version = row.try_get_by_index(1).map_err(|error| self.database.error(error))?;
+        Ok(Some((self.database.host_contents(&key, row, 0)?, version)))
+    }
+
+    /// Replaces the locked row of version `previous`, or inserts the first.
+    async fn write_host_row(
+        &mut self,
+        id: &AccountId,
+        contents: &Contents,
+        previous: Option<i64>,
+    ) -> Result<(), StoreError> {
+        let key = self.database.keys().account(id);
+        let row = vec![
+            Cell::Number(i64::from(placement::slot(id.as_bytes()).0)),
+            Cell::bytes(&key),
+            Cell::Number(i64::from(matches!(contents, Contents::Address(_, Some(_))))),
+            Cell::Bytes(self.database.encrypt(place(&[&key]), contents)?),
+            Cell::Number(previous.map_or(1, |version| version + 1)),
+        ];
+        match previous {
+            None => self.insert_new(&HOST, vec![row]).await,
+            Some(_) => self.upsert(&HOST, vec![row]).await,
+        }
+    }
+}

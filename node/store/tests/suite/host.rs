@@ -1,0 +1,174 @@
+//! Host records, claims, cluster records and the accounts of addresses.
+
+use bytes::Bytes;
+use tim_core::account_keys::KeysUpdate;
+use tim_core::id::AccountId;
+use tim_federation::{
+    Address, ClusterId, ClusterRecord, Ed25519, Ed25519Key, HostRecord, Network, Record, Signed, Signer as _,
+};
+use tim_store::{ADDRESS_CREDENTIAL, Account, Claim, Database, Host, Hosting, HostingState, Peer, PutKeys};
+
+use crate::support::{EPOCH, Engine, Fresh, account, on_every_engine};
+
+on_every_engine!(
+    host_record_never_goes_back_and_only_hosted_addresses_are_listed,
+    claim_changes_only_from_the_expected_value,
+    cluster_keeps_its_newest_record_and_stays_known,
+    cached_key_record_yields_to_real_keys,
+    local_account_with_the_name_of_an_address_is_found,
+);
+
+const NETWORK: Network<'static> = Network {
+    name: "test",
+    verifier: &Ed25519,
+};
+
+fn key(seed: u8) -> Ed25519Key {
+    Ed25519Key::from_seed(&[seed; 32])
+}
+
+fn signed<R: Record>(record: &R, seed: u8) -> Signed<R> {
+    Signed::verify(NETWORK, &record.sign(NETWORK, &key(seed))).unwrap()
+}
+
+fn address(seed: u8) -> Address {
+    Address(key(seed).public_key())
+}
+
+fn host(seed: u8, version: u64, owner: Option<&str>) -> Host {
+    let record = HostRecord {
+        address: address(seed),
+        version,
+        hosts: vec![ClusterId([9; 32])],
+    };
+    Host {
+        record: signed(&record, seed),
+        hosting: owner.map(|owner| Hosting {
+            owner: account(owner),
+            state: HostingState::Active,
+        }),
+    }
+}
+
+/// Returns whether the record was new.
+async fn put(database: &Database, host: &Host) -> bool {
+    let replace = |stored: &mut Option<Host>| *stored = Some(host.clone());
+    let change = database.change_host(EPOCH, &host.record.address, &replace).await;
+    change.unwrap().has_new_record()
+}
+
+async fn create(database: &Database, id: &AccountId, password_hash: &str) {
+    let account = Account {
+        id: id.clone(),
+        password_hash: password_hash.to_owned(),
+        created_ns: 1,
+        profile: Vec::new(),
+        revoked_ms: 0,
+    };
+    database.create_account(EPOCH, &account).await.unwrap();
+}
+
+async fn host_record_never_goes_back_and_only_hosted_addresses_are_listed(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    assert!(put(&database, &host(1, 5, None)).await);
+    assert!(!put(&database, &host(1, 4, Some("alice"))).await);
+    assert!(put(&database, &host(2, 1, Some("bob"))).await);
+    assert!(put(&database, &host(3, 1, None)).await);
+    assert!(put(&database, &host(3, 2, None)).await);
+    let remove = |stored: &mut Option<Host>| *stored = None;
+    database.change_host(EPOCH, &address(3), &remove).await.unwrap();
+
+    let wanted = [1, 3, 4].map(|seed| (address(seed).account(), EPOCH));
+    let expected = [Some(host(1, 5, Some("alice"))), Some(host(3, 2, None)), None];
+    assert_eq!(database.hosts(&wanted).await.unwrap(), expected.map(Ok));
+
+    let hosted = database.hosted_addresses(None).await.unwrap();
+    assert_eq!((hosted.len(), database.count_hosted().await.unwrap()), (2, 2));
+    let rest = database.hosted_addresses(Some(&hosted[0].record.address)).await;
+    assert_eq!(rest.unwrap(), hosted[1..]);
+}
+
+async fn claim_changes_only_from_the_expected_value(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (database, owner) = (fresh.node().await, account("alice"));
+    let [first, second] = [1, 2].map(|seed| {
+        Some(Claim {
+            address: address(seed),
+            since_ms: 7,
+        })
+    });
+    for (expected, claim, result) in [
+        (None, first, first),
+        (None, second, first),
+        (first, None, None),
+        (None, second, second),
+    ] {
+        let replaced = database.replace_claim(EPOCH, &owner, expected, claim).await;
+        assert_eq!(replaced.unwrap(), result);
+        assert_eq!(database.claim(EPOCH, &owner).await.unwrap(), result);
+    }
+    assert_eq!(database.count_hosted().await.unwrap(), 0);
+}
+
+async fn cluster_keeps_its_newest_record_and_stays_known(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (database, cluster) = (fresh.node().await, ClusterId(key(1).public_key()));
+    let peer = |version, is_known| {
+        let record = ClusterRecord {
+            cluster,
+            version,
+            border: "border.example:5084".to_owned(),
+            directory: String::new(),
+            client_url: String::new(),
+            protocols: vec![1],
+        };
+        let record = Some(signed(&record, 1));
+        Peer { record, is_known }
+    };
+    assert_eq!(database.peer(EPOCH, &cluster).await.unwrap(), Peer::default());
+    for learnt in [peer(2, false), peer(1, true), peer(3, false), peer(2, false)] {
+        database.merge_peer(EPOCH, &cluster, &learnt).await.unwrap();
+    }
+    assert_eq!(database.peer(EPOCH, &cluster).await.unwrap(), peer(3, true));
+
+    for peers in [vec!["a".to_owned(), "b".to_owned()], vec!["c".to_owned()]] {
+        database.put_directory_peers(EPOCH, &peers).await.unwrap();
+        assert_eq!(database.directory_peers(EPOCH).await.unwrap(), peers);
+    }
+}
+
+async fn cached_key_record_yields_to_real_keys(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (database, id) = (fresh.node().await, address(1).account());
+    create(&database, &id, ADDRESS_CREDENTIAL).await;
+    let cache = async |record: &'static str| {
+        database.cache_key_record(EPOCH, &id, &record.into()).await.unwrap();
+        let records = database.key_records(&[(id.clone(), EPOCH)]).await;
+        records.unwrap().remove(0).unwrap().unwrap()
+    };
+    assert_eq!(cache("first").await, "first");
+    assert_eq!(cache("second").await, "second");
+    assert_eq!(database.account_keys(EPOCH, &id).await.unwrap(), None);
+
+    let update = KeysUpdate {
+        token: None,
+        record: Bytes::from("own"),
+        vault: Bytes::from("vault"),
+        rekey: false,
+    };
+    let stored = database.put_account_keys(EPOCH, &id, &update).await.unwrap();
+    assert!(matches!(stored, PutKeys::Stored { .. }));
+    assert_eq!(cache("late").await, "own");
+}
+
+async fn local_account_with_the_name_of_an_address_is_found(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    create(&database, &account("alice"), "hash").await;
+    create(&database, &address(1).account(), ADDRESS_CREDENTIAL).await;
+    assert!(!database.has_address_like_account().await.unwrap());
+    // A user of an external system has no hash either.
+    create(&database, &address(2).account(), "").await;
+    assert!(database.has_address_like_account().await.unwrap());
+}
