@@ -44,7 +44,10 @@ pub(super) fn id_scheme(config: &NodeConfig) -> IdScheme {
         (0, text) => IdScheme::with_mask_seed(text),
         (seed, _) => IdScheme::with_seed(seed),
     };
-    let scheme = scheme.with_salt(accounts.salt.as_bytes());
+    let mut scheme = scheme.with_salt(accounts.salt.as_bytes());
+    if config.federation.is_enabled() {
+        scheme = scheme.with_addresses();
+    }
     match accounts.ids {
         AccountIds::Derived => scheme,
         AccountIds::Names => scheme.with_names_as_ids(),
@@ -75,7 +78,7 @@ pub(super) fn log_filter(filter: &str) -> String {
         .split(',')
         .filter_map(|directive| directive.trim().strip_prefix("tim_node::"))
     {
-        for layer in ["runtime", "service", "edge", "admin"] {
+        for layer in ["runtime", "network", "service", "border", "edge", "admin"] {
             let own = directive
                 .strip_prefix(layer)
                 .filter(|rest| rest.starts_with([':', '=']));

@@ -15,6 +15,12 @@ const BIG_DATA_SEPARATORS: [u8; 2] = [b'|', 0x83];
 
 const DEFAULT_MASK_SEED: [u8; 8] = [0x10, 0, 0, 0, 0, 0, 0, 0];
 
+const ADDRESS_PREFIX: &str = "tim1";
+/// The prefix and a 32-byte key in base32.
+const ADDRESS_LENGTH: usize = 56;
+/// The characters that follow the founder's address in a room ID.
+const ROOM_SUFFIX_LENGTH: usize = 8;
+
 const CRC_64: Crc<u64> = Crc::<u64>::new(&CRC_64_XZ);
 const CRC_8: Crc<u8> = Crc::<u8>::new(&CRC_8_SMBUS);
 
@@ -26,6 +32,8 @@ pub struct IdScheme {
     check_seed: [u8; 8],
     /// Accounts have ids from elsewhere: their names.
     free_form: bool,
+    /// The cluster is part of a network.
+    has_addresses: bool,
 }
 
 impl Default for IdScheme {
@@ -40,6 +48,7 @@ impl IdScheme {
             salt: salt.to_vec(),
             check_seed: mix(mask_seed, mask_seed),
             free_form: false,
+            has_addresses: false,
         }
     }
 
@@ -71,6 +80,39 @@ impl IdScheme {
             free_form: true,
             ..self
         }
+    }
+
+    /// Reserves the IDs of addresses and of their rooms, which are the same on every cluster of a network.
+    #[must_use]
+    pub fn with_addresses(self) -> Self {
+        Self {
+            has_addresses: true,
+            ..self
+        }
+    }
+
+    /// Returns whether [`Self::with_addresses`] applies.
+    #[must_use]
+    pub fn has_addresses(&self) -> bool {
+        self.has_addresses
+    }
+
+    /// Returns whether an ID is an address. Without [`Self::with_addresses`] none is.
+    #[must_use]
+    pub fn is_address(&self, id: &str) -> bool {
+        // The last character holds one bit of the key and four zeros.
+        self.has_addresses
+            && id.len() == ADDRESS_LENGTH
+            && id.strip_prefix(ADDRESS_PREFIX).is_some_and(is_base32)
+            && id.ends_with(['a', 'q'])
+    }
+
+    /// Returns whether an ID is that of a room founded by an address.
+    #[must_use]
+    pub fn is_network_room(&self, id: &str) -> bool {
+        id.split_at_checked(ADDRESS_LENGTH).is_some_and(|(founder, suffix)| {
+            self.is_address(founder) && suffix.len() == ROOM_SUFFIX_LENGTH && is_base32(suffix)
+        })
     }
 
     /// What the ids of accounts depend on: two schemes with the same rule make the same ones. It holds the salt.
@@ -111,8 +153,12 @@ impl IdScheme {
     }
 
     /// Whether a text is a well-formed id of this scheme. Says nothing about whether it exists.
+    /// Addresses and their rooms are not, so no local account or room can take such an ID.
     #[must_use]
     pub fn is_valid(&self, id: &str) -> bool {
+        if self.is_address(id) || self.is_network_room(id) {
+            return false;
+        }
         if self.free_form {
             let separates = |byte: u8| BIG_DATA_SEPARATORS.contains(&byte);
             return (1..=NODE_LENGTH_MAX).contains(&id.len()) && !id.bytes().any(separates);
@@ -134,6 +180,10 @@ impl IdScheme {
         bytes[7] = CRC_8.checksum(&masked[..7]);
         u64::from_be_bytes(bytes)
     }
+}
+
+fn is_base32(text: &str) -> bool {
+    text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'2'..=b'7'))
 }
 
 /// The masking of the reference, with its odd index: byte 0 of the seed is used twice, byte 7 never.

@@ -132,3 +132,19 @@ proptest! {
         let _ = IdScheme::default().is_valid(&text);
     }
 }
+
+#[test]
+fn addresses_are_reserved_only_in_a_network() {
+    let address = format!("tim1{}q", "b".repeat(51));
+    let room = format!("{address}abcd2345");
+    let local = IdScheme::default().with_names_as_ids();
+    assert!(local.is_valid(&address) && !local.is_address(&address) && !local.is_network_room(&room));
+    let federated = local.clone().with_addresses();
+    assert_eq!(federated.rule(), local.rule());
+    assert!(federated.is_address(&address) && !federated.is_valid(&address));
+    assert!(federated.is_network_room(&room) && !federated.is_valid(&room) && !federated.is_address(&room));
+    // Padding bits, case and length: each key has one spelling.
+    for name in [address.replace('q', "b"), address.to_uppercase(), address.replacen('b', "", 1)] {
+        assert!(federated.is_valid(&name) && !federated.is_address(&name), "{name}");
+    }
+}
