@@ -266,6 +266,78 @@ pub static PUSH_ADDRESS_REFUSED: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// A cluster cannot act for an address while it gains or loses it.
+pub static ADDRESS_MOVING: Cause = Cause {
+    code: "TIM-P123",
+    name: "address_moving",
+    reason: "AddressMoving",
+    what: "The address is moving to or from this cluster.",
+    why: "The cluster is still copying the conversation from another cluster, or is handing the address over to its other host.",
+    meaning: "Nothing was stored.",
+    remedy: "send the request to the address's other host, or retry when the network operation reports the state active",
+    severity: Severity::Retried,
+};
+
+/// The cluster is not part of a network.
+pub static FEDERATION_DISABLED: Cause = Cause {
+    code: "TIM-P124",
+    name: "federation_disabled",
+    reason: "FederationDisabled",
+    what: "Federation is not configured.",
+    why: "The configuration has no section [federation].",
+    meaning: "The cluster hosts no addresses. Local accounts are not affected.",
+    remedy: "ask an administrator to set spec.federation, or use a cluster that has it",
+    severity: Severity::Stays,
+};
+
+/// The account has no address on this cluster.
+pub static NOT_JOINED: Cause = Cause {
+    code: "TIM-P125",
+    name: "not_joined",
+    reason: "NotJoined",
+    what: "The account has not joined the network.",
+    why: "It never joined on this cluster, or its address has left or moved to other hosts.",
+    meaning: "Nothing was changed.",
+    remedy: "run `tim network join`, or connect to one of the address's hosts",
+    severity: Severity::Stays,
+};
+
+/// A change of an address's hosts is refused.
+pub static HOSTING_REFUSED: Cause = Cause {
+    code: "TIM-P126",
+    name: "hosting_refused",
+    reason: "HostingRefused",
+    what: "The cluster refuses to join or leave.",
+    why: "The host record or the proof is invalid, a newer record exists, the account has another address, or the address has another owner.",
+    meaning: "The address's hosts are unchanged.",
+    remedy: "follow the message; use the recovery key of the address, and the account that joined with it",
+    severity: Severity::Stays,
+};
+
+/// An operation cannot involve an address.
+pub static NOT_FOR_ADDRESSES: Cause = Cause {
+    code: "TIM-P127",
+    name: "not_for_addresses",
+    reason: "NotForAddresses",
+    what: "The operation is not supported for addresses.",
+    why: "Addresses talk only to addresses, and only through operations that can cross clusters.",
+    meaning: "Nothing was stored; the connection stays open.",
+    remedy: "use the local account's session for local accounts and rooms, and the address's session for addresses",
+    severity: Severity::Stays,
+};
+
+/// An address cannot be served now.
+pub static ADDRESS_UNAVAILABLE: Cause = Cause {
+    code: "TIM-P128",
+    name: "address_unavailable",
+    reason: "AddressUnavailable",
+    what: "The address is temporarily unavailable.",
+    why: "The directory or its hosts did not respond.",
+    meaning: "Nothing was stored. The address may still exist.",
+    remedy: "retry later, use an invitation instead of the bare address, or connect to the address's other host",
+    severity: Severity::Retried,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &NOT_SUPPORTED,
@@ -290,4 +362,10 @@ pub(crate) static ALL: &[&Cause] = &[
     &ENCRYPTION_NOT_SET_UP,
     &PUSH_NOT_CONFIGURED,
     &PUSH_ADDRESS_REFUSED,
+    &ADDRESS_MOVING,
+    &FEDERATION_DISABLED,
+    &NOT_JOINED,
+    &HOSTING_REFUSED,
+    &NOT_FOR_ADDRESSES,
+    &ADDRESS_UNAVAILABLE,
 ];

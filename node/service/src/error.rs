@@ -1,9 +1,11 @@
 //! Why a use case fails.
 
 mod attachment;
+mod network;
 mod reasons;
 
 pub use attachment::AttachmentError;
+pub use network::NetworkError;
 pub use reasons::Explanation;
 
 use tim_catalogue::{Cause, Report, node, protocol, storage};
@@ -33,6 +35,8 @@ pub enum Error {
     Rule(#[from] Refusal),
     #[error(transparent)]
     Attachment(#[from] AttachmentError),
+    #[error(transparent)]
+    Network(#[from] NetworkError),
     /// With the membership or profile operation that was attempted, if any.
     #[error("no room has this ID")]
     NoSuchRoom(Option<RoomOperation>),
@@ -123,6 +127,7 @@ impl Error {
             Self::Invalid(_) | Self::InvalidId(_) | Self::RoomNotNamed => &protocol::INVALID_FIELD,
             Self::FeatureLevelTooLow(_) => &protocol::FEATURE_LEVEL_TOO_LOW,
             Self::Attachment(error) => error.cause(),
+            Self::Network(error) => error.cause(),
             Self::KeysChanged => &protocol::KEYS_CHANGED,
             Self::EncryptionNotSetUp(_) => &protocol::ENCRYPTION_NOT_SET_UP,
             Self::PushNotConfigured(_) => &protocol::PUSH_NOT_CONFIGURED,

@@ -19,6 +19,7 @@ pub mod history;
 mod listing;
 mod messaging;
 pub mod messenger;
+pub mod network;
 pub mod online_news;
 pub mod outbox;
 mod outgoing;
@@ -40,7 +41,7 @@ pub mod webhooks;
 
 pub use command::{Body, Command, Transient};
 pub use draft::Draft;
-pub use error::{AttachmentError, Error, Explanation, Limit};
+pub use error::{AttachmentError, Error, Explanation, Limit, NetworkError};
 pub use principal::Principal;
 pub use rooms::names_another;
 pub use service::Service;

@@ -59,6 +59,11 @@ impl Service {
         if sender == to {
             return Err(Refusal::OwnAccount.into());
         }
+        self.check_pair(sender, to)?;
+        // Other clusters accept content only from friends, whatever this cluster's policy is.
+        if self.accounts.is_address(sender) {
+            return Ok(false);
+        }
         let request = authorisation::Request {
             by_administrator: from.is_administered,
             names_room: within.is_some(),

@@ -31,7 +31,7 @@ impl Service {
         self.require_feature(Feature::Privacy)
     }
 
-    fn require_feature(&self, feature: Feature) -> Result<(), Error> {
+    pub(crate) fn require_feature(&self, feature: Feature) -> Result<(), Error> {
         match self.runtime.databases.store().features().enables(feature) {
             true => Ok(()),
             false => Err(Error::FeatureLevelTooLow(feature.level())),

@@ -7,7 +7,7 @@ use tim_store::Account;
 use tim_wire::{Encoding, TimUserBean, WireStruct};
 
 /// Largest profile in its stored form.
-const PROFILE_BYTES_MAX: usize = 64 << 10;
+pub(crate) const PROFILE_BYTES_MAX: usize = 64 << 10;
 
 /// The stored profile, and when the account was made. One that cannot be read counts as empty: it can be written anew.
 pub fn profile(account: &Account) -> TimUserBean {

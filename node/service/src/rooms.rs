@@ -12,6 +12,7 @@ use tim_core::conversation::{
     Rank, Refusal, Relation, Room, RoomBody, RoomChange, RoomCreation, RoomOperation, RoomProfile, Standing,
 };
 use tim_core::id::{AccountId, ContentHash, RoomId};
+use tim_federation::RoomName;
 use tim_node_runtime::random;
 use tim_node_runtime::session::Envelope;
 use tim_wire::structs::operation::BUSINESS;
@@ -35,10 +36,8 @@ impl Service {
         topic: String,
         private: bool,
     ) -> Result<Draft, Error> {
-        self.accounts.users.refuse_room_changes()?;
-        let domain = from.address.domain.as_deref().unwrap_or_default();
-        let id = self.runtime.ids.room_id(random::bytes(), domain);
-        let room = RoomId::new(id).map_err(|error| Error::Invalid(format!("request.node: {error}")))?;
+        self.accounts.refuse_room_changes(&from.account)?;
+        let room = self.new_room_id(from)?;
         let profile = RoomProfile {
             topic: Some(topic),
             ..RoomProfile::default()
@@ -64,13 +63,23 @@ impl Service {
         ))
     }
 
+    fn new_room_id(&self, from: &Principal) -> Result<RoomId, Error> {
+        if let Some(founder) = self.address_of(&from.account) {
+            let suffix = random::bytes();
+            return Ok(RoomName { founder, suffix }.id());
+        }
+        let domain = from.address.domain.as_deref().unwrap_or_default();
+        let id = self.runtime.ids.room_id(random::bytes(), domain);
+        RoomId::new(id).map_err(|error| Error::Invalid(format!("request.node: {error}")))
+    }
+
     pub(crate) fn update_room(
         &self,
         from: &Principal,
         room: RoomId,
         change: &RoomChange,
     ) -> Result<Draft, Error> {
-        self.accounts.users.refuse_room_changes()?;
+        self.accounts.refuse_room_changes(&from.account)?;
         let body = change.to_body();
         if body.len() > PROFILE_BYTES_MAX {
             return Err(Error::Invalid(format!(
@@ -94,8 +103,15 @@ impl Service {
         mut text: String,
     ) -> Result<Draft, Error> {
         use RoomOperation::{Ban, Block, Join, Kick, Pull, Refuse};
-        self.accounts.users.refuse_room_changes()?;
+        self.accounts.refuse_room_changes(&from.account)?;
         let target = target.unwrap_or_else(|| from.account.clone());
+        if operation == Pull && self.accounts.is_address(&target) {
+            // A room in the conversation list counts as an invitation, so only the founder may put it there.
+            if RoomName::of(&room).is_none_or(|name| name.founder.account() != from.account) {
+                return Err(Refusal::FounderOnly.into());
+            }
+            self.require_consent(&from.account, &target).await?;
+        }
         if matches!(operation, Pull | Ban) {
             self.accounts.require(&target).await?;
         }
@@ -220,7 +236,7 @@ impl Service {
 
     /// Returns the rooms that an account is in.
     pub async fn joined_rooms(&self, account: &AccountId) -> Result<Vec<RoomId>, Error> {
-        match self.accounts.users.rooms_of(&self.runtime, account).await {
+        match self.accounts.external_rooms(account).await {
             Some(external) => external,
             None => self.rooms_of(account, Standing::is_member).await,
         }

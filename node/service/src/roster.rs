@@ -21,11 +21,17 @@ impl Service {
         operation: Operation,
         text: String,
     ) -> Result<Draft, Error> {
-        self.accounts.users.refuse_friends()?;
+        let contact = self.address_of(&peer);
+        if contact.is_none() {
+            self.accounts.users.refuse_friends()?;
+        }
         // An account that can be removed is in both conversation lists already.
         if operation != Operation::RemoveFriend {
             if from.account == peer {
                 return Err(Refusal::OwnAccount.into());
+            }
+            if let Some(contact) = contact {
+                self.resolve_contact(contact, operation).await?;
             }
             self.accounts.require(&peer).await?;
             list_both(&self.runtime.databases, &from.account, &peer).await?;
@@ -37,7 +43,7 @@ impl Service {
 
     /// Returns an account's friends, from the external user database if that defines them.
     pub async fn friends(&self, account: &AccountId) -> Result<Vec<AccountId>, Error> {
-        match self.accounts.users.roster(account).await {
+        match self.accounts.external_roster(account).await {
             Some(external) => external,
             None => self.acquaintances(account, Acquaintance::is_friend).await,
         }
@@ -48,7 +54,7 @@ impl Service {
     }
 
     pub async fn are_friends(&self, one: &AccountId, other: &AccountId) -> Result<bool, Error> {
-        if let Some(friends) = self.accounts.users.roster(one).await {
+        if let Some(friends) = self.accounts.external_roster(one).await {
             return Ok(friends?.contains(other));
         }
         let conversation = placement::direct_conversation(one, other);

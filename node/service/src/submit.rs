@@ -39,8 +39,9 @@ impl Service {
     }
 
     /// The first half of [`Self::submit`], for adapters that pipeline drafts through a session's own ordered queue.
-    /// For a message between friends or to a room, the future is ready when it is first polled.
+    /// For a message between local friends or to a local room, the future is ready when it is first polled.
     pub async fn prepare(&self, principal: &Principal, command: Command) -> Result<Prepared, Error> {
+        self.check_command(principal, &command)?;
         if principal.is_administered {
             Box::pin(self.accounts.require(&principal.account)).await?;
         }
@@ -79,12 +80,12 @@ impl Service {
             } => Box::pin(self.change_membership(principal, (room, target), operation, text)).await?,
             Command::UpdateRoom { room, change } => self.update_room(principal, room, &change)?,
         };
-        Ok(Prepared::Store(draft))
+        self.finish(draft).await.map(Prepared::Store)
     }
 
     pub(crate) async fn commit(&self, draft: Draft) -> Result<Outcome, Error> {
         draft.check_size()?;
-        let Draft { submission, room } = self.if_available(draft)?;
+        let Draft { submission, room } = self.finish(self.if_available(draft)?).await?;
         let operation = submission.operation;
         match self.runtime.engine.tell(submission).await {
             Some(submit::Outcome::Stored {

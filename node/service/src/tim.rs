@@ -24,7 +24,8 @@ pub fn account(ids: &IdScheme, text: Option<&str>, field: &str) -> Result<Accoun
             "{field}: empty; an account ID of 1 to 64 characters is required"
         )));
     };
-    AccountId::new(text).ok().filter(|_| ids.is_valid(text)).ok_or_else(|| {
+    let is_valid = ids.is_valid(text) || ids.is_address(text);
+    AccountId::new(text).ok().filter(|_| is_valid).ok_or_else(|| {
         Error::InvalidId(format!(
             "{field}: not a valid account ID for this cluster; use n from the registration or login response, not the login name"
         ))
@@ -39,7 +40,8 @@ pub fn room(
     error: fn(String) -> Error,
 ) -> Result<RoomId, Error> {
     let text = text.unwrap_or_default();
-    RoomId::new(text).ok().filter(|_| ids.is_valid(text)).ok_or_else(|| {
+    let is_valid = ids.is_valid(text) || ids.is_network_room(text);
+    RoomId::new(text).ok().filter(|_| is_valid).ok_or_else(|| {
         error(format!(
             "{field}: not a valid room ID for this cluster; use n from the response to command 41 with rtype 8"
         ))

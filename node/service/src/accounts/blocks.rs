@@ -145,11 +145,17 @@ pub async fn list(runtime: &Runtime) -> Result<Vec<Block>, Report> {
 
 pub(super) async fn tell_all(accounts: &Accounts, account: &AccountId, until_ms: i64) -> Vec<NodeName> {
     end_here(accounts, account, until_ms);
-    tell_others(&accounts.runtime, account, Ending::Blocked { until_ms }).await
+    let untold = tell_others(&accounts.runtime, account, Ending::Blocked { until_ms }).await;
+    if until_ms > clock::wall_ms() {
+        accounts.revoke_address(account).await;
+    }
+    untold
 }
 
 /// Tells every node that an account is deleted; those that could not be told.
 pub async fn tell_deleted(accounts: &Accounts, account: &AccountId) -> Vec<NodeName> {
+    // Before the deletion task wakes, because it releases the address.
+    accounts.revoke_address(account).await;
     deletion::end_here(accounts, account);
     tell_others(&accounts.runtime, account, Ending::Deleted).await
 }

@@ -102,7 +102,7 @@ impl Accounts {
         if self.existing.there.contains_key(account) {
             return Ok(true);
         }
-        let exists = if self.users.are_elsewhere() {
+        let exists = if self.users.are_elsewhere() && !self.is_address(account) {
             let deleted = self.runtime.databases.is_deleted(account).await;
             !deleted? && self.users.exists(account).await?
         } else {

@@ -124,6 +124,9 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
     if let Some(until_ms) = blocked? {
         return Err(Error::Banned { until_ms });
     }
+    if accounts.is_address(&account) && !Box::pin(accounts.has_valid_owner(&account)).await? {
+        return Err(Error::WrongToken);
+    }
     let stamp_read = stamp.is_none().then(Instant::now);
     let stamp = match stamp {
         Some(stamp) => stamp,

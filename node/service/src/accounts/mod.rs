@@ -1,5 +1,6 @@
 //! Accounts: registration, login tokens, logins.
 
+mod addresses;
 mod asker;
 pub mod blocks;
 mod callback;

@@ -53,8 +53,15 @@ pub fn log_out_here(accounts: &Accounts, account: &AccountId, kept: Option<Sessi
     sessions.len()
 }
 
-/// Ends the sessions of an account on every node, except `kept` on this one. It may log in again at once.
+/// Ends the sessions of an account on every node, except `kept` on this one, and those of its address. It may log in again at once.
 pub(super) async fn log_out(accounts: &Accounts, account: &AccountId, kept: Option<SessionId>) -> LoggedOut {
+    let ended = end_sessions(accounts, account, kept).await;
+    accounts.revoke_address(account).await;
+    ended
+}
+
+/// Like [`log_out`], without the address.
+pub(super) async fn end_sessions(accounts: &Accounts, account: &AccountId, kept: Option<SessionId>) -> LoggedOut {
     let mut ended = LoggedOut {
         sessions: log_out_here(accounts, account, kept) as u64,
         missing: Vec::new(),

@@ -32,6 +32,7 @@ pub enum PasswordChange {
 impl Accounts {
     /// The password of an account from now on, whatever it was; whether there is such an account.
     pub async fn set_password(&self, account: &AccountId, new: String) -> Result<bool, Error> {
+        self.refuse_address(account, "a password")?;
         self.users.refuse_changes()?;
         if new.is_empty() || new.len() > CREDENTIAL_BYTES_MAX {
             return Err(parameters(&format!(
@@ -58,6 +59,7 @@ impl Accounts {
             old,
             new,
         } = change;
+        self.refuse_address(account, "a password")?;
         self.users.refuse_changes()?;
         if new.is_empty() || new.len() > CREDENTIAL_BYTES_MAX {
             return Err(parameters(&format!(

@@ -6,17 +6,20 @@
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::principal::Principal;
+use crate::service::Service;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::protocol::ADDRESS_MOVING;
 use tim_core::account_keys::KeyGeneration;
 use tim_core::conversation::{Operation, RoomOperation};
 use tim_core::id::{AccountId, ContentHash, ConversationId};
 use tim_core::inbox::{Relationship, Summary};
 use tim_core::submit::Outcome;
+use tim_federation::Address;
 use tim_node_runtime::{Runtime, random};
-use tim_store::{Listed, ListedConversation};
+use tim_store::{HostingState, Listed, ListedConversation};
 
 /// Submissions in flight: enough for a group commit.
 const REKEYS_AT_ONCE: usize = 32;
@@ -25,12 +28,22 @@ const REKEY_TIMEOUT: Duration = Duration::from_secs(10);
 const SCAN_INTERVAL_MS: u64 = 5_000;
 
 /// Changes the epochs and clears the account's mark. After an error the account stays pending.
+///
+/// An address needs the `service`, which signs for it. Without that, or while this cluster is handing the address over, it stays
+/// pending and the result is `false`.
 pub(crate) async fn rekey(
     runtime: &Runtime,
+    service: Option<&Service>,
     account: &AccountId,
     generation: KeyGeneration,
-) -> Result<(), Error> {
+) -> Result<bool, Error> {
     let databases = &runtime.databases;
+    if let Some(address) = Address::of(account).filter(|_| runtime.ids.has_addresses()) {
+        let hosting = databases.host(&address).await?.and_then(|host| host.hosting);
+        if service.is_none() || hosting.is_none_or(|hosting| hosting.state == HostingState::Leaving) {
+            return Ok(false);
+        }
+    }
     // A conversation that is listed, joined or encrypted after these reads gets its epoch after the keys were stored.
     let listed = databases.listed(account).await?;
     let ids: Vec<ConversationId> = listed.iter().map(|listed| listed.conversation).collect();
@@ -44,9 +57,10 @@ pub(crate) async fn rekey(
     }
     futures::stream::iter(drafts)
         .map(Ok)
-        .try_for_each_concurrent(REKEYS_AT_ONCE, |draft| submit(runtime, draft))
+        .try_for_each_concurrent(REKEYS_AT_ONCE, |draft| submit(runtime, service, draft))
         .await?;
-    Ok(databases.finish_rekey(account, generation).await?)
+    databases.finish_rekey(account, generation).await?;
+    Ok(true)
 }
 
 fn needs_rekey(summary: &Summary) -> bool {
@@ -68,7 +82,14 @@ fn draft(principal: &Principal, listed: ListedConversation) -> Draft {
     }
 }
 
-async fn submit(runtime: &Runtime, draft: Draft) -> Result<(), Error> {
+async fn submit(runtime: &Runtime, service: Option<&Service>, mut draft: Draft) -> Result<(), Error> {
+    if let Some(service) = service {
+        draft = match service.finish(draft).await {
+            // The conversation is being copied. The other host gives it a new epoch, or else the end of the copy does.
+            Err(Error::Unavailable(cause, _)) if cause.code == ADDRESS_MOVING.code => return Ok(()),
+            finished => finished?,
+        };
+    }
     match tokio::time::timeout(REKEY_TIMEOUT, runtime.engine.tell(draft.submission)).await {
         // A refusal means that the conversation is gone.
         Ok(Some(Outcome::Stored { .. } | Outcome::Refused(_))) => Ok(()),
@@ -79,18 +100,19 @@ async fn submit(runtime: &Runtime, draft: Draft) -> Result<(), Error> {
 }
 
 /// Finishes interrupted passes. Never returns.
-pub async fn resume(runtime: Arc<Runtime>) {
+pub async fn resume(service: Arc<Service>) {
     let mut previous = Vec::new();
     loop {
         tokio::time::sleep(Duration::from_millis(random::jittered_ms(SCAN_INTERVAL_MS))).await;
-        let pending = Box::pin(pending_here(&runtime)).await;
+        let pending = Box::pin(pending_here(&service.runtime)).await;
         // An account that has only just become pending is probably being handled by its request.
         for (account, generation) in &pending {
             if !previous.contains(&(account.clone(), *generation)) {
                 continue;
             }
-            match Box::pin(rekey(&runtime, account, *generation)).await {
-                Ok(()) => tracing::info!("finished an interrupted change of key epochs"),
+            match Box::pin(rekey(&service.runtime, Some(&service), account, *generation)).await {
+                Ok(false) => {}
+                Ok(true) => tracing::info!("finished an interrupted change of key epochs"),
                 Err(error) => tracing::debug!(%error, "a change of key epochs will be retried"),
             }
         }

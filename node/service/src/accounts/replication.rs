@@ -55,7 +55,7 @@ impl Accounts {
         let generation = |record: &AccountRecord| Some(record.keys()?.version.generation());
         if let Some(new) = generation(&after).filter(|new| before.as_ref().and_then(generation) != Some(*new))
         {
-            let pass = Box::pin(rekey::rekey(&self.runtime, &after.id, new));
+            let pass = Box::pin(rekey::rekey(&self.runtime, None, &after.id, new));
             _ = tokio::time::timeout(REKEY_WAIT, pass).await;
         }
         Ok(())

@@ -65,8 +65,10 @@ pub async fn follow(accounts: Arc<Accounts>) {
 async fn close_revoked(accounts: &Accounts, sessions: &[(SessionId, AccountId)]) -> Result<(), Report> {
     let ids: Vec<AccountId> = sessions.iter().map(|(_, account)| account.clone()).collect();
     let stamps = accounts.runtime.databases.security_stamps(&ids).await?;
-    for ((session, _), stamp) in sessions.iter().zip(stamps) {
-        if stamp.is_some_and(|stamp| accounts.grants.is_revoked(*session, stamp)) {
+    for ((session, account), stamp) in sessions.iter().zip(stamps) {
+        if stamp.is_some_and(|stamp| accounts.grants.is_revoked(*session, stamp))
+            || (accounts.is_address(account) && !accounts.has_valid_owner(account).await?)
+        {
             // It may have closed in the meantime.
             let _ = accounts.runtime.sessions.post(*session, Input::LogOut);
         }

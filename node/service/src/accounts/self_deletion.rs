@@ -21,6 +21,7 @@ impl Accounts {
         name: Option<&str>,
         password: &str,
     ) -> Result<(), Error> {
+        self.refuse_address(&principal.account, "deleting the account")?;
         if !self.runtime.config.accounts.self_deletion {
             return Err(Error::SelfDeletionDisabled);
         }

@@ -99,11 +99,11 @@ impl Service {
     }
 
     async fn candidates(&self, account: &AccountId) -> Result<Vec<Candidate>, Error> {
-        let (users, databases) = (&self.accounts.users, &self.runtime.databases);
+        let (accounts, databases) = (&self.accounts, &self.runtime.databases);
         // An external user database overrides the stored friendships and memberships.
-        let friends = users.roster(account).await.transpose()?;
+        let friends = accounts.external_roster(account).await.transpose()?;
         let friends: HashSet<AccountId> = friends.into_iter().flatten().collect();
-        let rooms = users.rooms_of(&self.runtime, account).await.transpose()?;
+        let rooms = accounts.external_rooms(account).await.transpose()?;
         let rooms: Option<HashSet<RoomId>> = rooms.map(HashSet::from_iter);
         let listed = databases.listed(account).await?;
         let ids: Vec<ConversationId> = listed.iter().map(|listed| listed.conversation).collect();

@@ -1,5 +1,6 @@
 //! Validates the fields of a command 98 request and calls its use case.
 
+mod network;
 mod privacy;
 
 use super::Chat;
@@ -16,7 +17,7 @@ use tim_wire::extension::{TimRequest, TimResponse, op};
 /// The page size of a request without a `limit`.
 const LIMIT_DEFAULT: u32 = 50;
 
-const OPS: [&str; 24] = [
+const OPS: [&str; 29] = [
     op::INFO,
     op::CONVERSATIONS,
     op::HISTORY,
@@ -41,6 +42,11 @@ const OPS: [&str; 24] = [
     op::DELETE_ACCOUNT,
     op::REGISTER_PUSH,
     op::UNREGISTER_PUSH,
+    op::NETWORK,
+    op::FIND_ADDRESS,
+    op::JOIN_NETWORK,
+    op::LEAVE_NETWORK,
+    op::ADDRESS_TOKEN,
 ];
 
 /// Returns the name of an operation for telemetry, which must not hold a client's own text.
@@ -113,6 +119,9 @@ impl Service {
                 self.remove_device(principal, device).await?;
             }
             op::REGISTER_PUSH | op::UNREGISTER_PUSH => self.push_request(principal, &request).await?,
+            op::NETWORK | op::FIND_ADDRESS | op::JOIN_NETWORK | op::LEAVE_NETWORK | op::ADDRESS_TOKEN => {
+                response = Box::pin(self.network_request(principal, &request)).await?;
+            }
             _ => response = Box::pin(self.key_request(principal, &request, bytes_max)).await?,
         }
         response.id = Some(request.id);

@@ -5,6 +5,7 @@ use crate::accounts::rekey::rekey;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::listing::list_own;
+use crate::network::Part;
 use crate::principal::Principal;
 use crate::service::Service;
 use bytes::Bytes;
@@ -41,7 +42,7 @@ impl Service {
                 rekey_pending,
             } => {
                 if rekey_pending && update.rekey {
-                    Box::pin(rekey(&self.runtime, account, version.generation())).await?;
+                    Box::pin(rekey(&self.runtime, Some(self), account, version.generation())).await?;
                 }
                 Ok(version.token())
             }
@@ -56,6 +57,7 @@ impl Service {
         accounts: &[AccountId],
         bytes_max: usize,
     ) -> Result<TimResponse, Error> {
+        self.refresh(accounts, Part::KeyRecord).await?;
         let found = self.runtime.databases.key_records(accounts).await?;
         let records = accounts.iter().zip(found);
         let records = records.filter_map(|(account, record)| Some(key_record(account, record?)));
@@ -72,6 +74,10 @@ impl Service {
 
     /// Makes a conversation encrypted. It succeeds if the conversation already is.
     pub(super) async fn encrypt(&self, principal: &Principal, chat: &Chat) -> Result<(), Error> {
+        self.check_chat(&principal.account, chat)?;
+        if self.accounts.is_address(&principal.account) {
+            return Ok(());
+        }
         let operations = (Operation::Encrypt, RoomOperation::Encrypt);
         let draft = self.key_draft(principal, chat, operations, Bytes::new()).await?;
         let parties = [principal.account.clone(), draft.submission.peer.clone()];
@@ -95,7 +101,11 @@ impl Service {
     ) -> Result<TimResponse, Error> {
         let (databases, conversation) = (&self.runtime.databases, chat.conversation(account));
         // The epoch is read first: if the members change before they are read, the home refuses this epoch.
-        let epoch = databases.key_epoch(&conversation).await?;
+        let mut epoch = databases.key_epoch(&conversation).await?;
+        self.check_chat(account, chat)?;
+        if self.accounts.is_address(account) {
+            epoch = epoch.max(tim_federation::initial_state().key_epoch);
+        }
         let mut response = TimResponse::default();
         let members = match chat {
             Chat::Peer(_) if epoch == 0 => return Ok(response),
@@ -164,6 +174,7 @@ impl Service {
             .await?;
         let senders: BTreeSet<AccountId> = found.iter().map(|grant| grant.sender.clone()).collect();
         let senders = Vec::from_iter(senders);
+        self.refresh(&senders, Part::KeyRecord).await?;
         let records = databases.key_records(&senders).await?;
         let mut records: BTreeMap<_, _> = senders.into_iter().zip(records).collect();
         let mut items = Vec::with_capacity(found.len());

@@ -103,7 +103,7 @@ impl Service {
             .decode(token)
             .ok()
             .and_then(|id| String::from_utf8(id).ok());
-        let id = id.filter(|id| self.runtime.ids.is_valid(id));
+        let id = id.filter(|id| self.runtime.ids.is_valid(id) || self.runtime.ids.is_address(id));
         id.and_then(|id| AccountId::new(id).ok()).ok_or_else(|| {
             Error::Invalid(
                 "token: not from a page of receipts; omit it to start at the first page".to_owned(),

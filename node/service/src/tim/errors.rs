@@ -1,6 +1,6 @@
 //! tim's error numbers and texts for the service's errors.
 
-use crate::error::{AttachmentError, Error};
+use crate::error::{AttachmentError, Error, NetworkError};
 use tim_core::conversation::RoomOperation;
 use tim_wire::ErrorCode;
 
@@ -41,6 +41,12 @@ pub fn error_code(error: &Error) -> ErrorCode {
             | AttachmentError::TooManyPending(_),
         ) => ErrorCode::OverEntry,
         Error::Attachment(_) => ErrorCode::Parameters,
+        Error::Network(NetworkError::Disabled | NetworkError::Unsupported(_)) => ErrorCode::Interface,
+        Error::Network(NetworkError::NoSuchAddress) => ErrorCode::NotExist,
+        Error::Network(NetworkError::NotJoined | NetworkError::OtherOwner | NetworkError::Mixed) => {
+            ErrorCode::PermissionDenied
+        }
+        Error::Network(_) => ErrorCode::Parameters,
         Error::KeysChanged | Error::EncryptionNotSetUp(_) => ErrorCode::Parameters,
         Error::SelfDeletionDisabled => ErrorCode::Interface,
         Error::DeletionNotConfirmed => ErrorCode::PermissionDenied,

@@ -9,6 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::id::AccountId;
+use tim_node_service::network::Part;
 use tim_node_service::profiles::profile;
 use tim_node_service::{Error, Service};
 use tim_store::AccountRow;
@@ -69,6 +70,7 @@ impl Subject for Profiles {
         ids: Vec<AccountId>,
     ) -> BoxFuture<'static, Result<Vec<Found<TimUserBean>>, Error>> {
         Box::pin(async move {
+            service.refresh(&ids, Part::Profile).await?;
             let found = service.runtime.databases.find_accounts(&ids).await?;
             let (mut told, mut missing) = (Vec::new(), Vec::new());
             for (id, row) in ids.into_iter().zip(found) {

@@ -48,6 +48,9 @@ fn push(connection: &mut Connection, node: &str, field: &str, frame: Frame) {
         Err(refusal) => return refuse(connection, node, refusal),
     };
     let Some(live) = &connection.live else { return };
+    if let Err(error) = connection.edge.service.refuse_address(&live.account, "a stream") {
+        return refuse(connection, node, error.into());
+    }
     let edge = &connection.edge;
     edge.runtime.metrics.frames_pushed.add(1, &[]);
     if !edge

@@ -44,6 +44,7 @@ fn check(connection: &Connection, request: &TimReq, number: i32) -> Result<Check
         return Err(Refusal::plain(ErrorCode::PermissionDenied, "not_logged_in"));
     };
     let by = live.account.clone();
+    connection.edge.service.refuse_address(&by, "a virtual room")?;
     if number == rtype::CREATE {
         let id = connection.edge.runtime.ids.virtual_room_id(random::bytes());
         return Ok(Checked {
@@ -61,6 +62,7 @@ fn check(connection: &Connection, request: &TimReq, number: i32) -> Result<Check
     let operation = match number {
         rtype::GRANT | rtype::WITHDRAW => {
             let account = account(connection, request)?;
+            connection.edge.service.refuse_address(&account, "a virtual room")?;
             account.as_str().clone_into(&mut names);
             if number == rtype::GRANT {
                 Operation::Grant { by, to: account }

@@ -235,10 +235,37 @@ impl Accounts {
 
     /// Synchronises a room that the external user database defines. Returns whether the room may exist.
     pub async fn align_room(&self, room: &RoomId) -> Result<bool, Error> {
+        if self.runtime.ids.is_network_room(room.as_str()) {
+            return Ok(true);
+        }
         match self.users.knows_room(room) {
             Some(exists) => Ok(exists),
             None => Box::pin(self.users.align_room(&self.runtime, room)).await,
         }
+    }
+
+    /// Returns an account's friends if the external user database defines them. It never defines those of an address.
+    pub async fn external_roster(&self, account: &AccountId) -> Option<Result<Vec<AccountId>, Error>> {
+        if self.is_address(account) {
+            return None;
+        }
+        self.users.roster(account).await
+    }
+
+    /// Like [`Self::external_roster`], for an account's rooms.
+    pub async fn external_rooms(&self, account: &AccountId) -> Option<Result<Vec<RoomId>, Error>> {
+        if self.is_address(account) {
+            return None;
+        }
+        self.users.rooms_of(&self.runtime, account).await
+    }
+
+    /// Fails if the external user database defines an account's rooms.
+    pub fn refuse_room_changes(&self, account: &AccountId) -> Result<(), Error> {
+        if self.is_address(account) {
+            return Ok(());
+        }
+        self.users.refuse_room_changes()
     }
 
     /// Whether another system has such an account, also one that has never been here.

@@ -1,0 +1,175 @@
+//! The key records and profiles of addresses: fetching them from their hosts, and serving those of hosted addresses.
+
+use crate::error::Error;
+use crate::profiles::PROFILE_BYTES_MAX;
+use crate::service::Service;
+use bytes::Bytes;
+use futures::future::join_all;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tim_core::account_keys::RECORD_BYTES_MAX;
+use tim_core::id::AccountId;
+use tim_federation::{Address, ClusterId, HostRecord, Signed};
+use tim_node_network::{MESSAGE_BYTES_MAX, Network};
+use tim_proto::federation::v1::FetchAccountsRequest;
+use tim_proto::federation::v1::accounts_client::AccountsClient;
+use tim_store::Account;
+use tokio::time::timeout;
+
+/// The most addresses in one call. Their profiles fit one message.
+pub const FETCH_ADDRESSES_MAX: usize = 32;
+/// How long a client's request waits for the hosts, and before that for lookups.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
+/// The most unknown addresses that one request looks up.
+const LOOKUPS_MAX: usize = 16;
+
+/// The public data of an address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    KeyRecord,
+    Profile,
+}
+
+impl Part {
+    fn accepts(self, value: &[u8]) -> bool {
+        match self {
+            Self::KeyRecord => (1..=RECORD_BYTES_MAX).contains(&value.len()),
+            Self::Profile => value.len() <= PROFILE_BYTES_MAX,
+        }
+    }
+}
+
+impl Service {
+    /// Returns a part of each address for another cluster, or `None` unless this cluster hosts the address and has that part.
+    pub async fn hosted_parts(&self, addresses: &[Address], part: Part) -> Result<Vec<Option<Bytes>>, Error> {
+        let hosts = self.runtime.databases.hosts(addresses).await?;
+        let accounts: Vec<AccountId> = addresses.iter().map(Address::account).collect();
+        let values = self.stored_parts(&accounts, part).await?;
+        let values = hosts.into_iter().zip(values).map(|(host, value)| {
+            let host = host.filter(|host| self.hosting_state(host).is_some());
+            host.and(value)
+        });
+        Ok(values.collect())
+    }
+
+    /// Updates the cached part of the foreign addresses among `accounts`. The cache stays as it is where no host responds in time.
+    pub async fn refresh(&self, accounts: &[AccountId], part: Part) -> Result<(), Error> {
+        let addresses: BTreeSet<Address> = accounts.iter().filter_map(|id| self.address_of(id)).collect();
+        if addresses.is_empty() {
+            return Ok(());
+        }
+        Box::pin(self.refresh_addresses(&Vec::from_iter(addresses), part)).await
+    }
+
+    async fn refresh_addresses(&self, addresses: &[Address], part: Part) -> Result<(), Error> {
+        let (network, databases) = (self.require_network()?, &self.runtime.databases);
+        let records = self.foreign_records(network, addresses).await?;
+        let (addresses, values): (Vec<_>, Vec<_>) = fetch(network, &records, part).await.into_iter().unzip();
+        databases.create_address_accounts(&addresses).await?;
+        let accounts: Vec<AccountId> = addresses.iter().map(Address::account).collect();
+        let cached = self.stored_parts(&accounts, part).await?;
+        for ((account, value), cached) in accounts.iter().zip(values).zip(cached) {
+            match part {
+                _ if cached.as_ref() == Some(&value) => {}
+                Part::KeyRecord => databases.cache_key_record(account, &value).await?,
+                Part::Profile => {
+                    let replace = |account: &mut Account| {
+                        account.profile = value.to_vec();
+                        true
+                    };
+                    databases.change_account(account, &replace).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the records of the addresses that are not hosted here, as far as they are stored or can be found in time.
+    async fn foreign_records(
+        &self,
+        network: &Network,
+        addresses: &[Address],
+    ) -> Result<Vec<Signed<HostRecord>>, Error> {
+        let (mut records, mut lookups) = (Vec::new(), Vec::new());
+        for (address, host) in addresses.iter().zip(self.runtime.databases.hosts(addresses).await?) {
+            match host {
+                Some(host) if host.hosting.is_none() => records.push(host.record),
+                None if lookups.len() < LOOKUPS_MAX => {
+                    lookups.push(timeout(FETCH_TIMEOUT, network.resolve(address, None)));
+                }
+                _ => {}
+            }
+        }
+        let found = join_all(lookups).await;
+        records.extend(found.into_iter().filter_map(|found| found.ok()?.ok()?));
+        Ok(records)
+    }
+
+    async fn stored_parts(&self, accounts: &[AccountId], part: Part) -> Result<Vec<Option<Bytes>>, Error> {
+        let databases = &self.runtime.databases;
+        if part == Part::KeyRecord {
+            return Ok(databases.key_records(accounts).await?);
+        }
+        let rows = databases.find_accounts(accounts).await?;
+        let profiles = rows
+            .iter()
+            .map(|row| row.account().map(|account| Bytes::copy_from_slice(&account.profile)));
+        Ok(profiles.collect())
+    }
+}
+
+/// Requests a part from all hosts at once. Of two responses, that of the record's first host counts.
+async fn fetch(network: &Network, records: &[Signed<HostRecord>], part: Part) -> Vec<(Address, Bytes)> {
+    let mut by_host: BTreeMap<ClusterId, Vec<Address>> = BTreeMap::new();
+    for record in records {
+        for host in record.hosts.iter().filter(|host| **host != network.id()) {
+            by_host.entry(*host).or_default().push(record.address);
+        }
+    }
+    let mut calls = Vec::new();
+    for (host, addresses) in &by_host {
+        for addresses in addresses.chunks(FETCH_ADDRESSES_MAX) {
+            calls.push(fetch_from(network, *host, addresses, part));
+        }
+    }
+    let mut values: BTreeMap<_, _> = join_all(calls).await.into_iter().flatten().collect();
+    let mut fetched = Vec::new();
+    for record in records {
+        match record.hosts.iter().find_map(|host| values.remove(&(*host, record.address))) {
+            Some(value) => fetched.push((record.address, value)),
+            // The address may have moved.
+            None => network.refresh(&record.address),
+        }
+    }
+    fetched
+}
+
+async fn fetch_from(
+    network: &Network,
+    host: ClusterId,
+    addresses: &[Address],
+    part: Part,
+) -> Vec<((ClusterId, Address), Bytes)> {
+    let request = FetchAccountsRequest {
+        addresses: addresses.iter().map(|address| Bytes::copy_from_slice(&address.0)).collect(),
+        wants_profiles: part == Part::Profile,
+    };
+    let call = async {
+        let channel = network.channel(host).await?;
+        let mut client = AccountsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        client.fetch_accounts(request).await
+    };
+    let response = timeout(FETCH_TIMEOUT, call).await;
+    let parts = match response.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("no response"))) {
+        Ok(response) => response.into_inner().parts,
+        Err(status) => {
+            tracing::debug!(%host, %status, ?part, "cannot fetch accounts from their host; using the cache");
+            return Vec::new();
+        }
+    };
+    let values = addresses.iter().zip(parts).filter_map(|(address, found)| {
+        let value = found.value.filter(|value| part.accepts(value))?;
+        Some(((host, *address), value))
+    });
+    values.collect()
+}

@@ -1,0 +1,37 @@
+//! Addresses: accounts that are the same on every cluster of a network. See `docs/clients/network.md`.
+//!
+//! A local account *owns* an address that this cluster hosts, and logs in as it with a token. Addresses of other clusters are
+//! *foreign*: their rows cache a profile and a key record.
+
+mod contacts;
+mod foreign;
+pub mod hosting;
+mod join;
+mod rules;
+mod signals;
+mod status;
+
+pub use foreign::{FETCH_ADDRESSES_MAX, Part};
+pub(crate) use signals::Signals;
+
+use crate::error::{Error, NetworkError};
+use crate::service::Service;
+use std::sync::Arc;
+use tim_core::feature::Feature;
+use tim_core::id::AccountId;
+use tim_federation::Address;
+use tim_node_network::Network;
+
+impl Service {
+    /// Fails unless federation is configured and its feature level is active. It does no I/O.
+    pub fn require_network(&self) -> Result<&Arc<Network>, Error> {
+        let network = self.network.as_ref().ok_or(NetworkError::Disabled)?;
+        self.require_feature(Feature::Federation)?;
+        Ok(network)
+    }
+
+    /// Returns the address that an account is. Without federation no account is one, whatever its name.
+    pub fn address_of(&self, account: &AccountId) -> Option<Address> {
+        self.network.as_ref().and_then(|_| Address::of(account))
+    }
+}

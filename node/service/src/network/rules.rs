@@ -1,0 +1,152 @@
+//! What addresses may do, and the last step of their drafts.
+
+use crate::chat::Chat;
+use crate::command::Command;
+use crate::draft::Draft;
+use crate::error::{Error, NetworkError};
+use crate::principal::Principal;
+use crate::service::Service;
+use tim_core::conversation::{Operation, RoomOperation};
+use tim_core::id::{AccountId, RoomId};
+use tim_federation::{Address, MAX_EVENT_BYTES, RoomName, Scope};
+use tim_node_runtime::session::Receiver;
+
+/// Leaves room in an event for its header.
+const BODY_BYTES_MAX: usize = MAX_EVENT_BYTES - (16 << 10);
+const BY_ADMINISTRATOR: NetworkError = NetworkError::Unsupported("acting through the admin API");
+
+impl Service {
+    /// Refuses a command that involves an address and cannot cross clusters. It does no I/O.
+    pub(crate) fn check_command(&self, principal: &Principal, command: &Command) -> Result<(), Error> {
+        if self.network.is_none() {
+            return Ok(());
+        }
+        let sender = &principal.account;
+        match command {
+            Command::Notify { to, .. } if self.address_of(to).is_some() => {
+                return Err(NetworkError::Unsupported("a system message").into());
+            }
+            Command::SendDirect { to, .. }
+            | Command::Roster { peer: to, .. }
+            | Command::Relay {
+                to: Receiver::Account(to),
+                ..
+            } => self.check_pair(sender, to)?,
+            Command::Membership { room, target, .. } => {
+                self.check_room(sender, room)?;
+                self.check_pair(sender, target.as_ref().unwrap_or(sender))?;
+            }
+            Command::SendToRoom { room, .. }
+            | Command::UpdateRoom { room, .. }
+            | Command::Relay {
+                to: Receiver::Room(room),
+                ..
+            } => self.check_room(sender, room)?,
+            Command::Notify { .. } | Command::CreateRoom { .. } => {}
+        }
+        match (self.address_of(sender), unsupported(sender, command)) {
+            (Some(_), _) if principal.is_administered => Err(BY_ADMINISTRATOR.into()),
+            (Some(_), Some(operation)) => Err(NetworkError::Unsupported(operation).into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails if a conversation would have both addresses and local accounts.
+    pub(crate) fn check_chat(&self, account: &AccountId, chat: &Chat) -> Result<(), Error> {
+        match chat {
+            Chat::Peer(peer) => self.check_pair(account, peer),
+            Chat::Room(room) => self.check_room(account, room),
+        }
+    }
+
+    /// Fails if exactly one of two accounts is an address.
+    pub(crate) fn check_pair(&self, one: &AccountId, other: &AccountId) -> Result<(), Error> {
+        let ids = &self.runtime.ids;
+        unless_mixed(ids.is_address(one.as_str()), ids.is_address(other.as_str()))
+    }
+
+    /// Fails if an address names a local room, or a local account a room that spans clusters.
+    pub(crate) fn check_room(&self, account: &AccountId, room: &RoomId) -> Result<(), Error> {
+        let ids = &self.runtime.ids;
+        let is_shared = ids.is_network_room(room.as_str());
+        if is_shared && *account == AccountId::system() {
+            return Err(BY_ADMINISTRATOR.into());
+        }
+        unless_mixed(ids.is_address(account.as_str()), is_shared)
+    }
+
+    /// Fails if an account is an address. `operation` is a noun phrase.
+    pub fn refuse_address(&self, account: &AccountId, operation: &'static str) -> Result<(), Error> {
+        self.accounts.refuse_address(account, operation)
+    }
+
+    /// Marks an address's draft for signing. For a local account the future is ready when it is first polled.
+    pub(crate) async fn finish(&self, draft: Draft) -> Result<Draft, Error> {
+        if self.network.is_none() || draft.submission.federated.is_some() {
+            return Ok(draft);
+        }
+        let submission = &draft.submission;
+        let is_deletion = matches!(
+            submission.operation,
+            Operation::Delete(_) | Operation::Room(RoomOperation::Delete(_))
+        );
+        if let Some(room) = &draft.room {
+            self.check_room(&submission.sender, room)?;
+        }
+        match self.address_of(&submission.sender) {
+            None => Ok(draft),
+            Some(_) if is_deletion => Err(BY_ADMINISTRATOR.into()),
+            Some(sender) => Box::pin(self.originate(sender, draft)).await,
+        }
+    }
+
+    async fn originate(&self, sender: Address, mut draft: Draft) -> Result<Draft, Error> {
+        self.require_network()?;
+        let (room, peer) = (draft.room.as_ref().and_then(RoomName::of), &draft.submission.peer);
+        let peer = Address::of(peer).ok_or(NetworkError::Mixed)?;
+        if room.is_none() && peer == sender {
+            return Err(NetworkError::Unsupported(OWN_CONVERSATION).into());
+        }
+        let bytes = draft.submission.body.len();
+        if bytes > BODY_BYTES_MAX {
+            return Err(Error::Invalid(format!(
+                "message: {bytes} bytes; the limit between addresses is {BODY_BYTES_MAX}"
+            )));
+        }
+        let host = self.runtime.databases.host(&sender).await?;
+        let host = host.ok_or(NetworkError::NotJoined)?;
+        self.acts_for(&host, room.map_or(Scope::Direct(peer), Scope::Room))
+            .await?;
+        tim_peer::federation::originate(&mut draft.submission, &host.record, room)?;
+        Ok(draft)
+    }
+}
+
+const OWN_CONVERSATION: &str = "a conversation with the own account";
+
+fn unless_mixed(one: bool, other: bool) -> Result<(), Error> {
+    (one == other).then_some(()).ok_or(NetworkError::Mixed.into())
+}
+
+/// Names a command's operation if no event can express it.
+fn unsupported(sender: &AccountId, command: &Command) -> Option<&'static str> {
+    use RoomOperation::{Block, Cancel, Join, Refuse};
+    Some(match command {
+        Command::Relay { .. } => "a stream",
+        Command::SendDirect { within: Some(_), .. } => "a private message within a room",
+        Command::SendDirect { to, .. } if to == sender => OWN_CONVERSATION,
+        Command::CreateRoom { private: false, .. } => "an open room",
+        Command::Membership { operation, .. } => match operation {
+            Join | Refuse => "a join request",
+            Block => "blocking a room",
+            Cancel => "cancelling a room",
+            _ => return None,
+        },
+        Command::UpdateRoom { change, .. } => {
+            let hands_over = change.founder.as_ref().is_some_and(|founder| founder != sender);
+            let has_managers = change.managers.as_ref().is_some_and(|managers| !managers.is_empty());
+            return (hands_over || has_managers).then_some("changing a room's founder or managers");
+        }
+        _ => return None,
+    })
+}
