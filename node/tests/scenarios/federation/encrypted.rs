@@ -1,0 +1,119 @@
+//! End-to-end encryption between real `tim-client` devices on two clusters.
+
+#![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
+
+use crate::support::PATIENCE;
+use crate::support::databases::Databases;
+use crate::support::federation::users::Owner;
+use crate::support::federation::{ALPHA, BETA, Federation};
+use crate::support::raw::DOMAIN;
+use tim_client::encryption::{Content, DeviceStore, Encryption, Protection, RecoveryKey};
+use tim_client::messenger::{Chat, MessengerOptions};
+use tim_client::network::{AddressLogin, Join, JoinMode};
+use tim_client::{Client, Credentials, Events, Options};
+use tim_core::id::{AccountId, Seq};
+use tim_core::placement;
+use tim_store::EntriesAfter;
+use tim_wire::TimMessage;
+use tim_wire::extension::message::ENCRYPTED_PLACEHOLDER;
+use tim_wire::structs::{business, operation};
+
+const MARKER: &str = "xyzzy-secret";
+
+struct Device {
+    address: String,
+    invitation: String,
+    encryption: Encryption,
+    events: Events,
+}
+
+impl Device {
+    async fn join(net: &Federation, site: usize) -> Self {
+        Owner::register(net, site, "alice").await.client.close().await;
+        let credentials = Credentials::password("alice", "secret", DOMAIN);
+        let mut options = Options::new(net[site].client_url(0).parse().unwrap(), credentials);
+        options.limits.request_timeout = PATIENCE;
+        let (owner, _events) = Box::pin(Client::connect(options.clone())).await.unwrap();
+        let key = RecoveryKey::generate();
+        let first = Join {
+            mode: JoinMode::New,
+            ..Join::default()
+        };
+        let joined = owner.join_network(&key, first).await.unwrap();
+        let login = AddressLogin::new(key.address()).token(owner.address_token().await.unwrap());
+        let store = DeviceStore::open(&net[site].directory.path().join("device")).unwrap();
+        let connecting = Encryption::connect(options, MessengerOptions::default().address(login), store);
+        let (encryption, events) = Box::pin(connecting).await.unwrap();
+        Box::pin(encryption.device().await.set_up_address(&key, "phone"))
+            .await
+            .unwrap();
+        encryption.client().request_offline().await.unwrap();
+        Self {
+            address: key.address(),
+            invitation: joined.invitation.unwrap(),
+            encryption,
+            events,
+        }
+    }
+
+    async fn message_where(&mut self, fits: impl Fn(&TimMessage) -> bool) -> TimMessage {
+        loop {
+            let event = tokio::time::timeout(PATIENCE, self.events.next()).await;
+            let event = event.unwrap().unwrap();
+            if let Some(message) = event.messages().iter().find(|message| fits(message)) {
+                return message.clone();
+            }
+        }
+    }
+
+    async fn notice(&mut self, business_type: i32) {
+        self.message_where(|message| message.bn_type == Some(business_type))
+            .await;
+    }
+
+    async fn tell(&self, recipient: &mut Self) {
+        let chat = Chat::Peer(recipient.address.clone());
+        let outcome = Box::pin(self.encryption.send(&chat, Content::text(MARKER))).await;
+        assert_eq!(outcome.unwrap().excluded, []);
+        let message = recipient
+            .message_where(|message| message.od_type == operation::NORMAL)
+            .await;
+        assert!(Protection::of(&message).is_decrypted(), "{:?}", Protection::of(&message));
+        assert_eq!(message.data_string.as_deref(), Some(MARKER));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn content_is_unreadable_on_the_link_and_in_both_databases() {
+    let net = Federation::start(&[1, 1]).await;
+    let mut one = Box::pin(Device::join(&net, ALPHA)).await;
+    let mut other = Box::pin(Device::join(&net, BETA)).await;
+    let client = one.encryption.client();
+    assert!(client.find_address(&other.invitation).await.unwrap().is_some());
+    client.add_friend(&other.address, MARKER).await.unwrap();
+    other.notice(business::ADD_ROSTER).await;
+    other.encryption.client().add_friend(&one.address, MARKER).await.unwrap();
+    one.notice(business::FRIEND).await;
+    one.tell(&mut other).await;
+    other.tell(&mut one).await;
+
+    let [one, other] = [&one, &other].map(|device| AccountId::new(&device.address).unwrap());
+    let conversation = placement::direct_conversation(&one, &other);
+    for (site, peer) in [(ALPHA, BETA), (BETA, ALPHA)] {
+        let (database, epoch) = Databases::of(&net[site]).await.at(&conversation.0);
+        let query = EntriesAfter {
+            conversation,
+            epoch,
+            after: Seq(0),
+            limit: 100,
+            max_bytes: usize::MAX,
+        };
+        let entries = database.entries_after(query).await.unwrap();
+        let stored: Vec<u8> = entries.iter().flat_map(|entry| entry.body.to_vec()).collect();
+        for (place, bytes) in [("database", stored), ("link", net.traffic(site, peer))] {
+            let text = String::from_utf8_lossy(&bytes);
+            assert!(text.contains(ENCRYPTED_PLACEHOLDER) && !text.contains(MARKER), "{place} of {site}");
+        }
+        assert!(!net[site].log(0).contains(MARKER));
+    }
+}
