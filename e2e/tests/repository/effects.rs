@@ -7,8 +7,9 @@ use crate::error_codes::{Source, has_word, sources};
 use std::collections::BTreeSet;
 
 /// Keys that reach the node through a method of their section, as (type, field, method).
-const READ_THROUGH_METHODS: [(&str, &str, &str); 6] = [
+const READ_THROUGH_METHODS: [(&str, &str, &str); 7] = [
     ("Identity", "engine_shards", "engine_shards_for"),
+    ("Federation", "directory_node", "is_directory_node"),
     ("Listener", "certificate_file", "certificate"),
     ("Listener", "key_file", "certificate"),
     ("ServerApi", "certificate_file", "certificate"),

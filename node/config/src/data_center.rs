@@ -126,16 +126,23 @@ impl DataCenterMember {
             return invalid("address", &self.address, "HOST:PORT, such as east.example:5084");
         }
         let url = &self.client_url;
-        let rest = url.strip_prefix("ws://").or_else(|| url.strip_prefix("wss://"));
-        let is_url = rest.is_some_and(|rest| !rest.is_empty() && !rest.contains(char::is_whitespace));
-        if !url.is_empty() && !is_url {
+        if !url.is_empty() && !is_client_url(url) {
             return invalid("client_url", url, "a ws:// or wss:// URL");
         }
         Ok(())
     }
 }
 
-fn is_host_and_port(address: &str) -> bool {
+/// Whether `url` is a `ws://` or `wss://` URL.
+#[must_use]
+pub fn is_client_url(url: &str) -> bool {
+    let rest = url.strip_prefix("ws://").or_else(|| url.strip_prefix("wss://"));
+    rest.is_some_and(|rest| !rest.is_empty() && !rest.contains(char::is_whitespace))
+}
+
+/// Whether `address` is a DNS name or an IP address, followed by a port.
+#[must_use]
+pub fn is_host_and_port(address: &str) -> bool {
     let in_name = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
     address.rsplit_once(':').is_some_and(|(host, port)| {
         let is_name = !host.is_empty() && host.bytes().all(in_name);

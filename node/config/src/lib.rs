@@ -9,6 +9,7 @@ mod admin;
 mod attachments;
 mod data_center;
 mod drain;
+mod federation;
 mod identity;
 mod json_web_tokens;
 mod limits;
@@ -40,8 +41,9 @@ pub use admin::{
     is_administrator_name,
 };
 pub use attachments::{Attachments, S3};
-pub use data_center::{DATA_CENTERS_MAX, DataCenter, DataCenterMember};
+pub use data_center::{DATA_CENTERS_MAX, DataCenter, DataCenterMember, is_client_url, is_host_and_port};
 pub use drain::Drain;
+pub use federation::{BootstrapPeer, Federation, FederationAdvertise, FederationLimits};
 pub use identity::Identity;
 pub use json_web_tokens::{JsonWebTokens, JwtAlgorithm};
 pub use limits::Limits;
@@ -85,6 +87,8 @@ pub struct NodeConfig {
     pub partitioning: Partitioning,
     /// Replication between data centres.
     pub data_center: DataCenter,
+    /// Membership in an open network of clusters.
+    pub federation: Federation,
     /// Client sessions and message delivery.
     pub sessions: Sessions,
     /// The registry of online sessions.
@@ -114,13 +118,18 @@ impl NodeConfig {
     /// The first value outside its valid set, by its full key (`TIM-C102`), or a missing one (`TIM-C105`).
     pub fn validate(&self) -> Result<(), LoadError> {
         self.node.validate()?;
-        self.listeners.validate(self.data_center.is_enabled())?;
+        let opens_border = self.data_center.is_enabled() || self.federation.is_enabled();
+        let opens_directory = self.federation.is_directory_node(&self.node.name);
+        self.listeners.validate(opens_border, opens_directory)?;
         self.trust.validate()?;
         self.membership.validate()?;
         self.storage.validate()?;
         self.attachments.validate()?;
         self.partitioning.validate(&self.storage.databases)?;
         self.data_center.validate()?;
+        self.federation.validate()?;
+        self.federation
+            .validate_on(&self.node.name, self.data_center.is_enabled())?;
         self.sessions.validate()?;
         self.presence.validate()?;
         self.accounts.validate()?;

@@ -113,8 +113,11 @@ pub struct Listeners {
     /// Listen address for peers and the operator. Serves gRPC with mutual TLS over TCP, and gossip over UDP on the
     /// same port.
     pub peer: SocketAddr,
-    /// Listen address for other data centres: gRPC with mutual TLS. Opened only if `data_center.name` is set.
+    /// Listen address for other data centres or federated clusters: gRPC with mutual TLS. Opened only if
+    /// `data_center.name` or `federation.network` is set.
     pub border: SocketAddr,
+    /// Listen address for the federation's directory (Kademlia over TCP). Only the directory node opens it.
+    pub directory: SocketAddr,
     /// Host name or IP address advertised to peers. If empty, the address of `peer` is used.
     pub advertise_host: String,
     /// Port advertised to peers. If 0, the port of `peer` is used.
@@ -141,6 +144,7 @@ impl Default for Listeners {
             server_api: ServerApi::default(),
             peer: any(5083),
             border: any(5084),
+            directory: any(5085),
             advertise_host: String::new(),
             advertise_port: 0,
             chat_page: true,
@@ -152,7 +156,7 @@ impl Default for Listeners {
 }
 
 impl Listeners {
-    pub(crate) fn validate(&self, opens_border: bool) -> Result<(), LoadError> {
+    pub(crate) fn validate(&self, opens_border: bool, opens_directory: bool) -> Result<(), LoadError> {
         LoadError::in_range(
             "listeners.server_api.connections_max",
             u64::from(self.server_api.connections_max),
@@ -175,6 +179,9 @@ impl Listeners {
         }
         if opens_border {
             sockets.push(("listeners.border", self.border));
+        }
+        if opens_directory {
+            sockets.push(("listeners.directory", self.directory));
         }
         for (index, (key, address)) in sockets.iter().enumerate() {
             let taken = sockets[..index]

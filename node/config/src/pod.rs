@@ -28,6 +28,10 @@ pub fn adapt(config: &mut NodeConfig, environment: &BTreeMap<String, String>, zo
         listen_on_both_families(&mut listeners.client.address);
         listen_on_both_families(&mut listeners.admin.address);
         listen_on_both_families(&mut listeners.server_api.address);
+        if config.federation.is_enabled() {
+            listen_on_both_families(&mut listeners.border);
+            listen_on_both_families(&mut listeners.directory);
+        }
         // Peers use only the advertised address.
         if is_ipv6(&listeners.advertise_host) {
             listen_on_both_families(&mut listeners.peer);

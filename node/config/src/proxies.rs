@@ -84,7 +84,7 @@ mod tests {
         let config = merge(&[file], &BTreeMap::new()).map_err(|error| error.to_string())?;
         config
             .listeners
-            .validate(false)
+            .validate(false, false)
             .map_err(|error| error.to_string())?;
         Ok(config.listeners)
     }
