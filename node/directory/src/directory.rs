@@ -14,6 +14,8 @@ use tokio::sync::{oneshot, watch};
 pub struct Status {
     /// The addresses at which other peers can bootstrap, with the peer ID. Empty for a client.
     pub addresses: Vec<Multiaddr>,
+    /// Whether a server's listener has failed. It is not reopened.
+    pub is_listener_closed: bool,
     /// Peers in the routing table.
     pub peers: usize,
     /// Records held for other peers.
@@ -110,6 +112,14 @@ impl Directory {
     /// The directory has stopped.
     pub async fn set_access(&self, access: Access) -> Result<(), Error> {
         self.handle.call(|driver| driver.set_access(access)).await
+    }
+
+    /// Replaces [`Config::bootstrap`], and dials the peers that are not in the routing table. Unusable entries are skipped.
+    ///
+    /// # Errors
+    /// The directory has stopped.
+    pub async fn set_bootstrap(&self, peers: Vec<Multiaddr>) -> Result<(), Error> {
+        self.handle.call(|driver| driver.set_bootstrap(peers)).await
     }
 
     /// Returns a receiver of the current state and its changes.

@@ -155,6 +155,7 @@ impl Driver {
             SwarmEvent::ListenerClosed { reason, .. } => {
                 // The caller sees this in the status, and decides whether it is an error.
                 tracing::warn!(?reason, "the directory's listener closed");
+                self.status.send_modify(|status| status.is_listener_closed = true);
                 self.update_addresses();
             }
             _ => {}

@@ -1,7 +1,6 @@
 //! A directory of signed, versioned records on Kademlia (`libp2p-kad`), for networks whose peers may lie.
 //!
-//! The node does not use this crate yet. Records are opaque: the caller's [`Validator`] checks them and returns their
-//! version. No bootstrap address is built in.
+//! Records are opaque: the caller's [`Validator`] checks them and returns their version. No bootstrap address is built in.
 //!
 //! ```no_run
 //! # use tim_directory::*;
@@ -85,6 +84,7 @@ pub use config::{Access, Config, Limits, Mode};
 pub use directory::{Directory, Status};
 pub use error::{Error, StartError};
 pub use libp2p_core::Multiaddr;
+pub use libp2p_core::multiaddr::Protocol;
 pub use libp2p_identity::{Keypair, PeerId};
 pub use record::{KEY_BYTES_MAX, Record, VALUE_BYTES_MAX, Validator};
 

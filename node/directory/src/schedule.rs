@@ -106,6 +106,19 @@ impl Schedule {
         }
     }
 
+    /// Ends the backoff of the records whose publication has failed.
+    pub(crate) fn retry_failed(&mut self, now: Instant) {
+        for (mut due, key) in std::mem::take(&mut self.background) {
+            if let Some(entry) = self.entries.get_mut(&key)
+                && self.unconfirmed.contains(&entry.generation)
+            {
+                due = due.min(now);
+                (entry.due, entry.backoff) = (due, BACKOFF_MIN);
+            }
+            self.background.insert((due, key));
+        }
+    }
+
     /// Returns the earliest time at which [`start`](Self::start) returns an attempt.
     pub(crate) fn next_due(&self) -> Option<Instant> {
         let (due, _) = self.changes.first().or(self.background.first())?;

@@ -11,6 +11,7 @@ use libp2p_identity::PeerId;
 use libp2p_kad as kad;
 use libp2p_swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p_swarm::{ConnectionId, DialError};
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 const DIAL_BACK_ADDRESSES_MAX: usize = 4;
@@ -27,21 +28,35 @@ impl Driver {
         }
     }
 
+    pub(crate) fn set_bootstrap(&mut self, peers: Vec<Multiaddr>) {
+        self.config.bootstrap = peers;
+        self.dial_bootstrap_peers();
+    }
+
+    /// A peer's addresses are dialled together, because only one dial per peer runs at a time.
     pub(super) fn dial_bootstrap_peers(&mut self) {
-        for address in self.config.bootstrap.clone() {
-            if let Some((_, Some(peer))) = parse(&address)
-                && peer != *self.swarm.local_peer_id()
-                && self.table.address(&peer) != Some(&address)
-            {
-                self.dial(peer, vec![address]);
+        let mut peers = BTreeMap::<PeerId, Vec<Multiaddr>>::new();
+        for address in &self.config.bootstrap {
+            if let Some((_, Some(peer))) = parse(address) {
+                peers.entry(peer).or_default().push(address.clone());
+            }
+        }
+        peers.remove(self.swarm.local_peer_id());
+        for (peer, addresses) in peers {
+            if self.table.address(&peer).is_none_or(|known| !addresses.contains(known)) {
+                self.dial(peer, addresses);
             }
         }
     }
 
     /// Takes an address at which the peer was dialled and supported the network's protocol.
     pub(super) fn admit(&mut self, peer: PeerId, address: Multiaddr) {
+        let before = self.table.len();
         if self.guarded().connections.access.permits(&peer) {
             self.table.insert(peer, address);
+        }
+        if (before, self.table.len()) == (0, 1) {
+            self.schedule().retry_failed(Instant::now());
         }
         self.kad().remove_peer(&peer);
         if let Some(address) = self.table.address(&peer).cloned() {
