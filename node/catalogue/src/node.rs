@@ -578,6 +578,66 @@ pub static PUSH_REJECTED: Cause = Cause {
     severity: Severity::Stays,
 };
 
+/// Federation is configured but not active.
+pub static FEDERATION_INACTIVE: Cause = Cause {
+    code: "TIM-N175",
+    name: "federation_inactive",
+    reason: "FederationInactive",
+    what: "Federation is configured but not active.",
+    why: "The cluster has not reached the feature level that federation needs.",
+    meaning: "Local chat works. No cluster is dialled or served, and users cannot join the network.",
+    remedy: "finish the upgrade of all nodes, and remove upgrade.hold_feature_level",
+    severity: Severity::Retried,
+};
+
+/// The cluster has no address to advertise to other clusters.
+pub static CLUSTER_NOT_ADVERTISED: Cause = Cause {
+    code: "TIM-N176",
+    name: "cluster_not_advertised",
+    reason: "ClusterNotAdvertised",
+    what: "The cluster has no address to advertise to other clusters.",
+    why: "The listeners bind all interfaces and no address is configured, or the configured name does not resolve.",
+    meaning: "Local chat works. Other clusters may not find or reach this one.",
+    remedy: "set federation.advertise.border and federation.advertise.directory to addresses that other clusters can reach",
+    severity: Severity::Retried,
+};
+
+/// The federation's directory has failed.
+pub static DIRECTORY_UNAVAILABLE: Cause = Cause {
+    code: "TIM-N177",
+    name: "directory_unavailable",
+    reason: "DirectoryUnavailable",
+    what: "The federation's directory has failed.",
+    why: "Its listener could not be opened or has closed, or it has reached its limit of published records.",
+    meaning: "Existing conversations and invitations work. Lookups of bare addresses fail until the node has restarted the directory.",
+    remedy: "check listeners.directory and the node's limit of open files",
+    severity: Severity::Retried,
+};
+
+/// The federation's directory has no peers.
+pub static DIRECTORY_WITHOUT_PEERS: Cause = Cause {
+    code: "TIM-N178",
+    name: "directory_without_peers",
+    reason: "DirectoryWithoutPeers",
+    what: "The federation's directory has no peers.",
+    why: "The bootstrap peers are down or unreachable, have another network name or cluster ID, or deny this cluster.",
+    meaning: "Existing conversations and invitations work. Bare addresses cannot be looked up or published. The node keeps dialling.",
+    remedy: "check federation.bootstrap and federation.network; list non-public addresses in federation.private_networks",
+    severity: Severity::Retried,
+};
+
+/// A local account has an ID in the form of a network address.
+pub static ADDRESS_LIKE_ACCOUNT: Cause = Cause {
+    code: "TIM-N179",
+    name: "address_like_account",
+    reason: "AddressLikeAccount",
+    what: "A local account has an ID in the form of a network address.",
+    why: "With accounts.ids = \"names\", it was registered as tim1 and 52 characters before federation was configured.",
+    meaning: "The node does not start, because that account could be mistaken for the address. No data is lost.",
+    remedy: "remove the federation section, delete that account, and add the section again",
+    severity: Severity::Stays,
+};
+
 /// Every cause of this class, by number.
 pub(crate) static ALL: &[&Cause] = &[
     &ADDRESS_IN_USE,
@@ -628,4 +688,9 @@ pub(crate) static ALL: &[&Cause] = &[
     &ACCOUNT_RECORD_MALFORMED,
     &PUSH_FAILS,
     &PUSH_REJECTED,
+    &FEDERATION_INACTIVE,
+    &CLUSTER_NOT_ADVERTISED,
+    &DIRECTORY_UNAVAILABLE,
+    &DIRECTORY_WITHOUT_PEERS,
+    &ADDRESS_LIKE_ACCOUNT,
 ];

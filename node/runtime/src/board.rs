@@ -52,6 +52,8 @@ pub enum Place {
     DataCenterMembers,
     /// The key for links between data centres.
     LinkKey,
+    /// The federation's start and its directory.
+    Federation,
     /// The storage key file.
     StorageKey,
     /// The node is being drained.
@@ -107,6 +109,7 @@ impl fmt::Display for Place {
             Self::Join => formatter.write_str("join"),
             Self::DataCenterMembers => formatter.write_str("data centre members"),
             Self::LinkKey => formatter.write_str("link key"),
+            Self::Federation => formatter.write_str("federation"),
             Self::StorageKey => formatter.write_str("storage key"),
             Self::Drain => formatter.write_str("drain"),
         }

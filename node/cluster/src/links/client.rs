@@ -10,6 +10,7 @@ use tim_core::feature::upgrade::Support;
 use tim_core::id::NodeName;
 use tim_proto::peer::v1::coordinates_client::CoordinatesClient;
 use tim_proto::peer::v1::delivery_client::DeliveryClient;
+use tim_proto::peer::v1::directory_client::DirectoryClient;
 use tim_proto::peer::v1::home_client::HomeClient;
 use tim_proto::peer::v1::link_client::LinkClient;
 use tim_proto::peer::v1::overview_client::OverviewClient;
@@ -110,6 +111,11 @@ impl Link {
     /// Gossip of session lists with the data centre's gateway.
     pub fn coordinates(&self) -> CoordinatesClient<Channel> {
         CoordinatesClient::new(self.channel.clone())
+    }
+
+    /// Calls to the node that runs the federation's directory.
+    pub fn directory(&self) -> DirectoryClient<Channel> {
+        DirectoryClient::new(self.channel.clone())
     }
 
     /// Calls for the cluster overview.

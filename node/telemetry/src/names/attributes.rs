@@ -233,6 +233,20 @@ pub static EVENT_OUTCOME: Attribute = Attribute {
     stability: Stability::Development,
 };
 
+/// `tim.federation.outcome`
+pub static FEDERATION_OUTCOME: Attribute = Attribute {
+    name: "tim.federation.outcome",
+    description: "`stored`, `void` (stored without effect, or already erased), `duplicate`, `retry`, `refused`",
+    stability: Stability::Development,
+};
+
+/// `tim.hosting.outcome`
+pub static HOSTING_OUTCOME: Attribute = Attribute {
+    name: "tim.hosting.outcome",
+    description: "`done`, `retried`, `expired` (dropped after 30 days)",
+    stability: Stability::Development,
+};
+
 /// `tim.webhook.outcome`
 pub static WEBHOOK_OUTCOME: Attribute = Attribute {
     name: "tim.webhook.outcome",
@@ -449,6 +463,8 @@ pub static ATTRIBUTES: &[&Attribute] = &[
     &DATABASE_SOURCE,
     &DATABASE_TARGET,
     &BORDER_PEER,
+    &FEDERATION_OUTCOME,
+    &HOSTING_OUTCOME,
     &IO_DIRECTION,
     &SERVICE_NAME,
     &SERVICE_NAMESPACE,

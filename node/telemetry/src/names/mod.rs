@@ -4,10 +4,12 @@
 //! [`SCHEMA_URL`] names. A test refuses a name that is used and not listed here.
 
 mod attributes;
+mod federation;
 mod metrics;
 mod spans;
 
 pub use attributes::*;
+pub use federation::*;
 pub use metrics::*;
 pub use spans::*;
 

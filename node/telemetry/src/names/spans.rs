@@ -172,6 +172,24 @@ pub static BORDER_SHIP: SpanName = SpanName {
     stability: Stability::Development,
 };
 
+/// `tim.directory find`
+pub static DIRECTORY_FIND: SpanName = SpanName {
+    name: "tim.directory find",
+    kind: "CLIENT",
+    description: "lookup of a host record or cluster record in the federation's directory; root span",
+    attributes: &[&ERROR_TYPE],
+    stability: Stability::Development,
+};
+
+/// `tim.federation receive`
+pub static FEDERATION_RECEIVE: SpanName = SpanName {
+    name: "tim.federation receive",
+    kind: "SERVER",
+    description: "verifying and storing a batch of events from another cluster; root span, and parent of append spans",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
 /// `tim.border receive`
 pub static BORDER_RECEIVE: SpanName = SpanName {
     name: "tim.border receive",
@@ -226,6 +244,8 @@ pub static SPANS: &[&SpanName] = &[
     &ADMIN_CALL,
     &BORDER_SHIP,
     &BORDER_RECEIVE,
+    &DIRECTORY_FIND,
+    &FEDERATION_RECEIVE,
     &ATTACHMENT_UPLOAD,
     &ATTACHMENT_DOWNLOAD,
     &PUSH_SEND,

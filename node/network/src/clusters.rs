@@ -1,0 +1,181 @@
+//! Cluster records: this cluster's own, and those of others.
+
+use crate::directory::Key;
+use crate::network::cache;
+use crate::{Error, Network, PROTOCOL_VERSION};
+use bytes::Bytes;
+use futures::FutureExt as _;
+use lru::LruCache;
+use parking_lot::Mutex;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::{Report, node as causes};
+use tim_federation::{ClusterId, ClusterRecord, Record as _, Signed, next_version};
+use tim_node_runtime::clock;
+
+const OFFERED_MAX: usize = 4_096;
+const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+type Record = Signed<ClusterRecord>;
+
+pub(crate) struct State {
+    own: Mutex<Option<Record>>,
+    /// Records that peers have presented. Cluster IDs cost nothing, so these are stored only once they are needed.
+    offered: Mutex<LruCache<ClusterId, Record>>,
+}
+
+impl Default for State {
+    fn default() -> Self {
+        Self {
+            own: Mutex::default(),
+            offered: cache(OFFERED_MAX),
+        }
+    }
+}
+
+impl Network {
+    /// Returns this cluster's record, once the directory node has signed one.
+    pub fn own_record(&self) -> Option<Record> {
+        self.clusters.own.lock().clone()
+    }
+
+    /// Returns the bytes of [`Self::own_record`], or none.
+    pub fn own_record_bytes(&self) -> Bytes {
+        self.own_record().map(|record| record.bytes().clone()).unwrap_or_default()
+    }
+
+    /// Returns a cluster's record. The directory is queried only if none is stored or was offered.
+    pub async fn cluster(&self, cluster: ClusterId) -> Result<Record, Error> {
+        let record = match self.stored_cluster(cluster).await? {
+            None if cluster != self.id() => self.find_cluster(cluster).boxed().await?,
+            stored => stored,
+        };
+        record.ok_or_else(|| Error::unreachable(cluster, "the directory has no record of it"))
+    }
+
+    /// Returns a cluster's record without network access.
+    pub async fn stored_cluster(&self, cluster: ClusterId) -> Result<Option<Record>, Error> {
+        if cluster == self.id() {
+            return Ok(self.own_record());
+        }
+        self.store_offered(cluster).await?;
+        Ok(self.runtime.databases.peer(&cluster).boxed().await?.record)
+    }
+
+    /// Takes the record that a cluster presents. Empty bytes are ignored.
+    pub async fn learn_cluster(&self, cluster: ClusterId, bytes: &[u8]) -> Result<(), Error> {
+        if bytes.is_empty() || cluster == self.id() {
+            return Ok(());
+        }
+        let record = Record::verify(self.scheme(), bytes)?;
+        if record.cluster != cluster {
+            return Err(tim_federation::Error::Record("it belongs to another cluster").into());
+        }
+        let row = self.runtime.databases.peer(&cluster).boxed().await?;
+        if !record.supersedes(row.record.as_ref()) {
+            return Ok(());
+        }
+        if row.record.is_some() || row.is_known {
+            self.store_cluster(&record).await?;
+        } else {
+            self.offer_cluster(record);
+        }
+        Ok(())
+    }
+
+    /// Handles a cluster's `Hello`, which also shows that it is up.
+    pub async fn greet(&self, caller: ClusterId, record: &[u8]) -> Result<(), Error> {
+        self.learn_cluster(caller, record).await?;
+        self.links.clear_failure(caller);
+        Ok(())
+    }
+
+    pub(crate) fn offer_cluster(&self, record: Record) {
+        let mut offered = self.clusters.offered.lock();
+        if record.cluster != self.id() && record.supersedes(offered.peek(&record.cluster)) {
+            offered.put(record.cluster, record);
+        }
+    }
+
+    /// Moves an offered record to the database, where the other nodes find it.
+    pub(crate) async fn store_offered(&self, cluster: ClusterId) -> Result<(), Error> {
+        let offered = self.clusters.offered.lock().peek(&cluster).cloned();
+        if let Some(record) = offered {
+            self.store_cluster(&record).await?;
+            let mut offered = self.clusters.offered.lock();
+            if offered.peek(&cluster) == Some(&record) {
+                offered.pop(&cluster);
+            }
+        }
+        Ok(())
+    }
+
+    /// Queries the directory, and returns the newer of its record and the stored one.
+    pub(crate) async fn find_cluster(&self, cluster: ClusterId) -> Result<Option<Record>, Error> {
+        match self.find::<ClusterRecord>(Key::Cluster(cluster)).await? {
+            Some(record) => self.store_cluster(&record).await,
+            None => Ok(None),
+        }
+    }
+
+    async fn store_cluster(&self, record: &Record) -> Result<Option<Record>, Error> {
+        Ok(self.runtime.databases.put_cluster_record(record).boxed().await?.record)
+    }
+
+    /// Signs and stores a new version of this cluster's record. Only the directory node does.
+    pub(crate) async fn sign_own_record(&self, directory: SocketAddr) -> Result<Record, Report> {
+        let (advertise, cluster) = (self.settings().advertise.clone(), self.id());
+        let border = self.advertised("border", &advertise.border, self.listening.border)?;
+        let directory = self.advertised("directory", &advertise.directory, directory)?;
+        let databases = &self.runtime.databases;
+        let previous = databases.peer(&cluster).boxed().await?.record;
+        let now_ms = clock::wall_ms().unsigned_abs();
+        let record = ClusterRecord {
+            cluster,
+            version: next_version(previous.map_or(0, |previous| previous.version), now_ms),
+            border,
+            directory,
+            client_url: advertise.client_url,
+            protocols: vec![PROTOCOL_VERSION],
+        };
+        let bytes = record.sign(self.scheme(), self.key().as_ref());
+        let record = Record::verify(self.scheme(), &bytes)
+            .map_err(|error| Report::new(&causes::CLUSTER_NOT_ADVERTISED, error.to_string()))?;
+        databases.put_cluster_record(&record).boxed().await?;
+        *self.clusters.own.lock() = Some(record.clone());
+        Ok(record)
+    }
+
+    /// Returns the configured `HOST:PORT`, or else this node's own.
+    pub(crate) fn advertised(&self, key: &str, configured: &str, bound: SocketAddr) -> Result<String, Report> {
+        if !configured.is_empty() {
+            return Ok(configured.to_owned());
+        }
+        if !bound.ip().is_unspecified() {
+            return Ok(bound.to_string());
+        }
+        match self.runtime.config.listeners.advertise_host.as_str() {
+            "" => {
+                let observed = format!("federation.advertise.{key} is not set, and listeners.{key} is {bound}");
+                Err(Report::new(&causes::CLUSTER_NOT_ADVERTISED, observed))
+            }
+            ipv6 if ipv6.contains(':') => Ok(format!("[{ipv6}]:{}", bound.port())),
+            host => Ok(format!("{host}:{}", bound.port())),
+        }
+    }
+
+    /// Reads the record that the directory node has stored.
+    pub(crate) async fn follow_own_record(self: Arc<Self>) {
+        let cluster = self.id();
+        loop {
+            // The database's own report shows a failure.
+            if let Ok(row) = self.runtime.databases.peer(&cluster).boxed().await {
+                *self.clusters.own.lock() = row.record;
+            }
+            let has_record = self.clusters.own.lock().is_some();
+            tokio::time::sleep(if has_record { POLL_INTERVAL } else { FIRST_POLL_INTERVAL }).await;
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! Runs the directory on the directory node, and keeps it in line with the configuration and with DNS.
+
+use super::{Key, version_of};
+use crate::Network;
+use crate::settings::{Settings, resolve};
+use futures::FutureExt as _;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::{Report, node as causes};
+use tim_config::FederationAdvertise;
+use tim_directory::{Access, Config, Directory, Mode, Multiaddr};
+use tim_federation::{ClusterId, Ed25519};
+use tim_node_runtime::board::{Effect, Place};
+use tokio::time::{Instant, sleep};
+
+const RESTART_BACKOFF: Duration = Duration::from_secs(2);
+/// Names are resolved again, and the peers stored, at least this often.
+const INTERVAL: Duration = Duration::from_secs(30);
+/// The interval grows from this while something is missing.
+const BACKOFF_MIN: Duration = Duration::from_millis(250);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// A longer wait for the first peer is reported.
+const JOIN_EXPECTED: Duration = Duration::from_secs(10);
+
+/// What a running directory was last given.
+struct Applied {
+    started: Instant,
+    /// The resolved addresses that it advertises.
+    addresses: Vec<SocketAddr>,
+    settings: Arc<Settings>,
+    /// The source of the published cluster record.
+    signed: Option<FederationAdvertise>,
+    stored_peers: Vec<String>,
+}
+
+impl Network {
+    /// Never returns.
+    pub(crate) async fn serve_directory(self: Arc<Self>, listen: SocketAddr) {
+        let run = async {
+            loop {
+                if let Err(report) = self.run_directory(listen).boxed().await {
+                    self.runtime.board.raise(Place::Federation, Effect::Told, report);
+                    sleep(RESTART_BACKOFF).await;
+                }
+            }
+        };
+        tokio::join!(run, self.count_hosted());
+    }
+
+    /// Returns when the directory must restart: after a failure, or with other advertised addresses.
+    async fn run_directory(&self, listen: SocketAddr) -> Result<(), Report> {
+        let applied = Applied {
+            started: Instant::now(),
+            settings: self.settings(),
+            addresses: self.directory_addresses(listen).await.unwrap_or_default(),
+            signed: None,
+            stored_peers: self.runtime.databases.directory_peers().boxed().await?,
+        };
+        let directory = Directory::start(self.directory_config(listen, &applied));
+        let directory = directory.map_err(|error| unavailable(&error))?;
+        self.figures.lock().scanned = Some(0);
+        self.directory.running.send_replace(Some(directory.clone()));
+        let outcome = tokio::select! {
+            outcome = self.maintain(&directory, listen, applied).boxed() => outcome,
+            () = self.scan_hosted(&directory).boxed() => Ok(()),
+        };
+        self.directory.running.send_replace(None);
+        directory.stop().await;
+        outcome
+    }
+
+    fn directory_config(&self, listen: SocketAddr, applied: &Applied) -> Config {
+        let (name, settings) = (self.name().to_owned(), self.settings.subscribe());
+        let validator = move |key: &[u8], value: &[u8]| {
+            let network = tim_federation::Network { name: &name, verifier: &Ed25519 };
+            version_of(network, key, value)
+        };
+        let filter = move |address| settings.borrow().scope(address);
+        let keypair = self.identity.directory_key.clone();
+        Config {
+            mode: Mode::Server {
+                listen: multiaddr(listen),
+                advertise: applied.addresses.iter().copied().map(multiaddr).collect(),
+            },
+            known_peers: applied.stored_peers.iter().filter_map(|peer| peer.parse().ok()).collect(),
+            access: access(&applied.settings),
+            ..Config::new(self.name(), keypair, Arc::new(validator), Arc::new(filter))
+        }
+    }
+
+    /// Resolves the advertised address, because the directory exchanges only IP addresses.
+    async fn directory_addresses(&self, listen: SocketAddr) -> Result<Vec<SocketAddr>, Report> {
+        let address = self.advertised("directory", &self.settings().advertise.directory, listen)?;
+        resolve(&address).await.map_err(|error| {
+            Report::new(&causes::CLUSTER_NOT_ADVERTISED, format!("cannot resolve {address}: {error}"))
+        })
+    }
+
+    async fn maintain(&self, directory: &Directory, listen: SocketAddr, mut applied: Applied) -> Result<(), Report> {
+        let (mut settings, mut status) = (self.settings.subscribe(), directory.status());
+        let mut backoff = BACKOFF_MIN;
+        loop {
+            let current = Arc::clone(&settings.borrow_and_update());
+            let seen = status.borrow_and_update().clone();
+            if seen.is_listener_closed {
+                return Err(unavailable(&format_args!("the listener on {listen} has closed")));
+            }
+            if current != applied.settings {
+                directory.set_access(access(&current)).await.map_err(|error| unavailable(&error))?;
+                (applied.settings, backoff) = (Arc::clone(&current), BACKOFF_MIN);
+            }
+            let addresses = self.directory_addresses(listen).await;
+            // A name with several addresses may return some of them each time.
+            if addresses.as_ref().is_ok_and(|now| now.iter().all(|one| !applied.addresses.contains(one))) {
+                return Ok(());
+            }
+            let signed = self.publish_own_record(directory, listen, &mut applied).await;
+            let (bootstrap, unusable) = resolve_bootstrap(&current).await;
+            directory.set_bootstrap(bootstrap).await.map_err(|error| unavailable(&error))?;
+            self.store_peers(directory, &mut applied).await;
+
+            let is_alone = seen.peers == 0 && !current.bootstrap.is_empty();
+            let is_late = is_alone && applied.started.elapsed() >= JOIN_EXPECTED;
+            let no_peers = is_late.then(|| unusable.unwrap_or_else(|| "no bootstrap peer responds".to_owned()));
+            let no_peers = no_peers.map(|observed| Report::new(&causes::DIRECTORY_WITHOUT_PEERS, observed));
+            let problem = signed.err().or(addresses.err()).or(no_peers);
+            let wait = if is_alone || problem.is_some() { backoff } else { INTERVAL };
+            backoff = BACKOFF_MAX.min(backoff * 2);
+            self.runtime.board.observe(Place::Federation, Effect::Told, problem);
+
+            sleep(BACKOFF_MIN).await;
+            let has_changed = |now: &tim_directory::Status| now.peers != seen.peers || now.is_listener_closed;
+            tokio::select! {
+                _ = settings.changed() => {}
+                _ = async { status.wait_for(has_changed).await.is_ok() } => {}
+                () = sleep(wait.saturating_sub(BACKOFF_MIN)) => {}
+            }
+        }
+    }
+
+    /// Signs a new version after every start, so that one from before a restore cannot take precedence.
+    async fn publish_own_record(
+        &self,
+        directory: &Directory,
+        listen: SocketAddr,
+        applied: &mut Applied,
+    ) -> Result<(), Report> {
+        if applied.signed.as_ref() != Some(&applied.settings.advertise) {
+            let record = self.sign_own_record(listen).await?;
+            let key = Key::Cluster(self.id()).encode();
+            let queued = directory.republish(&key, record.bytes().to_vec()).await;
+            queued.map_err(|error| unavailable(&error))?;
+            applied.signed = Some(applied.settings.advertise.clone());
+        }
+        Ok(())
+    }
+
+    /// Stores the routing table for the next start. A failure is retried in the next round.
+    async fn store_peers(&self, directory: &Directory, applied: &mut Applied) {
+        let peers = directory.known_peers().await.unwrap_or_default();
+        let mut peers: Vec<String> = peers.iter().map(ToString::to_string).collect();
+        peers.sort_unstable();
+        if !peers.is_empty()
+            && peers != applied.stored_peers
+            && self.runtime.databases.put_directory_peers(&peers).boxed().await.is_ok()
+        {
+            tracing::debug!(count = peers.len(), "stored the directory's peers");
+            applied.stored_peers = peers;
+        }
+    }
+}
+
+/// Returns the addresses that may be dialled, and the first reason why an entry has none.
+async fn resolve_bootstrap(settings: &Settings) -> (Vec<Multiaddr>, Option<String>) {
+    let mut lookups = Vec::new();
+    for (_, address) in &settings.bootstrap {
+        lookups.push(settings.dialable(address));
+    }
+    let results = futures::future::join_all(lookups).await;
+    let (mut usable, mut unusable) = (Vec::new(), None);
+    for ((cluster, address), result) in settings.bootstrap.iter().zip(results) {
+        match result {
+            Ok(found) => {
+                let with_id = |at| format!("{}/p2p/{cluster}", multiaddr(at)).parse::<Multiaddr>().ok();
+                usable.extend(found.into_iter().filter_map(with_id));
+            }
+            Err(error) => {
+                unusable.get_or_insert(format!("bootstrap peer {address}: {error}"));
+            }
+        }
+    }
+    (usable, unusable)
+}
+
+fn multiaddr(address: SocketAddr) -> Multiaddr {
+    Multiaddr::from(address.ip()).with(tim_directory::Protocol::Tcp(address.port()))
+}
+
+fn access(settings: &Settings) -> Access {
+    let peers = |clusters: &BTreeSet<ClusterId>| clusters.iter().filter_map(|id| id.to_string().parse().ok()).collect();
+    Access {
+        allow: peers(&settings.allow),
+        deny: peers(&settings.deny),
+    }
+}
+
+fn unavailable(error: &dyn std::fmt::Display) -> Report {
+    Report::new(&causes::DIRECTORY_UNAVAILABLE, error.to_string())
+}

@@ -1,0 +1,244 @@
+//! Outbound links. They open on demand and close when idle.
+
+use crate::network::cache;
+use crate::refresh::Job;
+use crate::{Error, LinkStream, Network, WINDOW_BYTES};
+use futures::FutureExt as _;
+use hyper_util::rt::TokioIo;
+use lru::LruCache;
+use parking_lot::Mutex;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_federation::ClusterId;
+use tim_proto::federation::v1::HelloRequest;
+use tim_proto::federation::v1::records_client::RecordsClient;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tonic::transport::{Channel, Endpoint, Uri};
+
+const LINKS_MAX: usize = 1_024;
+/// For DNS, TCP, TLS and `Hello` together.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The delay between dials of a name's addresses.
+const DIAL_STAGGER: Duration = Duration::from_millis(250);
+/// The longest wait for the response headers of any call.
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+/// A ping may queue behind a window of data that the peer reads at its lowest byte quota.
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+const BACKOFF_MIN: Duration = Duration::from_millis(250);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// The largest response of `Records` has three records.
+const RECORDS_REPLY_BYTES_MAX: usize = 8 << 10;
+
+pub(crate) struct Link {
+    pub(crate) channel: Channel,
+    closed: CancellationToken,
+}
+
+#[derive(Default)]
+enum State {
+    #[default]
+    Closed,
+    Open {
+        link: Link,
+        used: Instant,
+    },
+    Failed {
+        error: Error,
+        at: Instant,
+        backoff: Duration,
+    },
+}
+
+#[derive(Default)]
+struct Slot {
+    state: Mutex<State>,
+    dialling: tokio::sync::Mutex<()>,
+}
+
+impl Slot {
+    /// Returns `None` if the cluster must be dialled.
+    fn current(&self) -> Option<Result<Channel, Error>> {
+        match &mut *self.state.lock() {
+            State::Open { link, used } if !link.closed.is_cancelled() => {
+                *used = Instant::now();
+                Some(Ok(link.channel.clone()))
+            }
+            State::Failed { error, at, backoff } if at.elapsed() < *backoff => Some(Err(error.clone())),
+            _ => None,
+        }
+    }
+
+    fn finish(&self, result: Result<Link, Error>) -> Result<Channel, Error> {
+        let (mut state, now) = (self.state.lock(), Instant::now());
+        let outcome = result.as_ref().map(|link| link.channel.clone()).map_err(Error::clone);
+        let backoff = match &*state {
+            State::Failed { backoff, .. } => BACKOFF_MAX.min(*backoff * 2),
+            _ => BACKOFF_MIN,
+        };
+        *state = match result {
+            Ok(link) => State::Open { link, used: now },
+            Err(error) => State::Failed { error, at: now, backoff },
+        };
+        outcome
+    }
+}
+
+pub(crate) struct Links(Mutex<LruCache<ClusterId, Arc<Slot>>>);
+
+impl Default for Links {
+    fn default() -> Self {
+        Self(cache(LINKS_MAX))
+    }
+}
+
+impl Links {
+    fn slot(&self, cluster: ClusterId) -> Option<Arc<Slot>> {
+        self.0.lock().peek(&cluster).cloned()
+    }
+
+    /// Returns the channel of an open link.
+    pub(crate) fn open(&self, cluster: ClusterId) -> Option<Channel> {
+        self.slot(cluster)?.current()?.ok()
+    }
+
+    /// Ends the backoff of a cluster, so that the next call dials it.
+    pub(crate) fn clear_failure(&self, cluster: ClusterId) {
+        if let Some(slot) = self.slot(cluster) {
+            let mut state = slot.state.lock();
+            if matches!(*state, State::Failed { .. }) {
+                *state = State::Closed;
+            }
+        }
+    }
+
+    pub(crate) fn count_open(&self) -> usize {
+        let is_open = |slot: &Slot| matches!(&*slot.state.lock(), State::Open { link, .. } if !link.closed.is_cancelled());
+        self.0.lock().iter().filter(|(_, slot)| is_open(slot)).count()
+    }
+}
+
+impl Network {
+    /// Returns a channel to a cluster, and dials it if necessary. The channel never reconnects, so request one for each call.
+    pub async fn channel(&self, cluster: ClusterId) -> Result<Channel, Error> {
+        self.check_dial(cluster)?;
+        let slot = Arc::clone(self.links.0.lock().get_or_insert(cluster, Arc::default));
+        if let Some(current) = slot.current() {
+            return current;
+        }
+        let network = self.this.upgrade().ok_or(Error::Inactive)?;
+        // A task of its own, so that the result is kept when the caller's deadline is shorter than the dial.
+        let attempt = async move {
+            let _turn = slot.dialling.lock().await;
+            match slot.current() {
+                Some(current) => current,
+                None => slot.finish(network.open_link(cluster).await),
+            }
+        };
+        tokio::spawn(attempt.boxed()).await.unwrap_or(Err(Error::Inactive))
+    }
+
+    /// Whether [`Self::channel`] would fail at once.
+    pub fn is_unreachable(&self, cluster: ClusterId) -> bool {
+        let has_failed = |slot: Arc<Slot>| matches!(&*slot.state.lock(), State::Failed { at, backoff, .. } if at.elapsed() < *backoff);
+        !self.permits(cluster) || self.links.slot(cluster).is_some_and(has_failed)
+    }
+
+    fn check_dial(&self, cluster: ClusterId) -> Result<(), Error> {
+        if !self.is_active() {
+            return Err(Error::Inactive);
+        }
+        self.permits(cluster).then_some(()).ok_or(Error::Denied(cluster))
+    }
+
+    async fn open_link(&self, cluster: ClusterId) -> Result<Link, Error> {
+        let record = self.cluster(cluster).await?;
+        let link = self.dial(cluster, &record.border).await;
+        if link.is_err() {
+            self.refreshes.after_failure(Job::FindCluster(cluster));
+        }
+        link
+    }
+
+    /// Opens a link outside the pool.
+    pub(crate) async fn dial(&self, cluster: ClusterId, address: &str) -> Result<Link, Error> {
+        self.check_dial(cluster)?;
+        let connected = timeout(CONNECT_TIMEOUT, self.connect(cluster, address).boxed()).await;
+        connected.map_err(io::Error::from).flatten().map_err(|error| {
+            tracing::debug!(%cluster, ?address, %error, "cannot connect to a cluster");
+            self.figures.lock().failed_dials += 1;
+            Error::unreachable(cluster, error)
+        })
+    }
+
+    async fn connect(&self, cluster: ClusterId, address: &str) -> io::Result<Link> {
+        let stream = connect_any(self.settings().dialable(address).await?).await?;
+        stream.set_nodelay(true)?;
+        let stream = self.identity.connect(cluster, stream).await?;
+        let closed = CancellationToken::new();
+        let channel = open_channel(LinkStream::outbound(self, cluster, stream, closed.clone())).await?;
+        // TLS 1.3 finishes before the server has checked the caller, so only a response shows that it accepts the link.
+        let request = HelloRequest {
+            cluster_record: self.own_record_bytes(),
+        };
+        let reply = records(channel.clone()).hello(request).await;
+        let reply = reply.map_err(|_| io::Error::other("it closed the connection; it may deny this cluster"))?;
+        if let Err(error) = self.learn_cluster(cluster, &reply.into_inner().cluster_record).await {
+            tracing::debug!(%cluster, %error, "cannot use a cluster's record");
+        }
+        Ok(Link { channel, closed })
+    }
+
+    /// A connection closes once its calls have finished.
+    pub(crate) async fn close_idle_links(self: Arc<Self>) {
+        loop {
+            sleep(IDLE_TIMEOUT / 4).await;
+            for (_, slot) in self.links.0.lock().iter() {
+                let mut state = slot.state.lock();
+                if matches!(&*state, State::Open { used, .. } if used.elapsed() >= IDLE_TIMEOUT) {
+                    *state = State::Closed;
+                }
+            }
+        }
+    }
+}
+
+pub(crate) fn records(channel: Channel) -> RecordsClient<Channel> {
+    RecordsClient::new(channel).max_decoding_message_size(RECORDS_REPLY_BYTES_MAX)
+}
+
+/// `addresses` must not be empty.
+async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+    let dial = |(index, address): (u32, SocketAddr)| {
+        async move {
+            sleep(DIAL_STAGGER * index).await;
+            TcpStream::connect(address).await
+        }
+        .boxed()
+    };
+    let dials = futures::future::select_ok((0..).zip(addresses).map(dial));
+    Ok(dials.await?.0)
+}
+
+/// Starts gRPC on an authenticated stream. The channel never reconnects.
+pub async fn open_channel(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> io::Result<Channel> {
+    let only = Mutex::new(Some(stream));
+    let connector = tower::service_fn(move |_: Uri| {
+        let stream = only.lock().take().map(TokioIo::new);
+        std::future::ready(stream.ok_or_else(|| io::Error::other("the connection was closed")))
+    });
+    let endpoint = Endpoint::from_static("http://cluster")
+        .timeout(CALL_TIMEOUT)
+        .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
+        .keep_alive_timeout(KEEPALIVE_TIMEOUT)
+        .keep_alive_while_idle(true)
+        .initial_stream_window_size(WINDOW_BYTES)
+        .initial_connection_window_size(WINDOW_BYTES);
+    endpoint.connect_with_connector(connector).await.map_err(io::Error::other)
+}

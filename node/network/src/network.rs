@@ -1,0 +1,200 @@
+//! The handle, and its start and reload.
+
+use crate::hosts::HostChange;
+use crate::links::Links;
+use crate::quota::Usage;
+use crate::refresh::Refreshes;
+use crate::settings::Settings;
+use crate::status::Figures;
+use crate::{Identity, Invitation, Via, clusters, directory};
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use lru::LruCache;
+use parking_lot::Mutex;
+use std::hash::Hash;
+use std::net::SocketAddr;
+use std::num::NonZeroUsize;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tim_catalogue::{Report, node as causes};
+use tim_core::feature::Feature;
+use tim_federation::{Address, ClusterId, Ed25519, Ed25519Key};
+use tim_node_runtime::Runtime;
+use tim_node_runtime::board::{Effect, Place};
+use tokio::sync::{broadcast, watch};
+
+const CHANGES_MAX: usize = 4_096;
+const LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// A longer wait for the feature level is reported.
+const LEVEL_EXPECTED: Duration = Duration::from_secs(10);
+
+/// The node's listeners for other clusters, with their ports filled in.
+#[derive(Debug, Clone, Copy)]
+pub struct Listening {
+    pub border: SocketAddr,
+    /// Present on the directory node.
+    pub directory: Option<SocketAddr>,
+}
+
+/// This cluster's membership in a network.
+pub struct Network {
+    pub(crate) this: Weak<Self>,
+    pub(crate) runtime: Arc<Runtime>,
+    pub(crate) identity: Identity,
+    pub(crate) listening: Listening,
+    pub(crate) settings: watch::Sender<Arc<Settings>>,
+    pub(crate) links: Links,
+    pub(crate) usage: Usage,
+    pub(crate) clusters: clusters::State,
+    pub(crate) directory: directory::State,
+    pub(crate) refreshes: Refreshes,
+    pub(crate) changes: broadcast::Sender<HostChange>,
+    pub(crate) figures: Mutex<Figures>,
+    has_databases: watch::Sender<bool>,
+}
+
+impl std::fmt::Debug for Network {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Network").finish_non_exhaustive()
+    }
+}
+
+pub(crate) fn cache<K: Hash + Eq, V>(capacity: usize) -> Mutex<LruCache<K, V>> {
+    // `LruCache::new` would allocate the whole capacity at once.
+    let mut cache = LruCache::unbounded();
+    cache.resize(NonZeroUsize::new(capacity).unwrap_or(NonZeroUsize::MIN));
+    Mutex::new(cache)
+}
+
+impl Network {
+    /// Dials nothing until [`Self::activate`] is called and the feature level allows it.
+    pub fn new(runtime: Arc<Runtime>, identity: Identity, listening: Listening) -> Result<Arc<Self>, Report> {
+        let settings = Settings::parse(&runtime.config.federation, identity.id)?;
+        let network = Arc::new_cyclic(|this| Self {
+            this: this.clone(),
+            settings: watch::Sender::new(Arc::new(settings)),
+            links: Links::default(),
+            usage: Usage::new(runtime.config.federation.limits),
+            clusters: clusters::State::default(),
+            directory: directory::State::default(),
+            refreshes: Refreshes::default(),
+            changes: broadcast::Sender::new(CHANGES_MAX),
+            figures: Mutex::default(),
+            has_databases: watch::Sender::new(false),
+            runtime,
+            identity,
+            listening,
+        });
+        network.register_metrics();
+        Ok(network)
+    }
+
+    pub fn id(&self) -> ClusterId {
+        self.identity.id
+    }
+
+    /// The network's name.
+    pub fn name(&self) -> &str {
+        &self.identity.network
+    }
+
+    pub fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    /// The network for signing and verifying.
+    pub fn scheme(&self) -> tim_federation::Network<'_> {
+        tim_federation::Network {
+            name: self.name(),
+            verifier: &Ed25519,
+        }
+    }
+
+    pub fn key(&self) -> &Arc<Ed25519Key> {
+        &self.identity.key
+    }
+
+    /// Applies `allow` and `deny`.
+    pub fn permits(&self, cluster: ClusterId) -> bool {
+        self.settings.borrow().permits(cluster)
+    }
+
+    pub fn client_url(&self) -> Option<String> {
+        Some(self.settings.borrow().advertise.client_url.clone()).filter(|url| !url.is_empty())
+    }
+
+    /// Returns the invitation of a hosted address. It has no route until the cluster has a record.
+    pub fn invitation(&self, address: &Address) -> String {
+        let via = self.own_record().map(|record| Via {
+            cluster: record.cluster,
+            border: record.border.clone(),
+        });
+        let address = *address;
+        Invitation { address, via }.to_string()
+    }
+
+    /// Applies a reloaded section. One for another network, or none, takes effect only at the next start.
+    pub fn configure(&self, config: &tim_config::Federation) -> Result<(), Report> {
+        if config.network == self.name() {
+            let settings = Settings::parse(config, self.id())?;
+            if *self.settings() != settings {
+                self.settings.send_replace(Arc::new(settings));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn settings(&self) -> Arc<Settings> {
+        Arc::clone(&self.settings.borrow())
+    }
+
+    /// Call it once the node has its partition map.
+    pub fn activate(&self) {
+        self.has_databases.send_replace(true);
+    }
+
+    /// Whether the databases are open and the feature level enables federation.
+    pub fn is_active(&self) -> bool {
+        *self.has_databases.borrow() && self.runtime.databases.store().features().enables(Feature::Federation)
+    }
+
+    pub async fn until_active(&self) {
+        self.until_activated().await;
+        while !self.is_active() {
+            tokio::time::sleep(LEVEL_POLL_INTERVAL).await;
+        }
+    }
+
+    async fn until_activated(&self) {
+        // The sender lives as long as `self`.
+        let _ = self.has_databases.subscribe().wait_for(|has| *has).await;
+    }
+
+    /// The tasks to supervise, with their names. Run them once the network is active. None of them returns.
+    pub fn tasks(self: &Arc<Self>) -> Vec<(&'static str, BoxFuture<'static, ()>)> {
+        let this = || Arc::clone(self);
+        let directory = match self.listening.directory {
+            Some(address) => this().serve_directory(address).boxed(),
+            None => this().follow_own_record().boxed(),
+        };
+        vec![
+            ("federation directory", directory),
+            ("federation publications", this().forward_publications().boxed()),
+            ("federation refreshes", this().run_refreshes().boxed()),
+            ("federation links", this().close_idle_links().boxed()),
+        ]
+    }
+
+    /// Reports a long wait for the feature level. Never returns.
+    pub async fn report_inactivity(self: Arc<Self>) {
+        self.until_activated().await;
+        if tokio::time::timeout(LEVEL_EXPECTED, self.until_active()).await.is_err() {
+            let observed = format!("it needs feature level {}", Feature::Federation.level().0);
+            let report = Report::new(&causes::FEDERATION_INACTIVE, observed);
+            self.runtime.board.raise(Place::Federation, Effect::Told, report);
+            self.until_active().await;
+            self.runtime.board.clear(&Place::Federation);
+        }
+        std::future::pending::<()>().await;
+    }
+}

@@ -1,0 +1,116 @@
+//! The federation's status and metrics.
+
+use crate::Network;
+use serde::Serialize;
+use std::time::Duration;
+use tim_federation::ClusterId;
+use tim_telemetry::{attribute, names, observe_u64, observe_u64_counter};
+
+/// `federation` in `/status`. Only the directory node knows `peers`, `hosted` and most of `unpublished`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Status {
+    pub id: String,
+    /// Empty until the cluster has a record.
+    pub bootstrap_address: String,
+    pub serves_directory: bool,
+    pub peers: u64,
+    pub hosted: u64,
+    pub unpublished: u64,
+    /// This node's share of the backlog.
+    pub owed: u64,
+    pub oldest_owed_seconds: u64,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Figures {
+    pub(crate) hosted: u64,
+    /// The hosted addresses that the first scan has passed to the directory, while it runs.
+    pub(crate) scanned: Option<u64>,
+    pub(crate) failed_dials: u64,
+    lookups: u64,
+    failed_lookups: u64,
+    owed: u64,
+    oldest_owed: Duration,
+}
+
+impl Figures {
+    pub(crate) fn count_lookup(&mut self, has_succeeded: bool) {
+        self.lookups += u64::from(has_succeeded);
+        self.failed_lookups += u64::from(!has_succeeded);
+    }
+}
+
+impl Network {
+    /// Sets what this node's shippers owe to other clusters.
+    pub fn report_backlog(&self, owed: u64, oldest: Duration) {
+        let mut figures = self.figures.lock();
+        (figures.owed, figures.oldest_owed) = (owed, oldest);
+    }
+
+    pub fn status(&self) -> Status {
+        let figures = *self.figures.lock();
+        let directory = self.directory.status().unwrap_or_default();
+        let unscanned = figures.scanned.map_or(0, |scanned| figures.hosted.saturating_sub(scanned).max(1));
+        let record = self.own_record();
+        Status {
+            id: self.id().to_string(),
+            bootstrap_address: record.map_or_else(String::new, |own| bootstrap_address(&own.directory, own.cluster)),
+            serves_directory: self.listening.directory.is_some(),
+            peers: directory.peers as u64,
+            hosted: figures.hosted,
+            unpublished: (directory.unconfirmed + self.directory.count_pending()) as u64 + unscanned,
+            owed: figures.owed,
+            oldest_owed_seconds: figures.oldest_owed.as_secs(),
+        }
+    }
+
+    pub(crate) fn register_metrics(&self) {
+        let reading = |read: fn(&Self) -> u64| {
+            let this = self.this.clone();
+            move || Vec::from_iter(this.upgrade().map(|network| (read(&network), Vec::new())))
+        };
+        observe_u64(&names::FEDERATION_LINKS, reading(|network| network.links.count_open() as u64));
+        let failed_dials = reading(|network| network.figures.lock().failed_dials);
+        observe_u64_counter(&names::FEDERATION_DIALS_FAILED, failed_dials);
+        observe_u64_counter(&names::FEDERATION_THROTTLED, reading(|network| network.usage.delays()));
+        if self.listening.directory.is_none() {
+            return;
+        }
+        fn directory(network: &Network) -> tim_directory::Status {
+            network.directory.status().unwrap_or_default()
+        }
+        observe_u64(&names::FEDERATION_HOSTED, reading(|network| network.status().hosted));
+        observe_u64(&names::DIRECTORY_PEERS, reading(|network| network.status().peers));
+        observe_u64(&names::DIRECTORY_UNPUBLISHED, reading(|network| network.status().unpublished));
+        observe_u64(&names::DIRECTORY_HELD, reading(|network| directory(network).held as u64));
+        observe_u64_counter(&names::DIRECTORY_PUTS_REFUSED, reading(|network| directory(network).refused_puts));
+        let invalid = reading(|network| directory(network).invalid_responses);
+        observe_u64_counter(&names::DIRECTORY_RESPONSES_INVALID, invalid);
+        let this = self.this.clone();
+        observe_u64_counter(&names::DIRECTORY_LOOKUPS, move || {
+            let figures = this.upgrade().map(|network| *network.figures.lock()).unwrap_or_default();
+            let failed = vec![attribute(&names::ERROR_TYPE, "lookup_failed")];
+            vec![(figures.lookups, Vec::new()), (figures.failed_lookups, failed)]
+        });
+    }
+}
+
+/// Returns the entry for other clusters' `federation.bootstrap`.
+fn bootstrap_address(directory: &str, cluster: ClusterId) -> String {
+    let (address, cluster) = (directory.to_owned(), cluster.to_string());
+    tim_config::BootstrapPeer { address, cluster }.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bootstrap_address_is_valid_in_the_configuration() {
+        for directory in ["192.0.2.7:5085", "[2001:db8::1]:5085", "chat.example:5085"] {
+            let peer = tim_config::BootstrapPeer::parse(&bootstrap_address(directory, ClusterId([1; 32])));
+            assert_eq!(peer.unwrap().address, directory);
+        }
+    }
+}
