@@ -10,6 +10,7 @@ mod data_centers;
 mod drain;
 mod drain_request;
 mod feature_level;
+mod federation;
 mod founder;
 mod gauges;
 mod migrations;

@@ -8,6 +8,7 @@ use std::time::Instant;
 use tim_cluster::control::ControlGroup;
 use tim_cluster::membership::Membership;
 use tim_cluster::tls::Trust;
+use tim_node_border::federation::Federation;
 use tim_node_border::link::BorderLink;
 use tim_node_edge::Edge;
 use tim_node_runtime::Runtime;
@@ -33,6 +34,8 @@ pub(crate) struct Node {
     pub(crate) control: ControlGroup,
     /// Present with the section `[data_center]`.
     pub(crate) border: Option<Arc<BorderLink>>,
+    /// Present with the section `[federation]`.
+    pub(crate) federation: Option<Federation>,
     pub(crate) drain: DrainControl,
     pub(crate) repartition: crate::repartition::Recorder,
     pub(crate) rotation: Arc<crate::storage_key::Rotation>,

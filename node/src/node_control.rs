@@ -117,6 +117,7 @@ impl Control {
             protocol_version_max: status.feature_level.supported,
             feature_level_hold: status.feature_level.hold.unwrap_or(0),
             data_center: self.0.data_centers.as_deref().map(crate::data_centers::reply),
+            federation: self.0.service.network.as_deref().map(crate::federation::reply),
             storage_key: Some(status.storage_key.into()),
             zone: status.zone.clone(),
             node: status.node,

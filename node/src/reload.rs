@@ -1,4 +1,5 @@
-//! Applies changes to `storage.databases` and `[data_center]` while the node runs. Opens added databases and closes removed ones.
+//! Applies changes to `storage.databases`, `[data_center]` and `[federation]` while the node runs. Opens added databases and
+//! closes removed ones.
 //!
 //! Everything else is read once, at the start. Files with secrets are followed by those who use them: keys and
 //! certificates by the trust, DSNs by each database's keeper.
@@ -52,6 +53,8 @@ pub(crate) async fn follow(node: Arc<Node>, source: ConfigSource) {
         if let Some(border) = &node.border {
             border.configure(&config.data_center);
         }
+        let network = node.service.network.as_ref();
+        let unusable = network.and_then(|network| network.configure(&config.federation).err());
         // A new database gets its copy at once, long before it can be the only one left.
         let open = node.databases.migrated();
         if open != replicated_to && node.databases.known_map().is_some() && replicate_bootstrap(&node).await {
@@ -60,7 +63,7 @@ pub(crate) async fn follow(node: Arc<Node>, source: ConfigSource) {
         let in_use = close_removed(&node, &config).await;
         node.databases.clear_stale_errors();
         node.board
-            .observe(Place::Configuration, Effect::Told, invalid.clone().or(in_use));
+            .observe(Place::Configuration, Effect::Told, invalid.clone().or(unusable).or(in_use));
     }
 }
 

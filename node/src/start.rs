@@ -118,12 +118,12 @@ async fn serve(config: NodeConfig, source: ConfigSource, telemetry: &Telemetry) 
         peer_address: sockets.peer_address,
         gossip: sockets.gossip,
         border: sockets.border,
+        listening: sockets.listening,
     };
-    let built = tokio::select! {
+    let node = tokio::select! {
         built = Box::pin(build::build(config, parts, Arc::clone(&board), (&tls, &mut supervisor))) => built?,
         () = signals.end() => return Ok(()),
     };
-    let node = built;
     let _ = apis.overview.set(Box::new(Collector::new(Arc::clone(&node))));
     let _ = apis.service.set(Arc::clone(&node.service));
     let _ = shown.set(Arc::clone(&node));

@@ -72,6 +72,8 @@ pub(crate) struct Status {
     pub(crate) repartition: Option<repartition::Status>,
     /// Null unless the cluster is one of several data centres.
     pub(crate) data_center: Option<data_centers::Status>,
+    /// Null unless the cluster is part of a network.
+    pub(crate) federation: Option<tim_node_network::Status>,
 }
 
 /// A cause and what was observed.
@@ -302,6 +304,7 @@ impl Status {
             drain: drain_status(node),
             repartition: repartition::Status::running(&node.control, &node.repartition),
             data_center: node.data_centers.as_deref().map(data_centers::status),
+            federation: node.service.network.as_ref().map(|network| network.status()),
         }
     }
 }

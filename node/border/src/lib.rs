@@ -1,4 +1,4 @@
-//! Replication between data centres.
+//! Replication between data centres, and in [`federation`] between the clusters of a network.
 //!
 //! [`link`] authenticates peers, and takes this data centre through its phases. The other modules each provide a gRPC service
 //! and a task that calls the same service at the peers. The tasks start once this data centre replicates.
@@ -7,6 +7,7 @@
 
 mod accounts;
 mod attachments;
+pub mod federation;
 mod join;
 pub mod link;
 mod receiving;

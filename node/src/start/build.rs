@@ -1,7 +1,7 @@
 //! The parts of a node, put together.
 
 use super::derived::{config_hash, cursor_sets, engine_shards, guessed_map, id_scheme};
-use super::secrets::secrets;
+use super::secrets::{federation_identity, secrets};
 use super::tasks::{Running, run_tasks};
 use crate::drain;
 use crate::node::Node;
@@ -23,8 +23,10 @@ use tim_config::NodeConfig;
 use tim_core::id::NodeName;
 use tim_core::view::View;
 use tim_node_border::Border;
+use tim_node_border::federation::Federation;
 use tim_node_border::link::BorderLink;
 use tim_node_edge::Edge;
+use tim_node_network::{Listening, Network};
 use tim_node_runtime::board::Board;
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::datacenters::{DataCenters, Phase};
@@ -52,6 +54,7 @@ pub(super) struct Sockets {
     pub(super) peer_address: SocketAddr,
     pub(super) gossip: UdpSocket,
     pub(super) border: Option<TcpListener>,
+    pub(super) listening: Option<Listening>,
 }
 
 impl Sockets {
@@ -108,13 +111,14 @@ pub(super) async fn build(
         data_centers,
         (&links, members),
     );
-    let service = service(&runtime, Accounts::new(&runtime, password_tags)?).await?;
+    let service = service(&runtime, Accounts::new(&runtime, password_tags)?, sockets.listening).await?;
     let webhooks = Arc::new(Webhooks::new(&runtime.config.webhooks));
     let (comings, coming_inputs) = comings::channel(&service, &webhooks);
     let (drain, drain_inputs) = drain::channel();
     let node = Arc::new(Node {
         edge: Arc::new(Edge::new(Arc::clone(&service), Arc::clone(&comings))),
         border: Border::new(&service).map(|border| BorderLink::new(border, control.status())),
+        federation: Federation::new(&service),
         config_hash: config_hash(&runtime.config),
         started: Instant::now(),
         repartition: repartition::Recorder::default(),
@@ -182,11 +186,31 @@ fn runtime(
 }
 
 /// Fails if the statements for an external user database, or a push provider's credentials, are invalid.
-async fn service(runtime: &Arc<Runtime>, accounts: Accounts) -> anyhow::Result<Arc<Service>> {
+async fn service(
+    runtime: &Arc<Runtime>,
+    accounts: Accounts,
+    listening: Option<Listening>,
+) -> anyhow::Result<Arc<Service>> {
     accounts.users.check().await?;
     let push = Push::new(Arc::clone(runtime))
         .map_err(|error| Report::new(&configuration::UNREADABLE_FILE, error.to_string()))?;
-    Ok(Arc::new(Service::new(Arc::clone(runtime), accounts, push)))
+    let network = Box::pin(network(runtime, listening)).await?;
+    Ok(Arc::new(Service::new(Arc::clone(runtime), accounts, push, network)))
+}
+
+/// Waits for the cluster's key, and gives it to the store, which signs events.
+async fn network(runtime: &Arc<Runtime>, listening: Option<Listening>) -> Result<Option<Arc<Network>>, Report> {
+    let identity = federation_identity(&runtime.config, &runtime.board).await;
+    let Some((identity, listening)) = identity.zip(listening) else {
+        return Ok(None);
+    };
+    let network = Network::new(Arc::clone(runtime), identity, listening)?;
+    let key = Arc::clone(network.key());
+    runtime.databases.store().set_federation(tim_federation::Identity {
+        network: network.name().to_owned(),
+        key,
+    });
+    Ok(Some(network))
 }
 
 /// Notes what this life of the node is told from earlier ones by; gives the members back.

@@ -18,7 +18,7 @@ const PARTIAL_AFTER: Duration = Duration::from_secs(4);
 /// Opens the databases, reads or founds the map, joins the others; returns when this node is in its own view.
 ///
 /// # Errors
-/// The databases belong to a data centre that this node is not configured as.
+/// The databases belong to a data centre that this node is not configured as, or hold an account that prevents federation.
 pub(super) async fn wait_until_ready(node: &Arc<Node>) -> Result<(), Report> {
     node.databases.configure(&node.config);
     node.control.run(Arc::new(DatabaseFounder {
@@ -39,6 +39,7 @@ pub(super) async fn wait_until_ready(node: &Arc<Node>) -> Result<(), Report> {
         Some(border) => Box::pin(border.load()).await?,
         None => Box::pin(link::check_unconfigured(&node.runtime)).await?,
     }
+    Box::pin(crate::federation::activate(node)).await?;
     say(node, "joining the cluster");
     let mut members = node.members.clone();
     let _ = node.membership.set_state(MemberState::Serving).await;

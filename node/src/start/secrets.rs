@@ -6,6 +6,7 @@ use tim_catalogue::Report;
 use tim_cluster::tls::{PeerIdentity, TrustFiles, TrustReloader};
 use tim_config::NodeConfig;
 use tim_core::id::NodeName;
+use tim_node_network::Identity;
 use tim_node_runtime::board::{Board, Effect, Place};
 use tim_store::StorageKeys;
 
@@ -19,6 +20,13 @@ pub(super) async fn secrets(
     let file = &config.trust.storage_key_file;
     let keys = wait_for(board, Place::Trust, || storage_key::load(file)).await;
     (reloader, keys)
+}
+
+/// Waits for the cluster's key if the section `[federation]` is present.
+pub(super) async fn federation_identity(config: &NodeConfig, board: &Board) -> Option<Identity> {
+    let federation = Some(&config.federation).filter(|federation| federation.is_enabled())?;
+    let load = || Identity::load(&federation.network, &federation.key_file);
+    Some(wait_for(board, Place::Trust, load).await)
 }
 
 /// Tries until it works; what is in the way is up on the board meanwhile.

@@ -3,6 +3,7 @@
 use anyhow::Context;
 use std::net::SocketAddr;
 use tim_config::NodeConfig;
+use tim_node_network::Listening;
 use tim_node_runtime::listener;
 use tim_node_runtime::listener::BoundListener;
 use tokio::net::{TcpListener, UdpSocket};
@@ -20,6 +21,8 @@ pub(super) struct Sockets {
     pub(super) peer_address: SocketAddr,
     pub(super) gossip: UdpSocket,
     pub(super) border: Option<TcpListener>,
+    /// Present with the section `[federation]`.
+    pub(super) listening: Option<Listening>,
 }
 
 impl Sockets {
@@ -31,6 +34,7 @@ impl Sockets {
             peer = %self.peer_address,
             server_api = self.server_api.as_ref().map(|bound| bound.address.to_string()),
             border = self.border.as_ref().and_then(|bound| Some(bound.local_addr().ok()?.to_string())),
+            directory = self.listening.and_then(|bound| Some(bound.directory?.to_string())),
             version = env!("CARGO_PKG_VERSION"),
             "listening"
         );
@@ -46,12 +50,13 @@ pub(super) async fn bind(config: &NodeConfig) -> anyhow::Result<Sockets> {
         true => Some(listener::bind("server API", listeners.server_api.address).await?),
         false => None,
     };
-    let border = match config.data_center.is_enabled() {
-        true => {
-            let bound = TcpListener::bind(listeners.border).await;
-            Some(bound.map_err(|error| listener::bind_error("data centres", listeners.border, &error))?)
-        }
-        false => None,
+    let (border, listening) = if config.federation.is_enabled() {
+        let (border, listening) = federation(config).await?;
+        (Some(border), Some(listening))
+    } else if config.data_center.is_enabled() {
+        (Some(tcp("data centres", listeners.border).await?), None)
+    } else {
+        (None, None)
     };
     let (peer, gossip) = pair(listeners.peer).await?;
     let peer_address = peer
@@ -66,7 +71,27 @@ pub(super) async fn bind(config: &NodeConfig) -> anyhow::Result<Sockets> {
         peer_address,
         gossip,
         border,
+        listening,
     })
+}
+
+async fn tcp(purpose: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
+    let bound = TcpListener::bind(address).await;
+    Ok(bound.map_err(|error| listener::bind_error(purpose, address, &error))?)
+}
+
+/// Binds the border listener, and checks that the directory's port is free.
+async fn federation(config: &NodeConfig) -> anyhow::Result<(TcpListener, Listening)> {
+    let border = tcp("other clusters", config.listeners.border).await?;
+    let mut listening = Listening {
+        border: border.local_addr()?,
+        directory: None,
+    };
+    if config.federation.is_directory_node(&config.node.name) {
+        // libp2p binds the port later with `SO_REUSEPORT`, which would hide that another directory has it.
+        listening.directory = Some(tcp("directory", config.listeners.directory).await?.local_addr()?);
+    }
+    Ok((border, listening))
 }
 
 /// TCP and UDP on one port.

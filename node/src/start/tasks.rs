@@ -115,6 +115,9 @@ fn serve_peers(node: &Arc<Node>, server: PeerServer, supervisor: &mut Supervisor
     if let Some(link) = &node.border {
         routes = link.border().add_peer_service(routes);
     }
+    if let Some(federation) = &node.federation {
+        routes = federation.add_peer_service(routes);
+    }
     let stop = supervisor.stop().token();
     supervisor.run_to_its_end("peers", async move {
         if let Err(error) = server.serve(routes, stop).await {
@@ -123,7 +126,16 @@ fn serve_peers(node: &Arc<Node>, server: PeerServer, supervisor: &mut Supervisor
     });
 }
 
-fn run_border_tasks(node: &Node, listener: Option<TcpListener>, supervisor: &mut Supervisor) {
+fn run_border_tasks(node: &Node, mut listener: Option<TcpListener>, supervisor: &mut Supervisor) {
+    if let Some(federation) = &node.federation
+        && let Some(listener) = listener.take()
+    {
+        supervisor.run("border listener", Box::pin(federation.clone().serve(listener)));
+        supervisor.run("federation start", Arc::clone(&federation.network).report_inactivity());
+        for (name, task) in federation.tasks() {
+            supervisor.run(name, task);
+        }
+    }
     let Some((border_link, listener)) = node.border.as_ref().zip(listener) else {
         let check = link::watch_unconfigured(Arc::clone(&node.runtime));
         return supervisor.run("data centre check", check);
@@ -232,7 +244,7 @@ fn run_service_tasks(node: &Arc<Node>, inputs: comings::Inputs, supervisor: &mut
         "deletions",
         in_phase(node, Phase::replicates, deletion::run(accounts())),
     );
-    let rekeys = rekey::resume(Arc::clone(&node.runtime));
+    let rekeys = rekey::resume(Arc::clone(&node.service));
     supervisor.run("key epochs", in_phase(node, Phase::replicates, rekeys));
     supervisor.run("remembered passwords", remembered::run(accounts()));
 }

@@ -1,0 +1,54 @@
+//! Starts the federation, and reports its state to the operator.
+
+use crate::node::Node;
+use std::time::Duration;
+use tim_catalogue::{Report, node as causes};
+use tim_config::AccountIds;
+use tim_node_network::Network;
+use tim_node_runtime::board::{Effect, Place};
+use tim_proto::control::v1::FederationStatus;
+
+const RETRY: Duration = Duration::from_secs(1);
+
+/// Lets the federation's tasks begin. Call it once the node has its partition map.
+///
+/// # Errors
+/// A local account has the form of an address.
+pub(crate) async fn activate(node: &Node) -> Result<(), Report> {
+    let Some(network) = &node.service.network else {
+        return Ok(());
+    };
+    // Derived IDs never have that form.
+    if node.config.accounts.ids == AccountIds::Names && has_address_like_account(node).await {
+        let observed = "a local account's ID has the form of an address (tim1 and 52 characters)";
+        return Err(Report::new(&causes::ADDRESS_LIKE_ACCOUNT, observed));
+    }
+    network.activate();
+    tracing::info!(network = network.name(), cluster = %network.id(), "federating");
+    Ok(())
+}
+
+/// Waits until every database has responded.
+async fn has_address_like_account(node: &Node) -> bool {
+    loop {
+        match Box::pin(node.databases.has_address_like_account()).await {
+            Ok(exists) => return exists,
+            Err(report) => node.board.raise(Place::Start, Effect::NotReady, report),
+        }
+        tokio::time::sleep(RETRY).await;
+    }
+}
+
+pub(crate) fn reply(network: &Network) -> FederationStatus {
+    let status = network.status();
+    FederationStatus {
+        id: status.id,
+        bootstrap_address: status.bootstrap_address,
+        serves_directory: status.serves_directory,
+        peers: status.peers,
+        hosted: status.hosted,
+        unpublished: status.unpublished,
+        owed: status.owed,
+        oldest_owed_seconds: status.oldest_owed_seconds,
+    }
+}
