@@ -115,6 +115,19 @@ mod browser;
 mod client_examples;
 mod datacenters;
 
+mod federation {
+    //! Independent clusters in one network.
+
+    mod direct;
+    mod directory;
+    mod encrypted;
+    mod lying_peer;
+    mod moving;
+    mod outages;
+    mod rooms;
+    mod transient;
+}
+
 mod messenger {
     //! The extensions that messenger apps use.
 

@@ -41,7 +41,7 @@ pub struct Running {
 }
 
 impl Deployment {
-    /// One node and three, on every engine; and three on SQLite with Redis as the presence store.
+    /// One node and three, on every engine; three on SQLite with Redis as the presence store; and one in a network.
     pub fn all() -> impl Iterator<Item = Self> {
         let kinds = [
             ("sqlite-1", None, 1),
@@ -51,6 +51,7 @@ impl Deployment {
             ("mariadb-1", Some(Kind::MariaDb), 1),
             ("mariadb-3", Some(Kind::MariaDb), 3),
             ("redis-3", None, 3),
+            ("federated-1", None, 1),
         ];
         kinds.into_iter().map(|(title, server, n_nodes)| Self {
             title,
@@ -68,6 +69,8 @@ impl Deployment {
                 cluster = cluster.sharded();
             } else if self.title.starts_with("redis") {
                 cluster = cluster.on_redis();
+            } else if self.title.starts_with("federated") {
+                cluster = cluster.federated();
             }
             // The grace: a busy machine must not have the nodes push what a test is about to ask for.
             let sessions = format!(

@@ -2,8 +2,8 @@
 //!
 //! Data centres are addressed by index: [`EAST`] is number 1, [`WEST`] number 2, and so on. `deployment[EAST]` is its [`Cluster`].
 
-mod backup;
-mod proxy;
+pub(super) mod backup;
+pub(super) mod proxy;
 
 #[allow(unused_imports, reason = "not every test binary uses it")]
 pub use backup::Backup;

@@ -16,6 +16,7 @@ pub mod authority;
 pub mod collector;
 pub mod databases;
 pub mod datacenters;
+pub mod federation;
 pub mod http;
 pub mod load;
 pub mod messenger;
@@ -56,6 +57,7 @@ pub struct Node {
     pub server_api_port: u16,
     pub peer_port: u16,
     pub border_port: u16,
+    pub directory_port: u16,
     process: Option<Child>,
 }
 
@@ -69,6 +71,8 @@ pub struct Cluster {
     pub extra: String,
     /// The section `[data_center]`, or nothing.
     pub data_center: String,
+    /// The section `[federation]`, or nothing.
+    pub federation: String,
     /// Lines of `[attachments]`. There is no such section without, because the released node rejects it.
     pub attachments: String,
     /// Whether nodes run several engine shards, each node a different number.
@@ -137,6 +141,7 @@ impl Cluster {
             directory,
             extra: String::new(),
             data_center: String::new(),
+            federation: String::new(),
             attachments: String::new(),
             sharded: false,
             redis_config: String::new(),
@@ -173,6 +178,7 @@ impl Cluster {
             server_api_port: free_port().unwrap(),
             peer_port: free_port().unwrap(),
             border_port: free_port().unwrap(),
+            directory_port: free_port().unwrap(),
             process: None,
         });
     }
@@ -272,12 +278,13 @@ impl Cluster {
         (0..self.nodes.len()).for_each(|index| self.write_config(index));
     }
 
-    /// The released node does not know the key `border`.
+    /// The released node does not know the keys `border` and `directory`.
     fn listener_lines(&self, node: &Node) -> String {
-        match self.data_center.as_str() {
-            "" => self.listeners.clone(),
-            _ => format!("border = \"127.0.0.1:{}\"\n{}", node.border_port, self.listeners),
+        if self.data_center.is_empty() && self.federation.is_empty() {
+            return self.listeners.clone();
         }
+        let (border, directory) = (node.border_port, node.directory_port);
+        format!("border = \"127.0.0.1:{border}\"\ndirectory = \"127.0.0.1:{directory}\"\n{}", self.listeners)
     }
 
     fn write_config(&self, index: usize) {
@@ -347,8 +354,8 @@ log_filter = "info,tim_node=debug"
             passwords = self.passwords,
             listeners = self.listener_lines(node),
         );
-        let text = self.redis_section() + &self.attachments_section() + &self.data_center + &text;
-        replace_file(&node.directory.join("node.toml"), &text);
+        let sections = self.redis_section() + &self.attachments_section() + &self.data_center + &self.federation;
+        replace_file(&node.directory.join("node.toml"), &(sections + &text));
     }
 
     /// Ends a node without a chance to say anything.

@@ -61,7 +61,7 @@ impl Deployment {
 }
 
 /// Waits until every thread of a process has stopped.
-fn await_stop(pid: u32) {
+pub fn await_stop(pid: u32) {
     let runs = |thread: std::fs::DirEntry| {
         std::fs::read_to_string(thread.path().join("status"))
             .is_ok_and(|status| !status.contains("State:\tT"))
@@ -80,7 +80,7 @@ fn await_stop(pid: u32) {
     }
 }
 
-fn copy_files(from: &Path, to: &Path) {
+pub fn copy_files(from: &Path, to: &Path) {
     for file in std::fs::read_dir(from).unwrap().flatten() {
         // SQLite rebuilds the index of its write-ahead log.
         if !file.file_name().to_string_lossy().ends_with("-shm") {

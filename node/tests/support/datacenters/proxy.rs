@@ -2,8 +2,7 @@
 
 use std::sync::LazyLock;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, watch};
@@ -11,7 +10,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
 /// Separate from the test's runtime, so that a blocking call in a test does not stall the links.
-static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
+pub static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
     Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
@@ -20,7 +19,7 @@ static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
 });
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mode {
+pub enum Mode {
     /// Forwards with this one-way latency.
     Open(Duration),
     Cut,
@@ -76,8 +75,8 @@ async fn connection(mut client: TcpStream, targets: Vec<u16>, modes: watch::Rece
             let _ = (client.set_nodelay(true), server.set_nodelay(true));
             let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
             tokio::join!(
-                pump(from_client, to_server, &modes),
-                pump(from_server, to_client, &modes)
+                pump(from_client, to_server, &modes, |_| {}),
+                pump(from_server, to_client, &modes, |_| {})
             );
             return;
         }
@@ -90,8 +89,13 @@ async fn connection(mut client: TcpStream, targets: Vec<u16>, modes: watch::Rece
     }
 }
 
-/// Copies one direction. An empty chunk stands for its end.
-async fn pump(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, modes: &watch::Receiver<Mode>) {
+/// Copies one direction, and shows `record` each chunk that it forwards. An empty chunk stands for the end.
+pub async fn pump(
+    mut from: impl AsyncRead + Unpin,
+    mut to: impl AsyncWrite + Unpin,
+    modes: &watch::Receiver<Mode>,
+    record: impl Fn(&[u8]),
+) {
     let (sender, mut chunks) = mpsc::channel::<(Instant, Vec<u8>)>(1_024);
     let read = async move {
         let mut buffer = vec![0; 65_536];
@@ -120,7 +124,8 @@ async fn pump(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, modes: &watch::Rece
             if !latency.is_zero() {
                 tokio::time::sleep_until(arrived + latency).await;
             }
-            if to.write_all(&chunk).await.is_err() {
+            record(&chunk);
+            if to.write_all(&chunk).await.is_err() || to.flush().await.is_err() {
                 break;
             }
         }

@@ -1,0 +1,151 @@
+//! Finding addresses, and the rules for links between clusters.
+
+#![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
+
+use crate::support::federation::users::{Master, Owner, eventually, join};
+use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
+use crate::support::messenger::with_peer;
+use crate::support::raw::Raw;
+use bytes::Bytes;
+use serde_json::Value;
+use tim_federation::ClusterId;
+use tim_proto::federation::v1::records_client::RecordsClient;
+use tim_proto::federation::v1::{AnnounceRequest, LookupRequest};
+use tim_wire::Encoding;
+use tim_wire::extension::op;
+use tonic::transport::Channel;
+
+/// Returns the host record, or the text of the error.
+async fn find(client: &mut Raw, address: &str) -> Result<Bytes, String> {
+    let reply = client.try_call(with_peer(op::FIND_ADDRESS, address)).await;
+    match reply.error {
+        Some(error) => Err(error.info.unwrap()),
+        None => Ok(reply.network.unwrap().record.unwrap()),
+    }
+}
+
+/// Joins with one host, without logging in as the address. Returns the invitation.
+async fn host(net: &Federation, site: usize, master: Master) -> String {
+    let mut owner = Owner::register(net, site, &format!("user{}", master.0)).await;
+    let request = owner.join_request(master, 1, &[net.id(site)]);
+    owner.client.call(request).await;
+    owner.network().await.invitation.unwrap()
+}
+
+async fn until_found(client: &mut Raw, master: Master, host: ClusterId) {
+    let (address, expected) = (master.address().to_string(), Ok(master.record(1, &[host])));
+    eventually("the address is found", async || find(client, &address).await == expected).await;
+}
+
+async fn lookup(channel: &Channel, master: Master) -> Result<Bytes, tonic::Status> {
+    let address = master.address().0.to_vec().into();
+    let reply = RecordsClient::new(channel.clone()).lookup(LookupRequest { address }).await;
+    Ok(reply?.into_inner().host_record)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bare_addresses_are_found_after_the_bootstrap_peer_stops_and_the_others_restart() {
+    let mut net = Federation::start(&[1, 2, 1]).await;
+    // Beta's second node forwards its lookups and publications to the first.
+    let id = net[BETA].register(1, "bob").await;
+    let mut bob = Raw::messenger(net[BETA].nodes[1].client_port, "bob", None, Encoding::Thrift).await;
+    let owner = Owner::log_in(&net, BETA, ("bob", &id)).await;
+    bob.call(owner.join_request(Master(1), 1, &[net.id(BETA)])).await;
+    host(&net, GAMMA, Master(2)).await;
+    let mut carol = Owner::register(&net, GAMMA, "carol").await;
+    until_found(&mut carol.client, Master(1), net.id(BETA)).await;
+    until_found(&mut bob, Master(2), net.id(GAMMA)).await;
+    let missing = carol.client.try_call(with_peer(op::FIND_ADDRESS, &Master(9).address().to_string())).await;
+    assert_eq!(missing.error.unwrap().code, Some(4109));
+
+    // Neither cluster has stored the other's second address.
+    host(&net, BETA, Master(3)).await;
+    host(&net, GAMMA, Master(4)).await;
+    let is_settled = |status: &Value| status["peers"] == 2 && status["hosted"] == 2 && status["unpublished"] == 0;
+    for site in [BETA, GAMMA] {
+        net.until(site, "published to both peers", is_settled).await;
+        let has_stored = async || net[site].log(0).contains("stored the directory's peers count=2");
+        eventually("both peers are stored", has_stored).await;
+    }
+    for site in [ALPHA, BETA, GAMMA] {
+        net.kill(site);
+    }
+    net.spawn(GAMMA);
+    net.run(BETA).await;
+    net.ready(GAMMA).await;
+    let mut bob = Owner::log_in(&net, BETA, ("bob", &id)).await;
+    let mut carol = Owner::log_in(&net, GAMMA, ("carol", &carol.id)).await;
+    until_found(&mut carol.client, Master(3), net.id(BETA)).await;
+    until_found(&mut bob.client, Master(4), net.id(GAMMA)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn address_guard_bootstrap_and_deny_apply_without_a_restart() {
+    let mut net = Federation::prepare(&[1, 1]);
+    net.configure(BETA, |settings| {
+        settings.bootstrap.clear();
+        settings.private_networks.clear();
+    });
+    net.spawn(BETA);
+    net.run(ALPHA).await;
+    net.ready(BETA).await;
+    let (_owner, alice) = join(&net, ALPHA, "alice", Master(1)).await;
+    let mut bob = Owner::register(&net, BETA, "bob").await;
+
+    find(&mut bob.client, &alice.invitation).await.unwrap_err();
+    assert!(net.traffic(BETA, ALPHA).is_empty());
+    net.configure(BETA, |settings| settings.private_networks.push("127.0.0.1/32"));
+    let is_found = async || find(&mut bob.client, &alice.invitation).await.is_ok();
+    eventually("the invitation works without a directory", is_found).await;
+    assert_eq!(net.status(BETA).await["peers"], 0);
+
+    net.configure(BETA, |settings| settings.bootstrap.push(ALPHA));
+    net.until(ALPHA, "connected to beta", |status| status["peers"] == 1).await;
+
+    let (beta, open) = (net.id(BETA), net.dial(net.seed(BETA), ALPHA).await.unwrap());
+    lookup(&open, Master(1)).await.unwrap();
+    net.configure(ALPHA, |settings| settings.deny.push(beta));
+    eventually("the open link is closed", async || lookup(&open, Master(1)).await.is_err()).await;
+    net.until(ALPHA, "without beta", |status| status["peers"] == 0).await;
+    if let Ok(new) = net.dial(net.seed(BETA), ALPHA).await {
+        lookup(&new, Master(1)).await.unwrap_err();
+    }
+    lookup(&net.dial([1; 32], ALPHA).await.unwrap(), Master(1)).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn peers_update_only_known_records_and_read_only_those_of_hosts() {
+    let net = Federation::start(&[1, 1]).await;
+    let invitation = host(&net, BETA, Master(1)).await;
+    let mut alice = Owner::register(&net, ALPHA, "alice").await;
+    find(&mut alice.client, &invitation).await.unwrap();
+    let (beta, gamma) = (net.id(BETA), net.id(GAMMA));
+    let peer = net.dial(net.seed(GAMMA), ALPHA).await.unwrap();
+    assert_eq!(lookup(&peer, Master(1)).await.unwrap(), "", "a third cluster learns no contact");
+
+    let announce = async |host_records: Vec<Bytes>| {
+        let mut client = RecordsClient::new(peer.clone());
+        client.announce(AnnounceRequest { host_records }).await
+    };
+    let newer = Master(1).record(3, &[beta, gamma]);
+    let offered = vec![newer.clone(), Master(1).record(2, &[gamma]), Master(2).record(1, &[gamma])];
+    announce(offered).await.unwrap();
+    let mut forged = Master(1).record(4, &[gamma]).to_vec();
+    forged[0] ^= 1;
+    let refusal = announce(vec![forged.into()]).await.unwrap_err();
+    assert_eq!(refusal.code(), tonic::Code::InvalidArgument);
+    assert_eq!(lookup(&peer, Master(1)).await.unwrap(), newer);
+    assert_eq!(lookup(&peer, Master(2)).await.unwrap(), "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ports_are_closed_without_the_section() {
+    let mut cluster = crate::support::Cluster::prepare(1, &["d0"]);
+    let ports = [cluster.nodes[0].border_port, cluster.nodes[0].directory_port];
+    cluster.listeners = format!("border = \"127.0.0.1:{}\"\ndirectory = \"127.0.0.1:{}\"\n", ports[0], ports[1]);
+    cluster.run_all().await;
+    for port in ports {
+        std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
+    }
+    assert_eq!(cluster.status(0).await["federation"], Value::Null);
+}

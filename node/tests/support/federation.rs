@@ -1,0 +1,330 @@
+//! Several federated clusters of real node processes, with a proxy in front of each border.
+//!
+//! Clusters are addressed by index, and `net[ALPHA]` is a [`Cluster`]. The directory's connections do not pass the proxies.
+
+mod proxy;
+pub mod test_peer;
+pub mod users;
+
+use super::datacenters::backup::{await_stop, copy_files};
+use super::datacenters::proxy::Mode;
+use super::{Cluster, authority, replace_file};
+use proxy::{Links, Proxy};
+use serde_json::Value;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tempfile::TempDir;
+use tim_federation::{ClusterId, Ed25519, Ed25519Key, Network, Signer as _};
+use tim_node_network::{Identity, open_channel};
+use tokio::net::TcpStream;
+use tonic::transport::Channel;
+
+pub const ALPHA: usize = 0;
+pub const BETA: usize = 1;
+pub const GAMMA: usize = 2;
+pub const NETWORK: &str = "test";
+
+/// A cluster's part of `[federation]`.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// The clusters to join through.
+    pub bootstrap: Vec<usize>,
+    pub allow: Vec<ClusterId>,
+    pub deny: Vec<ClusterId>,
+    pub private_networks: Vec<&'static str>,
+    /// Lines of `[federation.limits]`. They take effect at the next start.
+    pub limits: String,
+}
+
+struct Site {
+    cluster: Cluster,
+    settings: Settings,
+    proxy: Proxy,
+}
+
+/// Copies of a cluster's SQLite files.
+pub struct Backup(TempDir);
+
+#[derive(Default)]
+pub struct Federation {
+    sites: Vec<Site>,
+    links: Arc<Links>,
+}
+
+impl std::ops::Index<usize> for Federation {
+    type Output = Cluster;
+
+    fn index(&self, site: usize) -> &Cluster {
+        &self.sites[site].cluster
+    }
+}
+
+impl std::ops::IndexMut<usize> for Federation {
+    fn index_mut(&mut self, site: usize) -> &mut Cluster {
+        &mut self.sites[site].cluster
+    }
+}
+
+impl Cluster {
+    /// Makes the cluster the only one of a network.
+    pub fn federated(mut self) -> Self {
+        let key = self.directory.path().join("federation.key");
+        replace_file(&key, &authority::base64_key(200));
+        self.federation = format!("[federation]\nnetwork = \"{NETWORK}\"\nkey_file = {key:?}\n");
+        self
+    }
+}
+
+impl Federation {
+    /// One cluster per item, with that many nodes and the SQLite database `d0`. Nothing runs yet.
+    pub fn prepare(nodes: &[usize]) -> Self {
+        let mut net = Self::default();
+        for count in nodes {
+            net.add(*count);
+        }
+        net
+    }
+
+    /// [`Self::prepare`] and [`Self::run_all`].
+    pub async fn start(nodes: &[usize]) -> Self {
+        let mut net = Self::prepare(nodes);
+        net.run_all().await;
+        net
+    }
+
+    /// Adds a cluster that joins through [`ALPHA`], and returns its index. [`Self::run`] starts it.
+    pub fn add(&mut self, nodes: usize) -> usize {
+        self.adopt(Cluster::prepare(nodes, &["d0"]).steady())
+    }
+
+    /// As [`Self::add`], for a cluster of the caller's. Its running nodes get the section when they are restarted.
+    pub fn adopt(&mut self, cluster: Cluster) -> usize {
+        let site = self.sites.len();
+        let seed = self.seed(site);
+        replace_file(&cluster.directory.path().join("federation.key"), &authority::base64_key(seed[0]));
+        let ports = cluster.nodes.iter().map(|node| node.border_port).collect();
+        let identity = Identity::new(NETWORK, &seed).unwrap();
+        self.sites.push(Site {
+            proxy: Proxy::start(identity, ports, Arc::clone(&self.links)),
+            settings: Settings {
+                bootstrap: vec![ALPHA],
+                allow: Vec::new(),
+                deny: Vec::new(),
+                private_networks: vec!["127.0.0.1/32"],
+                limits: String::new(),
+            },
+            cluster,
+        });
+        self.configure(site, |_| {});
+        site
+    }
+
+    /// The seed of a cluster's key.
+    pub fn seed(&self, site: usize) -> [u8; 32] {
+        [200 + u8::try_from(site).unwrap(); 32]
+    }
+
+    pub fn id(&self, site: usize) -> ClusterId {
+        ClusterId(Ed25519Key::from_seed(&self.seed(site)).public_key())
+    }
+
+    pub fn scheme(&self) -> Network<'static> {
+        Network {
+            name: NETWORK,
+            verifier: &Ed25519,
+        }
+    }
+
+    /// Changes a cluster's settings. Running nodes reload them.
+    pub fn configure(&mut self, site: usize, change: impl FnOnce(&mut Settings)) {
+        change(&mut self.sites[site].settings);
+        let Site { cluster, settings, proxy } = &self.sites[site];
+        let peer = |peer: &usize| {
+            let port = self[*peer].nodes[0].directory_port;
+            format!("/ip4/127.0.0.1/tcp/{port}/p2p/{}", self.id(*peer))
+        };
+        let ids = |ids: &[ClusterId]| Vec::from_iter(ids.iter().map(ToString::to_string));
+        let text = format!(
+            "[federation]\nnetwork = \"{NETWORK}\"\nkey_file = {:?}\nbootstrap = {:?}\nallow = {:?}\ndeny = {:?}\n\
+             private_networks = {:?}\n[federation.advertise]\nborder = \"127.0.0.1:{}\"\nclient_url = \"{}\"\n\
+             [federation.limits]\n{}\n",
+            cluster.directory.path().join("federation.key"),
+            Vec::from_iter(settings.bootstrap.iter().map(peer)),
+            ids(&settings.allow),
+            ids(&settings.deny),
+            settings.private_networks,
+            proxy.port(),
+            cluster.client_url(0),
+            settings.limits,
+        );
+        self[site].federation = text;
+        self[site].write_configs();
+    }
+
+    /// Starts all nodes that are not running, and waits until every cluster has joined the directory through [`ALPHA`].
+    pub async fn run_all(&mut self) {
+        let count = self.sites.len();
+        for site in 0..count {
+            self.spawn(site);
+        }
+        for site in 0..count {
+            self.ready(site).await;
+        }
+        for site in 0..count {
+            let expected = if site == ALPHA { count as u64 - 1 } else { 1 };
+            let has_joined = |status: &Value| status["peers"].as_u64() >= Some(expected);
+            self.until(site, "connected to the directory", has_joined).await;
+        }
+    }
+
+    /// Starts the nodes of a cluster that are not running.
+    pub fn spawn(&mut self, site: usize) {
+        for index in 0..self[site].nodes.len() {
+            if self[site].nodes[index].process.is_none() {
+                self[site].spawn(index);
+            }
+        }
+    }
+
+    /// Waits until all nodes of a cluster are ready, see each other and have the cluster's record.
+    pub async fn ready(&self, site: usize) {
+        let has_record = |status: &Value| status["bootstrapAddress"].as_str().is_some_and(|text| !text.is_empty());
+        for index in 0..self[site].nodes.len() {
+            self[site].ready(index).await;
+            self.until_at(site, index, "federating", &has_record).await;
+        }
+        self[site].see_each_other(self[site].nodes.len()).await;
+    }
+
+    /// [`Self::spawn`] and [`Self::ready`].
+    pub async fn run(&mut self, site: usize) {
+        self.spawn(site);
+        self.ready(site).await;
+    }
+
+    /// Kills all running nodes of a cluster.
+    pub fn kill(&mut self, site: usize) {
+        for index in self.running(site) {
+            self[site].kill(index);
+        }
+    }
+
+    /// [`Self::kill`] and [`Self::run`].
+    pub async fn restart(&mut self, site: usize) {
+        self.kill(site);
+        self.run(site).await;
+    }
+
+    /// Kills a cluster and deletes all its data. It keeps its key.
+    pub fn wipe(&mut self, site: usize) {
+        self.restore(site, &Backup(TempDir::new().unwrap()));
+        for node in &self[site].nodes {
+            let state = node.directory.join("state");
+            if state.exists() {
+                std::fs::remove_dir_all(state).unwrap();
+            }
+        }
+    }
+
+    /// Copies a cluster's databases. Its nodes are paused meanwhile, and clients stay connected.
+    pub fn backup(&self, site: usize) -> Backup {
+        let (running, directory) = (self.running(site), TempDir::new().unwrap());
+        for index in &running {
+            self[site].signal(*index, "STOP");
+            await_stop(self[site].pid(*index));
+        }
+        copy_files(&self[site].directory.path().join("data"), directory.path());
+        running.iter().for_each(|index| self[site].signal(*index, "CONT"));
+        Backup(directory)
+    }
+
+    /// Kills a cluster and returns its databases to a backup. [`Self::run`] starts it again.
+    pub fn restore(&mut self, site: usize, backup: &Backup) {
+        self.kill(site);
+        let data = self[site].directory.path().join("data");
+        std::fs::remove_dir_all(&data).unwrap();
+        std::fs::create_dir(&data).unwrap();
+        copy_files(backup.0.path(), &data);
+    }
+
+    /// Closes the links between two clusters, and new ones as they arrive.
+    pub fn cut(&self, one: usize, other: usize) {
+        self.set_mode(one, other, Mode::Cut);
+    }
+
+    /// Stops forwarding between two clusters without closing anything.
+    pub fn black_hole(&self, one: usize, other: usize) {
+        self.set_mode(one, other, Mode::BlackHole);
+    }
+
+    /// Ends a cut, black hole or delay.
+    pub fn heal(&self, one: usize, other: usize) {
+        self.delay(one, other, Duration::ZERO);
+    }
+
+    /// Forwards between two clusters with this one-way latency.
+    pub fn delay(&self, one: usize, other: usize, latency: Duration) {
+        self.set_mode(one, other, Mode::Open(latency));
+    }
+
+    /// Cuts all links of a cluster.
+    pub fn isolate(&self, site: usize) {
+        (0..self.sites.len()).for_each(|other| self.cut(site, other));
+    }
+
+    /// Heals all links of a cluster.
+    pub fn reconnect(&self, site: usize) {
+        (0..self.sites.len()).for_each(|other| self.heal(site, other));
+    }
+
+    fn set_mode(&self, one: usize, other: usize, mode: Mode) {
+        self.links.between(self.id(one), self.id(other)).mode.send_replace(mode);
+        self.links.between(self.id(other), self.id(one)).mode.send_replace(mode);
+    }
+
+    /// Returns the decrypted HTTP/2 bytes of the links that `from` has opened to `to`: the requests, then the responses.
+    pub fn traffic(&self, from: usize, to: usize) -> Vec<u8> {
+        self.links.between(self.id(from), self.id(to)).traffic.lock().concat()
+    }
+
+    /// Connects to a cluster's first running node as the cluster with this seed, bypassing the proxy.
+    pub async fn dial(&self, seed: [u8; 32], site: usize) -> io::Result<Channel> {
+        let port = self[site].nodes[self.running(site)[0]].border_port;
+        let stream = TcpStream::connect(("127.0.0.1", port)).await?;
+        stream.set_nodelay(true)?;
+        let identity = Identity::new(NETWORK, &seed)?;
+        open_channel(identity.connect(self.id(site), stream).await?).await
+    }
+
+    fn running(&self, site: usize) -> Vec<usize> {
+        let nodes = &self[site].nodes;
+        (0..nodes.len()).filter(|index| nodes[*index].process.is_some()).collect()
+    }
+
+    /// `federation` in `/status` of a cluster's first running node.
+    pub async fn status(&self, site: usize) -> Value {
+        self[site].status(self.running(site)[0]).await["federation"].take()
+    }
+
+    /// Waits until `wanted` holds for [`Self::status`].
+    pub async fn until(&self, site: usize, what: &str, wanted: impl Fn(&Value) -> bool) {
+        self.until_at(site, self.running(site)[0], what, &wanted).await;
+    }
+
+    async fn until_at(&self, site: usize, index: usize, what: &str, wanted: &impl Fn(&Value) -> bool) {
+        let fits = |_, body: &str| wanted(&serde_json::from_str::<Value>(body).unwrap_or_default()["federation"]);
+        self[site].until(index, "/status", &format!("cluster {site}: {what}"), fits).await;
+    }
+
+    /// Waits until no running node reports a backlog.
+    ///
+    /// The backlog is sampled, so a write of the last moment may still be on its way. Wait for that write itself.
+    pub async fn nothing_owed(&self) {
+        for site in 0..self.sites.len() {
+            for index in self.running(site) {
+                self.until_at(site, index, "nothing owed", &|status: &Value| status["owed"] == 0).await;
+            }
+        }
+    }
+}
