@@ -32,6 +32,8 @@ pub mod figures;
 pub mod foreign;
 mod grant;
 pub mod history;
+mod host;
+pub mod hosting_task;
 pub mod inbox;
 pub mod keys;
 mod level;
@@ -40,6 +42,7 @@ mod member_state;
 pub mod migration;
 pub mod outbox;
 mod page;
+mod peer;
 mod probe;
 mod projection;
 pub mod push;
@@ -59,7 +62,7 @@ pub mod token;
 mod transaction;
 
 pub use account::{
-    Account, AccountDigest, AccountRow, Created, DeviceChange, Merged, PutKeys, SecurityStamp,
+    ADDRESS_CREDENTIAL, Account, AccountDigest, AccountRow, Created, DeviceChange, Merged, PutKeys, SecurityStamp,
 };
 pub use admit::Admitted;
 pub use annotation::Annotated;
@@ -75,6 +78,7 @@ pub use fence::{Access, Fence, FenceState, Moving};
 pub use foreign::{Foreign, ForeignError, ForeignValue, Reads, StatementError};
 pub use grant::Grant;
 pub use history::HistoryQuery;
+pub use host::{Claim, HOSTED_PAGE, Host, HostChange, Hosting, HostingState, QueuingChange};
 pub use inbox::{InboxDetails, InboxQuery};
 pub use keys::StorageKeys;
 pub use load::{EntriesAfter, Position, PositionQuery};
@@ -83,6 +87,7 @@ pub use migration::{Bootstrap, BootstrapReplica, BootstrapReplicas};
 pub use outbox::{
     Announce, Event, Happened, MAX_EVENTS_READ, MessageChange, MessageChanges, Recipient, RoomNews,
 };
+pub use peer::{DIRECTORY_PEERS_ID, Peer};
 pub use repartition::step_result;
 pub use retention::{Keep, Retention, WalkCursor, Walked};
 pub use room::StandingQuery;

@@ -220,6 +220,20 @@ impl LiveAccount {
             || (self.is_duplicate() && !before.is_duplicate())
     }
 
+    /// Returns the part that an address's two hosts share: profile, devices and keys. Merged into an account that was created at
+    /// `created_ns`, it leaves the password, blocks and revocations as they are.
+    #[must_use]
+    pub fn shared_between_hosts(self, created_ns: i64) -> Self {
+        Self {
+            stamps: Stamps {
+                profile: self.stamps.profile,
+                ..Stamps::initial(created_ns, 0)
+            },
+            password_hash: String::new(),
+            ..self
+        }
+    }
+
     /// Equal versions are ordered by value, so that the result never depends on the order of the arguments.
     fn merge(&self, other: &Self) -> Self {
         let (ours, theirs) = (&self.stamps, &other.stamps);

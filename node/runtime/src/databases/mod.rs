@@ -19,11 +19,13 @@ mod devices;
 mod encryption;
 mod figures;
 mod founding;
+mod hosting_tasks;
 mod inbox;
 mod keeper;
 mod many;
 mod map;
 mod member_states;
+mod network;
 mod newcomers;
 mod push;
 mod reads;
@@ -31,6 +33,7 @@ mod repair;
 mod replication;
 mod rooms;
 mod roster;
+mod routing;
 mod shown;
 pub mod token_record;
 mod tokens;
@@ -78,6 +81,8 @@ pub struct Databases {
     changes_dropped: AtomicU64,
     /// Messages that this node's commits have erased.
     pub erasures: CoalescingQueue<(ConversationId, Seq), ()>,
+    /// Changes when this node has marked rows for the router, so that a router on this node need not wait for its next poll.
+    pub owed_to_router: tokio::sync::watch::Sender<()>,
     declared: Declared,
     initial_layout: parking_lot::RwLock<founding::InitialLayout>,
     board: Arc<Board>,
@@ -122,6 +127,7 @@ impl Databases {
             changes: CoalescingQueue::default(),
             changes_dropped: AtomicU64::new(0),
             erasures: CoalescingQueue::default(),
+            owed_to_router: tokio::sync::watch::Sender::new(()),
             declared: Declared::default(),
             initial_layout: parking_lot::RwLock::default(),
             troubles: Troubles::new(Arc::clone(&board)),

@@ -235,6 +235,9 @@ impl Transaction {
         id: &AccountId,
         except: Option<DataCenterNumber>,
     ) -> Result<(), StoreError> {
+        if except.is_none() {
+            self.queue_sync(id).await?;
+        }
         let subject = self.database.account_subject(id);
         self.owe(&[subject], except).await
     }
@@ -262,7 +265,12 @@ impl Transaction {
         after: &Account,
         kind: CredentialChange,
     ) -> Result<(), StoreError> {
-        let Some(writer) = self.database.account_writer() else {
+        // An address's two hosts merge its profile like data centres. Equal stamps are ordered by value, so any number will do.
+        let between_hosts = self.hosted_address(&after.id).await?.map(|_| Writer {
+            data_center: DataCenterNumber(0),
+            now_ms: crate::hosting_task::now_ms().cast_unsigned(),
+        });
+        let Some(writer) = self.database.account_writer().or(between_hosts) else {
             return self
                 .write_account(after, before.stamps.as_ref(), before.version + 1)
                 .await;

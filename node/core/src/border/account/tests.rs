@@ -142,3 +142,21 @@ fn name_created_twice_is_blocked_until_a_password_is_set_in_knowledge_of_both() 
     assert_eq!(until(&created(1, "").merge(&created(2, ""))), 0);
     assert_eq!(until(&created(1, "").merge(&second)), DUPLICATE_BLOCKED_UNTIL_MS);
 }
+
+#[test]
+fn other_host_of_an_address_changes_only_profile_and_devices() {
+    let (ours, mut theirs) = (created(5, "ours"), created(3, "theirs"));
+    let changes = [
+        Change::Credential(Password, 9),
+        Change::Revoke,
+        Change::Block(7),
+        Change::Profile(1),
+        Change::Class(2),
+    ];
+    for change in &changes {
+        theirs = changed(&theirs, change, at(2, 100));
+    }
+    theirs.state = AccountState::Live(theirs.live().unwrap().clone().shared_between_hosts(5));
+    let expected = changes[3..].iter().fold(ours.clone(), |record, change| changed(&record, change, at(2, 100)));
+    assert_eq!(ours.merge(&theirs), expected);
+}

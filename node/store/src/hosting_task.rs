@@ -1,0 +1,314 @@
+//! The durable queue of work that follows from hosting an address: copying, announcing, restating and erasing.
+//!
+//! A task is stored in the slot of its subject, so it can be queued in the transaction that causes it. Queuing a task again
+//! replaces it, and a worker that has read the older row cannot remove the newer one.
+
+mod task;
+
+use std::collections::BTreeMap;
+
+use sea_orm::Value;
+use tim_core::id::{AccountId, Epoch, Slot};
+use tim_federation::{Conversation, Scope};
+
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::replication::rows::place;
+use crate::schema::HOSTING_TASK;
+use crate::statement::{Cell, Row, read_row};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+pub use task::{Kind, Subject, Task, Work};
+
+/// The `kind` of a finished task in a range that is being copied, where rows cannot be deleted.
+const FINISHED: i64 = 0;
+/// When the deletion of such a row is attempted again.
+const DELETE_AFTER_MS: i64 = 60_000;
+
+/// A task as it was read from the queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Queued {
+    /// `None` if the row is finished or damaged. It only needs [`Next::Done`].
+    pub task: Option<Task>,
+    /// When it was queued, in Unix milliseconds.
+    pub since_ms: i64,
+    /// When it should run, in Unix milliseconds.
+    pub due_ms: i64,
+    row: Row,
+}
+
+impl Queued {
+    /// Returns the slot of its subject.
+    #[must_use]
+    pub fn slot(&self) -> Slot {
+        Slot(u32::try_from(self.row[0].as_number()).unwrap_or_default())
+    }
+
+    /// Returns bytes that identify the task, also after it has been replaced.
+    #[must_use]
+    pub fn key(&self) -> &[u8] {
+        self.row[2].as_bytes()
+    }
+}
+
+/// What becomes of a task after an attempt.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Next {
+    /// It is removed, and these tasks of the same subject are queued. They may include its own successor.
+    Done(Vec<Task>),
+    /// It is retried at this time, in Unix milliseconds.
+    RetryAt(i64),
+    /// It has succeeded and runs again at this time, as if it were queued then.
+    RepeatAt(i64),
+}
+
+impl Database {
+    /// Queues a task, due at once.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    pub async fn queue_hosting_task(&self, epoch: Epoch, task: &Task) -> Result<(), StoreError> {
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_slot(task.subject().slot(), epoch, Access::Write)
+                    .await?;
+                transaction.queue_tasks(std::slice::from_ref(task)).await?;
+                Ok((transaction, ()))
+            })
+        })
+        .await
+    }
+
+    /// Records the result of an attempt. It has no effect if the task has been replaced or finished since it was read.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
+    pub async fn settle_hosting_task(
+        &self,
+        epoch: Epoch,
+        queued: &Queued,
+        next: &Next,
+    ) -> Result<(), StoreError> {
+        self.transact(Access::Write, &move |mut transaction| {
+            Box::pin(async move {
+                transaction.admit_slot(queued.slot(), epoch, Access::Write).await?;
+                transaction.settle_task(queued, next).await?;
+                Ok((transaction, ()))
+            })
+        })
+        .await
+    }
+
+    /// Returns the tasks that are due first, including those that are not due yet.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn next_hosting_tasks(&self, limit: usize) -> Result<Vec<Queued>, StoreError> {
+        self.transact(Access::Read, &move |transaction| {
+            Box::pin(async move {
+                let mut values = Vec::new();
+                let served = transaction.and_served(&mut values).await?;
+                transaction.order_by_index().await?;
+                let condition = format!("due_ms >= 0{served} ORDER BY due_ms, task LIMIT {limit}");
+                let found = transaction.tasks_where(&condition, values).await?;
+                Ok((transaction, found))
+            })
+        })
+        .await
+    }
+
+    /// Returns up to `limit` tasks of a subject that have one of the kinds.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn hosting_tasks(
+        &self,
+        epoch: Epoch,
+        subject: Subject,
+        kinds: &[Kind],
+        limit: usize,
+    ) -> Result<Vec<Task>, StoreError> {
+        let kinds: Vec<String> = kinds.iter().map(|kind| (*kind as i16).to_string()).collect();
+        let condition = &format!(
+            "slot = ? AND subject = ? AND kind IN ({}) LIMIT {limit}",
+            kinds.join(", ")
+        );
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let slot = subject.slot();
+                transaction.admit_slot(slot, epoch, Access::Read).await?;
+                let values = vec![(slot.0 as i32).into(), self.task_subject_key(subject).to_vec().into()];
+                let found = transaction.tasks_where(condition, values).await?;
+                let tasks = found.into_iter().filter_map(|queued| queued.task).collect();
+                Ok((transaction, tasks))
+            })
+        })
+        .await
+    }
+
+    /// Returns the queued tasks that would be replaced by `like`, which all have the same subject.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn find_hosting_tasks(&self, epoch: Epoch, like: &[Task]) -> Result<Vec<Task>, StoreError> {
+        let Some(first) = like.first() else {
+            return Ok(Vec::new());
+        };
+        let keys: &Vec<Row> = &like.iter().map(|task| self.task_key(task)).collect();
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_slot(first.subject().slot(), epoch, Access::Read)
+                    .await?;
+                let rows = transaction.rows_by_key(&HOSTING_TASK, keys).await?;
+                let tasks = rows.into_iter().filter_map(|row| self.queued(row).task).collect();
+                Ok((transaction, tasks))
+            })
+        })
+        .await
+    }
+
+    fn task_subject_key(&self, subject: Subject) -> RowKey {
+        match subject {
+            Subject::Address(address) => self.keys().account(&address.account()),
+            Subject::Conversation(id) => self.keys().conversation(&id),
+        }
+    }
+
+    fn task_key(&self, task: &Task) -> Row {
+        let subject = self.task_subject_key(task.subject());
+        vec![
+            Cell::Number(i64::from(task.subject().slot().0)),
+            Cell::bytes(&subject),
+            Cell::bytes(&self.keys().hosting_task(&subject, &task.identity())),
+        ]
+    }
+
+    fn task_row(
+        &self,
+        mut key: Row,
+        task: Option<&Task>,
+        (since_ms, due_ms): (i64, i64),
+        version: i64,
+    ) -> Result<Row, StoreError> {
+        let [subject, id] = row_keys(&key);
+        let sealed = self.encrypt(place(&HOSTING_TASK, &[&subject, &id]), &(task, since_ms))?;
+        key.extend([
+            Cell::Number(task.map_or(FINISHED, |task| task.work.kind() as i64)),
+            Cell::Number(due_ms),
+            Cell::Bytes(sealed),
+            Cell::Number(version),
+        ]);
+        Ok(key)
+    }
+
+    /// A damaged row counts as finished, so that it blocks no other task.
+    fn queued(&self, row: Row) -> Queued {
+        let ([subject, id], sealed) = (row_keys(&row), row[5].as_bytes().to_vec());
+        let contents = self.decrypt(place(&HOSTING_TASK, &[&subject, &id]), sealed);
+        let (task, since_ms) = contents.unwrap_or((None, 0));
+        Queued {
+            task,
+            since_ms,
+            due_ms: row[4].as_number(),
+            row,
+        }
+    }
+}
+
+fn row_keys(row: &[Cell]) -> [RowKey; 2] {
+    [&row[1], &row[2]].map(|cell| cell.as_bytes().try_into().unwrap_or_default())
+}
+
+pub(crate) fn now_ms() -> i64 {
+    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
+    i64::try_from(now.unwrap_or_default().as_millis()).unwrap_or(i64::MAX)
+}
+
+impl Transaction {
+    /// Queues tasks, due at once. The caller holds the fences of their subjects.
+    pub(crate) async fn queue_tasks(&mut self, tasks: &[Task]) -> Result<(), StoreError> {
+        let keyed: BTreeMap<Row, &Task> = tasks
+            .iter()
+            .map(|task| (self.database.task_key(task), task))
+            .collect();
+        let stored = self
+            .lock_in_order(&HOSTING_TASK, keyed.keys().cloned().collect())
+            .await?;
+        let (mut rows, now_ms) = (Vec::with_capacity(keyed.len()), now_ms());
+        for (key, task) in keyed {
+            let version = stored.get(&key).map_or(0, |row| row[6].as_number()) + 1;
+            rows.push(self.database.task_row(key, Some(task), (now_ms, now_ms), version)?);
+        }
+        self.upsert(&HOSTING_TASK, rows).await
+    }
+
+    /// Queues the replication of a hosted address's account to its other host. It ignores all other accounts.
+    pub(crate) async fn queue_sync(&mut self, account: &AccountId) -> Result<(), StoreError> {
+        let address = self.hosted_address(account).await?;
+        let task = address.map(|address| Work::Sync.of(address));
+        self.queue_tasks(task.as_slice()).await
+    }
+
+    /// Queues the restatement of the hosted participants' registers.
+    pub(crate) async fn queue_restatement(&mut self, conversation: Conversation) -> Result<(), StoreError> {
+        let task = match conversation {
+            Conversation::Direct(one, other) => Work::Restate(Scope::Direct(other)).of(one),
+            Conversation::Room(name) => Work::Restate(Scope::Room(name)).of(name.founder),
+        };
+        self.queue_tasks(&[task]).await
+    }
+
+    async fn admit_slot(&mut self, slot: Slot, epoch: Epoch, access: Access) -> Result<(), StoreError> {
+        match self.admit(&[(slot, epoch)], access).await?.pop() {
+            Some(Err(refused)) => Err(StoreError::FenceRefused {
+                database: self.database.name().clone(),
+                slot,
+                refused,
+            }),
+            Some(Ok(())) | None => Ok(()),
+        }
+    }
+
+    async fn tasks_where(&self, condition: &str, values: Vec<Value>) -> Result<Vec<Queued>, StoreError> {
+        let text = format!(
+            "SELECT {} FROM tim_hosting_task WHERE {condition}",
+            HOSTING_TASK.column_list()
+        );
+        let found = self
+            .rows(summary("SELECT", HOSTING_TASK.name), &text, values)
+            .await?;
+        let rows = found.iter().map(|row| read_row(&HOSTING_TASK, row));
+        rows.map(|row| Ok(self.database.queued(row.map_err(|error| self.database.error(error))?)))
+            .collect()
+    }
+
+    async fn settle_task(&mut self, queued: &Queued, next: &Next) -> Result<(), StoreError> {
+        let key = queued.row[..HOSTING_TASK.key_columns].to_vec();
+        let stored = self.lock_in_order(&HOSTING_TASK, vec![key.clone()]).await?;
+        // The due time tells a new row from a deleted one that had the same version.
+        let is_unchanged = |row: &&Row| row[4] == queued.row[4] && row[6] == queued.row[6];
+        let Some(row) = stored.get(&key).filter(is_unchanged) else {
+            return Ok(());
+        };
+        let (task, times) = match next {
+            Next::Done(_) => (None, (0, now_ms() + DELETE_AFTER_MS)),
+            Next::RetryAt(due_ms) => (queued.task.as_ref(), (queued.since_ms, *due_ms)),
+            Next::RepeatAt(due_ms) => (queued.task.as_ref(), (*due_ms, *due_ms)),
+        };
+        if task.is_none() && self.is_quiet(queued.slot()) {
+            self.delete_unchanged(&HOSTING_TASK, std::slice::from_ref(row))
+                .await?;
+        } else {
+            let row = self.database.task_row(key, task, times, row[6].as_number() + 1)?;
+            self.upsert(&HOSTING_TASK, vec![row]).await?;
+        }
+        match next {
+            Next::Done(followers) => self.queue_tasks(followers).await,
+            Next::RetryAt(_) | Next::RepeatAt(_) => Ok(()),
+        }
+    }
+}
