@@ -11,6 +11,7 @@
 //! whose turn it is in the view ([`turn`]), and begins anew where that has died. What a repartition copies is erased
 //! when it has been copied.
 
+mod address;
 mod steps;
 
 use crate::accounts::{Accounts, blocks};

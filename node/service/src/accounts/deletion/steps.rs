@@ -1,5 +1,6 @@
 //! The steps over all conversations of an account, wherever their partitions are.
 
+use super::address::close_address_of;
 use crate::accounts::Accounts;
 use bytes::Bytes;
 use std::time::Duration;
@@ -56,6 +57,7 @@ fn done(removal: Removal) -> Result<(), Stopped> {
 
 /// Nobody can send to the account, or in its name, any more.
 pub(super) async fn detach(runtime: &Runtime, deletion: &Deletion) -> Result<(), Stopped> {
+    Box::pin(close_address_of(runtime, deletion)).await?;
     for listed in runtime.databases.listed(&deletion.account).await? {
         detach_one(runtime, deletion, &listed).await?;
         notify_others(runtime, deletion, &listed);
@@ -124,6 +126,7 @@ async fn restate(runtime: &Runtime, room: &RoomId) -> Result<(), Stopped> {
         key_epoch: None,
         body: Bytes::new(),
         replicated: None,
+        federated: None,
     };
     match runtime.engine.tell(submission).await {
         Some(Outcome::Stored { .. } | Outcome::Refused(Refusal::NoSuchRoom)) => Ok(()),
@@ -149,6 +152,7 @@ async fn remove_grants(
 /// with that one, whose deletion goes by the list.
 pub(super) async fn erase(accounts: &Accounts, deletion: &Deletion) -> Result<(), Stopped> {
     let account = &deletion.account;
+    Box::pin(close_address_of(&accounts.runtime, deletion)).await?;
     for listed in accounts.runtime.databases.listed(account).await? {
         // Once more: something may have been under way when it was done first.
         detach_one(&accounts.runtime, deletion, &listed).await?;

@@ -1,0 +1,54 @@
+//! The part of an address's account that its two hosts replicate, with the merge rule of data centres.
+
+use crate::service::Service;
+use tim_catalogue::Report;
+use tim_core::border::account::{AccountRecord, AccountState, LiveAccount};
+use tim_core::id::DataCenterNumber;
+use tim_federation::Address;
+
+/// The source of a merge. It only keeps the change from being sent back.
+const OTHER_HOST: DataCenterNumber = DataCenterNumber(0);
+
+impl Service {
+    /// Returns a hosted address's profile, devices and keys.
+    pub async fn shared_account(&self, address: &Address) -> Result<Option<AccountRecord>, Report> {
+        let record = self.runtime.databases.account_record(&address.account()).await?;
+        let shared = |account: LiveAccount| record_of(address, account.shared_between_hosts(0));
+        Ok(record.and_then(into_live).map(shared))
+    }
+
+    /// Merges the other host's [`Self::shared_account`]. It cannot set a password, or block or delete the account.
+    pub async fn merge_shared_account(&self, address: &Address, theirs: AccountRecord) -> Result<(), Report> {
+        let databases = &self.runtime.databases;
+        let ours = databases.account_record(&address.account()).await?;
+        let (Some(ours), Some(theirs)) = (ours.and_then(into_live), into_live(theirs)) else {
+            return Ok(());
+        };
+        let theirs = record_of(address, theirs.shared_between_hosts(ours.stamps.created_ns()));
+        let ours = record_of(address, ours);
+        let merged = ours.merge(&theirs);
+        match (ours.keys(), merged.keys()) {
+            _ if merged == ours => Ok(()),
+            // A new host's first copy changes no keys, so the conversations keep their key epochs.
+            (None, Some(keys)) => {
+                Box::pin(databases.merge_account(&merged, OTHER_HOST)).await?;
+                databases.finish_rekey(&merged.id, keys.version.generation()).await
+            }
+            _ => Box::pin(self.accounts.merge(&merged, OTHER_HOST)).await,
+        }
+    }
+}
+
+fn record_of(address: &Address, account: LiveAccount) -> AccountRecord {
+    AccountRecord {
+        id: address.account(),
+        state: AccountState::Live(account),
+    }
+}
+
+fn into_live(record: AccountRecord) -> Option<LiveAccount> {
+    match record.state {
+        AccountState::Live(account) => Some(account),
+        AccountState::Deleted(_) => None,
+    }
+}

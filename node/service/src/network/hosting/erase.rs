@@ -1,0 +1,72 @@
+//! Erases what a cluster holds only for an address that it no longer hosts. Every step is safe to repeat.
+
+use crate::accounts::revocation;
+use crate::service::Service;
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_federation::{Address, Conversation};
+use tim_store::hosting_task::Kind;
+use tim_store::{Host, Removal};
+
+/// The pause between two pieces of a conversation, so that other writers hardly wait.
+const PAUSE: Duration = Duration::from_millis(5);
+
+impl Service {
+    /// Closes an address's sessions and revokes its login tokens.
+    pub async fn log_out_address(&self, address: &Address) -> Result<(), Report> {
+        Box::pin(revocation::log_out(&self.accounts, &address.account())).await.map(drop)
+    }
+
+    /// Erases the address's vault, devices and unshared conversations, and ends its hosting. Returns `false` if a repartition
+    /// prevents that for now.
+    pub async fn erase_address(&self, address: Address) -> Result<bool, Report> {
+        let (databases, account) = (&self.runtime.databases, address.account());
+        let Some(hosting) = databases.host(&address).await?.and_then(|host| host.hosting) else {
+            return Ok(true);
+        };
+        self.log_out_address(&address).await?;
+        for scope in self.scopes_of(&address).await? {
+            if !Box::pin(self.erase_unless_shared(address, scope.conversation(address))).await? {
+                return Ok(false);
+            }
+        }
+        if databases.remove_devices(&account).await? == Removal::Copying {
+            return Ok(false);
+        }
+        if let Some(keys) = databases.account_keys(&account).await? {
+            // The public record stays as a cache for local contacts.
+            databases.cache_key_record(&account, &keys.record).await?;
+        }
+        let end = |host: &mut Option<Host>| host.iter_mut().for_each(|host| host.hosting = None);
+        databases.change_host(&address, &end).await?;
+        databases.release_address(&hosting.owner, &address).await?;
+        Ok(true)
+    }
+
+    async fn erase_unless_shared(&self, address: Address, conversation: Conversation) -> Result<bool, Report> {
+        let (databases, id) = (&self.runtime.databases, conversation.id());
+        let holders = databases.holders(&[conversation]).await?;
+        let participants = holders.iter().flat_map(|holders| &holders.participants);
+        let others: Vec<Address> = participants.map(|one| one.address).filter(|one| *one != address).collect();
+        for host in databases.hosts(&others).await?.into_iter().flatten() {
+            // Two addresses that leave at once must not keep the conversation for each other.
+            if self.hosting_state(&host).is_some() && !self.has_task(host.record.address, &[Kind::Erase]).await? {
+                return Ok(true);
+            }
+        }
+        for other in &others {
+            if databases.remove_listing(&other.account(), &id).await? == Removal::Copying {
+                return Ok(false);
+            }
+        }
+        loop {
+            match databases.remove_conversation(&id).await? {
+                Removal::Done => break,
+                Removal::Some => tokio::time::sleep(PAUSE).await,
+                Removal::Copying => return Ok(false),
+            }
+        }
+        // This entry goes last, because it leads an interrupted attempt back here.
+        Ok(databases.remove_listing(&address.account(), &id).await? != Removal::Copying)
+    }
+}

@@ -1,0 +1,143 @@
+//! The requests that add or remove a host. Each returns once its work is durable.
+
+use super::moving;
+use crate::error::{Error, NetworkError};
+use crate::service::Service;
+use tim_core::id::{AccountId, ConversationId};
+use tim_federation::{Address, HostRecord, RoomName, Scope, Signed};
+use tim_node_network::HostChange;
+use tim_store::hosting_task::{Kind, Work};
+use tim_store::{Host, Hosting, HostingState};
+
+impl Service {
+    /// Begins to host an address that has or had other hosts, or applies a newer record to one that is hosted already. The caller
+    /// has verified the record and the proof, and has claimed the address for `owner`.
+    pub(in crate::network) async fn join_as_new_host(
+        &self,
+        owner: &AccountId,
+        record: Signed<HostRecord>,
+        contacts: Vec<Address>,
+        rooms: Vec<RoomName>,
+    ) -> Result<(), Error> {
+        let (address, databases) = (record.address, &self.runtime.databases);
+        let ending = || moving("this cluster is still erasing the address's earlier data; retry later");
+        if self.has_task(address, &[Kind::Close, Kind::Withdraw, Kind::Erase]).await? {
+            return Err(ending());
+        }
+        let copies = Box::pin(self.named_copies(address, contacts, rooms)).await?;
+        let join = |host: &mut Option<Host>| {
+            let before = host.as_ref().filter(|host| host.hosting.is_some());
+            let state = match before.map(|host| self.hosting_state(host)) {
+                Some(None) => return Vec::new(),
+                state => state.flatten(),
+            };
+            let is_outdated = |host: &Host| host.record != record && !record.supersedes(Some(&host.record));
+            if host.as_ref().is_some_and(is_outdated) {
+                return Vec::new();
+            }
+            let mut work = copies.clone();
+            work.extend((state.is_none() && record.hosts.len() > 1).then_some(Work::Join));
+            let is_copying = !work.is_empty() || state == Some(HostingState::Copying);
+            work.extend(is_copying.then_some(Work::Activate));
+            let state = if is_copying { HostingState::Copying } else { HostingState::Active };
+            let (record, owner) = (record.clone(), owner.clone());
+            let hosting = Some(Hosting { owner, state });
+            *host = Some(Host { record, hosting });
+            work
+        };
+        let changed = Box::pin(databases.change_host_queuing(&address, &join)).await?;
+        if changed.has_new_record() {
+            self.require_network()?.notify(HostChange {
+                previous: changed.before.map(|host| host.record),
+                record: record.clone(),
+            });
+        }
+        match changed.after {
+            Some(host) if host.record == record && host.hosting.is_some() => Ok(()),
+            Some(host) if record.supersedes(Some(&host.record)) => Err(ending()),
+            _ => Err(NetworkError::OutdatedRecord.into()),
+        }
+    }
+
+    /// Returns the work that copies the conversations that a device has named. If this cluster hosts the address already, it
+    /// goes on acting for it in those that it has.
+    async fn named_copies(
+        &self,
+        address: Address,
+        mut contacts: Vec<Address>,
+        rooms: Vec<RoomName>,
+    ) -> Result<Vec<Work>, Error> {
+        contacts.retain(|contact| *contact != address);
+        let direct = contacts.iter().copied().map(Scope::Direct);
+        let mut scopes: Vec<Scope> = direct.chain(rooms.into_iter().map(Scope::Room)).collect();
+        if scopes.is_empty() {
+            return Ok(Vec::new());
+        }
+        let pending = self.tasks_of(address, &[Kind::Copy], Self::TRANSFERS_MAX).await?;
+        if pending.len() + scopes.len() > Self::TRANSFERS_MAX {
+            return Err(moving("too many conversations are waiting to be copied; retry later"));
+        }
+        if self.current_host(&address).await?.is_some() {
+            let id = |scope: &Scope| scope.conversation(address).id();
+            let ids: Vec<ConversationId> = scopes.iter().map(id).collect();
+            let logs = self.runtime.databases.signed_logs(&ids).await?;
+            let missing = scopes.into_iter().zip(logs).filter(|(_, log)| log.is_none());
+            scopes = missing.map(|(scope, _)| scope).collect();
+        }
+        let copy = |scope| {
+            let members = match scope {
+                Scope::Direct(_) => Vec::new(),
+                Scope::Room(_) => contacts.clone(),
+            };
+            Work::Copy { scope, members }
+        };
+        Ok(scopes.into_iter().map(copy).collect())
+    }
+
+    /// Begins to hand the owner's address over to its other host. `record` takes effect once that host has everything.
+    pub async fn leave_network(&self, owner: &AccountId, record: &[u8]) -> Result<(), Error> {
+        let (network, databases) = (self.require_network()?, &self.runtime.databases);
+        let record = self.host_record(record)?;
+        if record.hosts.contains(&network.id()) {
+            return Err(invalid("expected only the remaining host, not this cluster"));
+        }
+        let owned = databases.owned_host(owner).await?;
+        let owned = owned.filter(|host| host.record.address == record.address && self.is_named(host));
+        let Some(host) = owned else {
+            let stored = databases.host(&record.address).await?;
+            return match stored.is_some_and(|stored| stored.record == record) {
+                true => Ok(()),
+                false => Err(NetworkError::NotJoined.into()),
+            };
+        };
+        if !record.supersedes(Some(&host.record)) {
+            return Err(NetworkError::OutdatedRecord.into());
+        }
+        if self.other_host(&host).is_none_or(|other| record.hosts != [other]) {
+            return Err(invalid("expected only the address's other host; join that cluster first"));
+        }
+        let leave = |stored: &mut Option<Host>| {
+            let unchanged = stored.as_mut().filter(|stored| stored.record == host.record);
+            let hosting = unchanged.and_then(|stored| stored.hosting.as_mut());
+            let Some(hosting) = hosting.filter(|hosting| hosting.state != HostingState::Copying) else {
+                return Vec::new();
+            };
+            hosting.state = HostingState::Leaving;
+            let (record, is_planned) = (record.bytes().clone(), false);
+            vec![Work::Leave { record, is_planned }]
+        };
+        let changed = Box::pin(databases.change_host_queuing(&record.address, &leave)).await?;
+        match changed.after.and_then(|after| Some((after.hosting?.state, after.record))) {
+            Some((HostingState::Copying, _)) => Err(moving(
+                "this cluster is still copying the address; retry later, or drop it by joining the other host alone",
+            )),
+            Some((_, stored)) if stored != host.record && stored != record => Err(NetworkError::OutdatedRecord.into()),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn invalid(problem: &'static str) -> Error {
+    let (field, error) = ("record", tim_federation::Error::Record(problem));
+    NetworkError::Document { field, error }.into()
+}
