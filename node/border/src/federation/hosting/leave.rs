@@ -1,0 +1,168 @@
+//! The end of hosting: an orderly move, the deletion of the owner, and the erasure that follows either or a forced move.
+
+use super::{Attempt, EXPIRY_MS, Followers, Retry};
+use crate::federation::states;
+use crate::federation::sweep::{Compared, compare};
+use bytes::Bytes;
+use std::time::Duration;
+use tim_core::conversation::{EventRef, SentMessages};
+use tim_federation::{ClusterId, Scope};
+use tim_node_network::MESSAGE_BYTES_MAX;
+use tim_peer::shipments::{encode_heads, encode_name};
+use tim_proto::federation::v1::events_client::EventsClient;
+use tim_proto::federation::v1::sync_account_response::State;
+use tim_proto::federation::v1::{CompareRequest, Comparison};
+use tim_store::HostingState::Leaving;
+use tim_store::hosting_task::{Kind, Work};
+use tim_store::Host;
+
+/// The time for operations that were accepted just before the state became `leaving` to commit, in milliseconds.
+const SETTLE_MS: i64 = 2_000;
+/// One attempt asks the other host for the events this often, and this many times.
+const ARRIVAL_POLL: Duration = Duration::from_millis(200);
+const ARRIVAL_POLLS: u32 = 10;
+
+impl Attempt<'_> {
+    /// Plans the handover of each conversation. Once all are done, gives `record` to the other host and then stores it here.
+    pub(super) async fn leave(self, record: &Bytes, is_planned: bool) -> Followers {
+        let (service, network) = (&self.federation.service, &self.federation.network);
+        let Some(host) = self.host_in(&[Leaving]).await? else {
+            return Ok(Vec::new());
+        };
+        let signed = network.verify(record)?;
+        let other = service.other_host(&host).filter(|other| signed.hosts == [*other]);
+        let Some(other) = other.filter(|_| signed.supersedes(Some(&host.record))) else {
+            return self.stay().await;
+        };
+        if !is_planned && self.age_ms < SETTLE_MS {
+            return Err("accepted operations may still commit".into());
+        }
+        self.after(&[Kind::Handover]).await?;
+        if self.sync_with(&host, other, false).await?.state != State::Active {
+            return Err("the other host is not active".into());
+        }
+        if !is_planned {
+            let (record, is_planned) = (record.clone(), true);
+            let handovers = service.scopes_of(&self.address).await?.into_iter().map(Work::Handover);
+            return Ok(handovers.chain([Work::Leave { record, is_planned }]).collect());
+        }
+        network.announce(other, std::slice::from_ref(&signed)).await?;
+        network.learn(&signed).await?;
+        Ok(Vec::new())
+    }
+
+    /// Cancels a move that a newer record has overtaken, unless the owner is being deleted.
+    async fn stay(self) -> Followers {
+        let service = &self.federation.service;
+        if !service.has_task(self.address, &[Kind::Close, Kind::Withdraw, Kind::Erase]).await? {
+            let active = tim_store::HostingState::Active;
+            service.change_hosting_state(&self.address, Leaving, active).await?;
+        }
+        Ok(Vec::new())
+    }
+
+    /// Finishes when the other host has the conversation's events, and the address's cursors and member state in it.
+    pub(super) async fn hand_over(self, scope: Scope) -> Followers {
+        let (federation, conversation) = (self.federation, self.conversation(scope));
+        let databases = &federation.runtime.databases;
+        let host = self.host_in(&[Leaving]).await?;
+        let other = host.as_ref().and_then(|host| federation.service.other_host(host));
+        let log = databases.signed_logs(&[conversation.id()]).await?.pop().flatten();
+        let (Some(host), Some(other), Some(log)) = (host, other, log) else {
+            return Ok(Vec::new());
+        };
+        match compare(federation, other, &[conversation], false).await?.pop() {
+            Some(Compared::Done { is_shared: true, .. }) => {}
+            Some(Compared::Done { .. }) => self.await_receipt(&host, other, scope, &log.heads).await?,
+            refused => {
+                let holders = databases.holders(&[conversation]).await?;
+                let mut members = holders.iter().flat_map(tim_federation::Holders::members);
+                // No cluster accepts a room for an address that has left it.
+                if matches!(refused, Some(Compared::Refused)) && !members.any(|one| one.address == self.address) {
+                    return Ok(Vec::new());
+                }
+                databases.offer(&[conversation.id()], Some(other)).await?;
+                return Err("the other host does not hold the conversation yet".into());
+            }
+        }
+        match states::push(federation, other, &self.address, &conversation.id()).await? {
+            true => Ok(Vec::new()),
+            false => Err("a cursor refers to events that the other host lacks".into()),
+        }
+    }
+
+    /// The heads are fixed, so that the handover also completes while contacts keep writing.
+    async fn await_receipt(
+        self,
+        host: &Host,
+        other: ClusterId,
+        scope: Scope,
+        heads: &[EventRef],
+    ) -> Result<(), Retry> {
+        let comparison = Comparison {
+            conversation: Some(encode_name(self.conversation(scope))),
+            heads: encode_heads(heads),
+            records: vec![host.record.bytes().clone()],
+            wants_records: false,
+        };
+        for _ in 0..ARRIVAL_POLLS {
+            tokio::time::sleep(ARRIVAL_POLL).await;
+            let channel = self.federation.network.channel(other).await?;
+            let mut client = EventsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+            let comparisons = vec![comparison.clone()];
+            let response = client.compare(CompareRequest { comparisons }).await?.into_inner();
+            if response.results.first().is_some_and(|result| result.has_heads) {
+                return Ok(());
+            }
+        }
+        Err("the other host lacks events".into())
+    }
+
+    /// The last host withdraws the address from its conversations. Otherwise it hands them over to the other host.
+    pub(super) async fn close(self, sent: SentMessages) -> Followers {
+        let service = &self.federation.service;
+        service.log_out_address(&self.address).await?;
+        let Some(host) = self.host_in(&[Leaving]).await? else {
+            return Ok(vec![Work::Erase]);
+        };
+        let is_last = match service.other_host(&host) {
+            None => true,
+            Some(other) => match self.sync_with(&host, other, false).await {
+                Ok(synced) => synced.state == State::None,
+                Err(_) if self.age_ms > EXPIRY_MS => false,
+                Err(retry) => return Err(retry),
+            },
+        };
+        let scopes = service.scopes_of(&self.address).await?.into_iter();
+        let mut work: Vec<Work> = match is_last {
+            true => scopes.map(|scope| Work::Withdraw(scope, sent)).collect(),
+            false => scopes.map(Work::Handover).collect(),
+        };
+        work.push(Work::Erase);
+        Ok(work)
+    }
+
+    pub(super) async fn withdraw(self, scope: Scope, sent: SentMessages) -> Followers {
+        let Some(host) = self.host_in(&[Leaving]).await? else {
+            return Ok(Vec::new());
+        };
+        self.federation.service.withdraw(&host, scope, sent).await?;
+        let databases = &self.federation.runtime.databases;
+        match databases.owed_peers(&self.conversation(scope).id()).await?.is_empty() {
+            true => Ok(Vec::new()),
+            false => Err("events are owed".into()),
+        }
+    }
+
+    pub(super) async fn erase(self) -> Followers {
+        if self.age_ms <= EXPIRY_MS {
+            self.after(&[Kind::Withdraw, Kind::Handover]).await?;
+        }
+        if !self.federation.service.erase_address(self.address).await? {
+            return Err("a repartition is copying a slot range".into());
+        }
+        self.federation.network.unpublish(&self.address);
+        tracing::info!("this cluster no longer hosts an address");
+        Ok(Vec::new())
+    }
+}

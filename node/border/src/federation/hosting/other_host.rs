@@ -1,0 +1,95 @@
+//! Calls to an address's other host.
+
+use super::{Attempt, Followers, Retry};
+use crate::federation::Federation;
+use tim_core::border::account::AccountRecord;
+use tim_federation::{Address, ClusterId, Conversation, Scope};
+use tim_node_network::MESSAGE_BYTES_MAX;
+use tim_node_service::Service;
+use tim_peer::shipments::{decode_name, encode_address, encode_name};
+use tim_proto::federation::v1::hosting_client::HostingClient;
+use tim_proto::federation::v1::sync_account_response::State;
+use tim_proto::federation::v1::{RequestStatesRequest, SyncAccountRequest};
+use tim_store::Host;
+use tim_store::HostingState::{Active, Copying, Leaving};
+use tim_store::hosting_task::Work;
+use tonic::transport::Channel;
+
+/// What the other host has reported.
+pub(super) struct Synced {
+    pub(super) state: State,
+    /// The address's conversations, if they were requested.
+    pub(super) scopes: Vec<Scope>,
+}
+
+impl Attempt<'_> {
+    pub(super) async fn sync(self) -> Followers {
+        let host = self.host_in(&[Copying, Active, Leaving]).await?;
+        let other = host.as_ref().and_then(|host| self.federation.service.other_host(host));
+        let Some((host, other)) = host.zip(other) else {
+            return Ok(Vec::new());
+        };
+        self.sync_with(&host, other, false).await?;
+        Ok(vec![Work::Sync])
+    }
+
+    /// Merges the account with the other host's. It fails if that host has a newer record, which is stored first.
+    pub(super) async fn sync_with(
+        self,
+        host: &Host,
+        other: ClusterId,
+        wants_conversations: bool,
+    ) -> Result<Synced, Retry> {
+        let (service, network) = (&self.federation.service, &self.federation.network);
+        let account = service.shared_account(&self.address).await?;
+        let request = SyncAccountRequest {
+            record: host.record.bytes().clone(),
+            account: account.ok_or("the address has no account")?.encode().into(),
+            wants_conversations,
+        };
+        let response = client(self.federation, other).await?.sync_account(request).await?.into_inner();
+        if !response.record.is_empty() {
+            let record = network.verify(&response.record)?;
+            if record.address == self.address && network.learn(&record).await? {
+                return Err("the other host has a newer record".into());
+            }
+        }
+        if !response.account.is_empty() {
+            let theirs = AccountRecord::decode(&response.account)?;
+            service.merge_shared_account(&self.address, theirs).await?;
+        }
+        let names = response.conversations.iter().take(Service::TRANSFERS_MAX);
+        let scope = |conversation| match conversation {
+            Conversation::Direct(one, peer) if one == self.address => Some(Scope::Direct(peer)),
+            Conversation::Direct(peer, one) => (one == self.address).then_some(Scope::Direct(peer)),
+            Conversation::Room(name) => Some(Scope::Room(name)),
+        };
+        Ok(Synced {
+            state: response.state(),
+            scopes: names.filter_map(|name| scope(decode_name(Some(name))?)).collect(),
+        })
+    }
+}
+
+/// Fetches the address's cursors and member state, so that its devices are not sent the history again.
+pub(super) async fn request_states(
+    federation: &Federation,
+    other: ClusterId,
+    address: &Address,
+    conversation: Conversation,
+) -> Result<(), Retry> {
+    let request = RequestStatesRequest {
+        address: encode_address(address),
+        conversation: Some(encode_name(conversation)),
+    };
+    let response = client(federation, other).await?.request_states(request).await?;
+    match response.into_inner().is_complete {
+        true => Ok(()),
+        false => Err("a cursor refers to events that have not arrived".into()),
+    }
+}
+
+async fn client(federation: &Federation, other: ClusterId) -> Result<HostingClient<Channel>, Retry> {
+    let channel = federation.network.channel(other).await?;
+    Ok(HostingClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX))
+}

@@ -1,0 +1,119 @@
+//! Serves an address's other host.
+
+use crate::federation::{Federation, caller, states};
+use crate::status;
+use std::collections::BTreeSet;
+use tim_catalogue::Report;
+use tim_core::border::account::AccountRecord;
+use tim_federation::Address;
+use tim_node_network::MESSAGE_BYTES_MAX;
+use tim_node_service::Service;
+use tim_peer::shipments::{decode_address, decode_name, encode_name};
+use tim_proto::federation::v1::hosting_server::{Hosting, HostingServer};
+use tim_proto::federation::v1::sync_account_response::State;
+use tim_proto::federation::v1::{
+    ConversationName, RequestStatesRequest, RequestStatesResponse, SyncAccountRequest, SyncAccountResponse,
+};
+use tim_store::hosting_task::{Kind, Task};
+use tim_store::{Host, HostingState};
+use tonic::{Request, Response, Status};
+
+/// The encoded size of a conversation's name, at most.
+const NAME_BYTES: usize = 70;
+
+pub(in crate::federation) fn service(federation: &Federation) -> HostingServer<Handler> {
+    HostingServer::new(Handler(federation.clone())).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+pub(in crate::federation) struct Handler(Federation);
+
+#[tonic::async_trait]
+impl Hosting for Handler {
+    async fn sync_account(
+        &self,
+        request: Request<SyncAccountRequest>,
+    ) -> Result<Response<SyncAccountResponse>, Status> {
+        let (service, network) = (&self.0.service, &self.0.network);
+        let (peer, request) = (caller(&request)?, request.into_inner());
+        let record = network.verify(&request.record).map_err(invalid)?;
+        let (address, mut response) = (record.address, SyncAccountResponse::default());
+        let stored = |result: Result<Option<Host>, Report>| result.map_err(|report| status(&report));
+        if stored(service.current_host(&address).await)?.is_some() {
+            network.learn(&record).await?;
+        }
+        let Some(host) = stored(self.0.runtime.databases.host(&address).await)? else {
+            return Ok(Response::new(response));
+        };
+        // Only a cluster that the address has named learns that the address is known here.
+        if record.hosts.contains(&peer) && host.record.supersedes(Some(&record)) {
+            response.record = host.record.bytes().clone();
+        }
+        if host.record.hosts.contains(&peer) {
+            let theirs = AccountRecord::decode(&request.account).map_err(invalid)?;
+            let synced = Box::pin(self.sync(&host, theirs, request.wants_conversations, &mut response));
+            synced.await.map_err(|report| status(&report))?;
+            let bytes = response.account.len() + response.conversations.len() * NAME_BYTES;
+            network.charge(peer, 0, bytes).await;
+        }
+        Ok(Response::new(response))
+    }
+
+    async fn request_states(
+        &self,
+        request: Request<RequestStatesRequest>,
+    ) -> Result<Response<RequestStatesResponse>, Status> {
+        let (peer, request) = (caller(&request)?, request.into_inner());
+        let named = decode_address(&request.address).zip(decode_name(request.conversation.as_ref()));
+        let (address, conversation) = named.ok_or_else(|| invalid("expected an address and a conversation"))?;
+        let host = self.0.service.current_host(&address).await;
+        let host = host.map_err(|report| status(&report))?;
+        if !host.is_some_and(|host| host.record.hosts.contains(&peer)) {
+            return Err(Status::permission_denied("the two clusters do not host the address together"));
+        }
+        let is_complete = Box::pin(states::push(&self.0, peer, &address, &conversation.id())).await?;
+        Ok(Response::new(RequestStatesResponse { is_complete }))
+    }
+}
+
+impl Handler {
+    async fn sync(
+        &self,
+        host: &Host,
+        theirs: AccountRecord,
+        wants_conversations: bool,
+        response: &mut SyncAccountResponse,
+    ) -> Result<(), Report> {
+        let (service, address) = (&self.0.service, host.record.address);
+        let state = match service.hosting_state(host) {
+            Some(HostingState::Active) => State::Active,
+            Some(HostingState::Copying) if service.has_task(address, &[Kind::Join]).await? => State::Joining,
+            Some(HostingState::Copying) => State::Copying,
+            // Without that task, the owner is being deleted.
+            Some(HostingState::Leaving) if service.has_task(address, &[Kind::Leave]).await? => State::Leaving,
+            Some(HostingState::Leaving) | None => return Ok(()),
+        };
+        response.set_state(state);
+        service.merge_shared_account(&address, theirs.clone()).await?;
+        if let Some(ours) = service.shared_account(&address).await?.filter(|ours| *ours != theirs) {
+            response.account = ours.encode().into();
+        }
+        if wants_conversations {
+            response.conversations = self.copied_conversations(address).await?;
+        }
+        Ok(())
+    }
+
+    async fn copied_conversations(&self, address: Address) -> Result<Vec<ConversationName>, Report> {
+        let service = &self.0.service;
+        let pending = service.tasks_of(address, &[Kind::Copy], Service::TRANSFERS_MAX).await?;
+        let pending: BTreeSet<_> = pending.iter().filter_map(Task::conversation).map(|one| one.id()).collect();
+        let scopes = service.scopes_of(&address).await?.into_iter();
+        let conversations = scopes.map(|scope| scope.conversation(address));
+        let copied = conversations.filter(|one| !pending.contains(&one.id()));
+        Ok(copied.take(Service::TRANSFERS_MAX).map(encode_name).collect())
+    }
+}
+
+fn invalid(error: impl std::fmt::Display) -> Status {
+    Status::invalid_argument(error.to_string())
+}
