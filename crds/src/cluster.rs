@@ -18,8 +18,8 @@ pub use databases::{
 };
 pub use federation::{Advertise, BootstrapPeer, Federation, FederationStatus};
 pub use network::{
-    ADMIN_PORT, BORDER_PORT, CLIENT_PORT, CertificateSecret, DIRECTORY_PORT, IpBlock, LabelMatch, Listener, ListenerName,
-    NetworkPeer, NetworkPolicy, PEER_PORT, Service, ServiceType, Tls, TlsMode,
+    ADMIN_PORT, BORDER_PORT, CLIENT_PORT, CertificateSecret, DIRECTORY_PORT, IpBlock, LabelMatch, Listener,
+    ListenerName, NetworkPeer, NetworkPolicy, PEER_PORT, Service, ServiceType, Tls, TlsMode,
 };
 pub use pod::{Disruption, Drain, DrainTimeout, Pod, Resources, Telemetry};
 pub use presence::{Presence, Redis, UrlSecret};

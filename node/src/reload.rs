@@ -62,8 +62,11 @@ pub(crate) async fn follow(node: Arc<Node>, source: ConfigSource) {
         }
         let in_use = close_removed(&node, &config).await;
         node.databases.clear_stale_errors();
-        node.board
-            .observe(Place::Configuration, Effect::Told, invalid.clone().or(unusable).or(in_use));
+        node.board.observe(
+            Place::Configuration,
+            Effect::Told,
+            invalid.clone().or(unusable).or(in_use),
+        );
     }
 }
 

@@ -18,10 +18,10 @@ use tim_plan::action::ObjectId;
 use tim_plan::observed::{Certificate, KeyRing, Secrets};
 use tim_plan::ownership::{Ownership, controller_reference, missing_prune_protection};
 use tim_plan::trust::{
-    ADMINISTRATOR_TOKEN_FILE, AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, FEDERATION_KEY_FILE, Holder, KEY_RING_FILE,
-    OPERATOR_CERTIFICATE_FILE, OPERATOR_KEY_FILE, STORAGE_KEY_FILE, TrustError, append_storage_keys,
-    certificate_file, count_storage_keys, inspect, key_file, new_administrator_token, new_federation_key, new_key_ring,
-    new_storage_key,
+    ADMINISTRATOR_TOKEN_FILE, AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, FEDERATION_KEY_FILE, Holder,
+    KEY_RING_FILE, OPERATOR_CERTIFICATE_FILE, OPERATOR_KEY_FILE, STORAGE_KEY_FILE, TrustError,
+    append_storage_keys, certificate_file, count_storage_keys, inspect, key_file, new_administrator_token,
+    new_federation_key, new_key_ring, new_storage_key,
 };
 use tim_plan::{data_centers, federation, names};
 use zeroize::Zeroizing;
@@ -48,7 +48,8 @@ impl ClusterSecrets {
         let mut foreign = BTreeSet::new();
         let (mut storage_key, mut federation_id) = (None, None);
         // Without `spec.federation`, a Secret of that name may be unrelated.
-        let is_used = |kind: &SecretKind| *kind != SecretKind::Federation || cluster.spec.federation.is_some();
+        let is_used =
+            |kind: &SecretKind| *kind != SecretKind::Federation || cluster.spec.federation.is_some();
         for kind in SecretKind::ALL.into_iter().filter(is_used) {
             let name = names::secret(&cluster.name_any(), kind);
             let Some(mut secret) = api
@@ -144,14 +145,17 @@ impl ClusterSecrets {
     /// Returns the names of the Secrets that have lost their owner reference. Retained keys never have one.
     pub(crate) fn orphans(&self, cluster: &TimCluster) -> Vec<String> {
         let orphans = self.found.iter().filter(|(kind, secret)| {
-            !SecretKind::RETAINED.contains(kind) && Ownership::of(&secret.metadata, cluster) == Ownership::Orphaned
+            !SecretKind::RETAINED.contains(kind)
+                && Ownership::of(&secret.metadata, cluster) == Ownership::Orphaned
         });
         orphans.map(|(_, secret)| secret.name_any()).collect()
     }
 
     /// Returns the metadata of the retained keys.
     pub(crate) fn retained(&self) -> impl Iterator<Item = &ObjectMeta> {
-        SecretKind::RETAINED.into_iter().filter_map(|kind| self.metadata(kind))
+        SecretKind::RETAINED
+            .into_iter()
+            .filter_map(|kind| self.metadata(kind))
     }
 
     /// Returns the retained keys that have the cluster's labels and no protection from pruning.

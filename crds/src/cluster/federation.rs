@@ -14,7 +14,10 @@ use serde::{Deserialize, Serialize};
 )]
 pub struct Federation {
     /// Name of the network. Only clusters with the same name connect. Immutable.
-    #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"))]
+    #[schemars(
+        length(min = 1, max = 63),
+        regex(pattern = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$")
+    )]
     pub network: String,
     /// Clusters through which this one first joins the directory. None is built in; an empty list starts a network.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

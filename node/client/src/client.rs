@@ -58,7 +58,14 @@ impl Client {
         let (orders, order_queue) = mpsc::channel(limits.commands_max.max(1));
         let (event_queue, events) = mpsc::channel(limits.events_max.max(1));
         let connected = Arc::new(AtomicUsize::new(DISCONNECTED));
-        let node = driver::start(options, login.clone(), order_queue, event_queue, connected.clone()).await?;
+        let node = driver::start(
+            options,
+            login.clone(),
+            order_queue,
+            event_queue,
+            connected.clone(),
+        )
+        .await?;
         let client = Self {
             orders,
             in_flight: Arc::new(Semaphore::new(

@@ -81,8 +81,16 @@ impl Login {
     }
 
     /// Logs in at the server address at `index`, and returns the socket and the account ID.
-    pub(crate) async fn open(&self, options: &Options, index: usize) -> Result<(Socket, String), ConnectError> {
-        let place = options.server.addresses.get(index).ok_or(ConnectError::NoAddress)?;
+    pub(crate) async fn open(
+        &self,
+        options: &Options,
+        index: usize,
+    ) -> Result<(Socket, String), ConnectError> {
+        let place = options
+            .server
+            .addresses
+            .get(index)
+            .ok_or(ConnectError::NoAddress)?;
         let Some(hosts) = &self.hosts else {
             return Box::pin(connection::open(options, &self.keys, place)).await;
         };
@@ -159,7 +167,11 @@ impl Host {
         let response = timeout(options.limits.request_timeout, call_for_token(&mut socket)).await;
         // The server also notices a connection that ends without a close frame.
         let _ = timeout(options.limits.close_timeout, socket.close(None)).await;
-        match response.ok().flatten().map(|response| (response.error, response.token)) {
+        match response
+            .ok()
+            .flatten()
+            .map(|response| (response.error, response.token))
+        {
             Some((Some(error), _)) => Err(ConnectError::LoginRefused(Rejection::of_error(error))),
             Some((None, Some(token))) => Ok(token),
             _ => Err(ConnectError::Handshake {

@@ -179,14 +179,22 @@ impl Federation {
             return Err(LoadError::invalid("federation.network", &self.network, valid));
         }
         let count = self.bootstrap.len() as u64;
-        LoadError::in_range("the length of federation.bootstrap", count, 0..=BOOTSTRAP_PEERS_MAX)?;
+        LoadError::in_range(
+            "the length of federation.bootstrap",
+            count,
+            0..=BOOTSTRAP_PEERS_MAX,
+        )?;
         let peer = "/ip4/IP/tcp/PORT/p2p/CLUSTER_ID, or the same with /ip6/IP or /dns/NAME";
-        check_each("bootstrap", &self.bootstrap, peer, |text| BootstrapPeer::parse(text).is_some())?;
+        check_each("bootstrap", &self.bootstrap, peer, |text| {
+            BootstrapPeer::parse(text).is_some()
+        })?;
         let id = "a cluster ID as `tim status` shows it: 52 characters that start with 12D3KooW";
         check_each("allow", &self.allow, id, is_cluster_id)?;
         check_each("deny", &self.deny, id, is_cluster_id)?;
         let (ranges, range) = (&self.private_networks, "a CIDR range such as 10.0.0.0/8");
-        check_each("private_networks", ranges, range, |text| text.parse::<IpNet>().is_ok())?;
+        check_each("private_networks", ranges, range, |text| {
+            text.parse::<IpNet>().is_ok()
+        })?;
         self.advertise.validate()?;
         self.limits.validate()
     }
@@ -200,7 +208,9 @@ impl Federation {
             let valid = "empty when data_center.name is set; a data centre cannot federate";
             return Err(LoadError::invalid("federation.network", &self.network, valid));
         }
-        let has_ordinal = node.rsplit_once('-').is_some_and(|(_, last)| last.parse::<u32>().is_ok());
+        let has_ordinal = node
+            .rsplit_once('-')
+            .is_some_and(|(_, last)| last.parse::<u32>().is_ok());
         if self.directory_node.is_empty() && !has_ordinal {
             let valid = "the name of one node, because node.name does not end in an ordinal such as -0";
             return Err(LoadError::invalid("federation.directory_node", "", valid));
@@ -209,9 +219,18 @@ impl Federation {
     }
 }
 
-fn check_each(key: &str, values: &[String], valid: &str, is_valid: fn(&str) -> bool) -> Result<(), LoadError> {
+fn check_each(
+    key: &str,
+    values: &[String],
+    valid: &str,
+    is_valid: fn(&str) -> bool,
+) -> Result<(), LoadError> {
     match values.iter().enumerate().find(|(_, value)| !is_valid(value)) {
-        Some((index, value)) => Err(LoadError::invalid(&format!("federation.{key}[{index}]"), value, valid)),
+        Some((index, value)) => Err(LoadError::invalid(
+            &format!("federation.{key}[{index}]"),
+            value,
+            valid,
+        )),
         None => Ok(()),
     }
 }
@@ -223,11 +242,20 @@ impl FederationAdvertise {
                 return Ok(());
             }
             let valid = format!("{form}, at most {ADVERTISED_BYTES_MAX} bytes");
-            Err(LoadError::invalid(&format!("federation.advertise.{key}"), value, &valid))
+            Err(LoadError::invalid(
+                &format!("federation.advertise.{key}"),
+                value,
+                &valid,
+            ))
         };
         check("border", &self.border, is_host_and_port, "HOST:PORT")?;
         check("directory", &self.directory, is_host_and_port, "HOST:PORT")?;
-        check("client_url", &self.client_url, is_client_url, "a ws:// or wss:// URL")
+        check(
+            "client_url",
+            &self.client_url,
+            is_client_url,
+            "a ws:// or wss:// URL",
+        )
     }
 }
 
@@ -274,7 +302,10 @@ mod tests {
             assert!(error.contains(&format!("federation.{key}")), "{line}: {error}");
         }
         for text in ["network = 'Example'", "limits.connections = 1"] {
-            let error = toml::from_str::<Federation>(text).unwrap().validate().unwrap_err();
+            let error = toml::from_str::<Federation>(text)
+                .unwrap()
+                .validate()
+                .unwrap_err();
             assert!(error.to_string().contains("federation.network"), "{error}");
         }
     }
@@ -282,12 +313,19 @@ mod tests {
     #[test]
     fn one_node_runs_the_directory_and_data_centers_do_not_federate() {
         let (by_ordinal, named) = (section(""), section("directory_node = 'berlin'"));
-        let runs = |section: &Federation| ["chat-0", "chat-10", "berlin"].map(|name| section.is_directory_node(name));
+        let runs = |section: &Federation| {
+            ["chat-0", "chat-10", "berlin"].map(|name| section.is_directory_node(name))
+        };
         assert_eq!(runs(&by_ordinal), [true, false, false]);
         assert_eq!(runs(&named), [false, false, true]);
         assert_eq!(runs(&Federation::default()), [false; 3]);
         assert!(by_ordinal.validate_on("chat-1", false).is_ok() && named.validate_on("paris", false).is_ok());
-        let error = |node, is_data_center| by_ordinal.validate_on(node, is_data_center).unwrap_err().to_string();
+        let error = |node, is_data_center| {
+            by_ordinal
+                .validate_on(node, is_data_center)
+                .unwrap_err()
+                .to_string()
+        };
         assert!(error("paris", false).contains("federation.directory_node"));
         assert!(error("chat-0", true).contains("data_center.name"));
     }

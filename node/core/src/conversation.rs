@@ -51,7 +51,9 @@ pub use annotations::{Annotations, MAX_EDITS, MAX_REACTIONS, Reaction};
 pub use batch::{BatchResult, ConversationBatch, ConversationOutcome, FenceRefusal, Verdict};
 pub use entry::{Entry, EntryKind, KnownEntry};
 pub use erasure::SentMessages;
-pub use judge::{Decision, Found, Judge, Proposal, decide, decide_with, may_send, may_send_as_vouched, may_send_between};
+pub use judge::{
+    Decision, Found, Judge, Proposal, decide, decide_with, may_send, may_send_as_vouched, may_send_between,
+};
 pub use keys::{
     Grants, KeyOperation, MAX_BOX_BYTES, MAX_BOXES, MAX_HEADER_BYTES, MAX_MEMBER_LIST_BYTES,
     MAX_SESSION_BYTES, MemberList, next_key_epoch,

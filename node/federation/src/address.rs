@@ -11,6 +11,8 @@ use crate::Error;
 
 const PREFIX: &str = "tim1";
 const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
+/// Precedes an Ed25519 key in a libp2p peer ID: the identity multihash's header, then the key's protobuf header.
+const PEER_ID_PREFIX: [u8; 6] = [0, 36, 8, 1, 18, 32];
 
 /// A user's master public key. Its text form is `tim1` and the key in lower-case base32: 56 characters.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -52,7 +54,7 @@ impl FromStr for Address {
     }
 }
 
-/// A cluster's Ed25519 public key.
+/// A cluster's Ed25519 public key. Its text form is the key's libp2p peer ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterId(pub [u8; 32]);
 
@@ -61,6 +63,27 @@ impl ClusterId {
     #[must_use]
     pub fn number(&self) -> DataCenterNumber {
         DataCenterNumber(self.0[0].max(1))
+    }
+}
+
+impl fmt::Display for ClusterId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&bs58::encode([&PEER_ID_PREFIX[..], &self.0].concat()).into_string())
+    }
+}
+
+impl FromStr for ClusterId {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self, Error> {
+        let mut bytes = [0; 38];
+        let length = bs58::decode(text)
+            .onto(&mut bytes[..])
+            .map_err(|_| Error::ClusterId)?;
+        let key = bytes[..length].strip_prefix(&PEER_ID_PREFIX);
+        key.and_then(|key| key.try_into().ok())
+            .map(Self)
+            .ok_or(Error::ClusterId)
     }
 }
 
@@ -79,6 +102,16 @@ impl RoomName {
     #[expect(clippy::expect_used, reason = "64 bytes are a valid name")]
     pub fn id(&self) -> RoomId {
         RoomId::new(format!("{}{}", self.founder, to_base32(&self.suffix))).expect("a valid name")
+    }
+
+    /// Returns the name that a room ID is, or `None` for a local room.
+    #[must_use]
+    pub fn of(id: &RoomId) -> Option<Self> {
+        let (founder, suffix) = id.as_str().split_at_checked(PREFIX.len() + 52)?;
+        Some(Self {
+            founder: founder.parse().ok()?,
+            suffix: from_base32(suffix)?,
+        })
     }
 }
 
@@ -118,11 +151,11 @@ fn to_base32(bytes: &[u8]) -> String {
 }
 
 /// Refuses padding bits that are set, so that a key has one spelling and therefore one account.
-fn from_base32(text: &str) -> Option<[u8; 32]> {
-    if text.len() != 52 {
+fn from_base32<const N: usize>(text: &str) -> Option<[u8; N]> {
+    if text.len() != (N * 8).div_ceil(5) {
         return None;
     }
-    let (mut key, mut pending, mut bits) = (Vec::with_capacity(32), 0_u16, 0);
+    let (mut key, mut pending, mut bits) = (Vec::with_capacity(N), 0_u16, 0);
     for character in text.bytes() {
         let digit = match character {
             b'a'..=b'z' => character - b'a',
@@ -135,5 +168,7 @@ fn from_base32(text: &str) -> Option<[u8; 32]> {
             key.push((pending >> bits).to_le_bytes()[0]);
         }
     }
-    key.try_into().ok().filter(|_| pending & 0xf == 0)
+    key.try_into()
+        .ok()
+        .filter(|_| pending & ((1_u16 << bits) - 1) == 0)
 }

@@ -100,8 +100,12 @@ impl Identity {
             key_epoch: state.key_epoch.max(initial_state().key_epoch),
             ..state.clone()
         };
-        let decision = decide_with(&state, found, batch, now_ns, |judge, submission| {
-            match Federated::of(submission).filter(|_| may_sign) {
+        let decision = decide_with(
+            &state,
+            found,
+            batch,
+            now_ns,
+            |judge, submission| match Federated::of(submission).filter(|_| may_sign) {
                 None => Verdict::Refuse(Refusal::NotFederated),
                 Some(Federated::Received(received)) => commit
                     .receive(judge, submission, &received)
@@ -113,8 +117,8 @@ impl Identity {
                 }) => commit
                     .originate(judge, submission, (scope, &record), restate)
                     .unwrap_or_else(|refusal| judge.refuse(submission, refusal)),
-            }
-        });
+            },
+        );
         (decision, commit.additions)
     }
 }
@@ -148,7 +152,8 @@ impl Commit<'_> {
                 .ok_or(Refusal::AlreadyReplicated)?,
         };
         let origin = self.identity.cluster();
-        let (mut header, body) = Header::from_decision(origin, scope, local, &proposal.header).map_err(refusal)?;
+        let (mut header, body) =
+            Header::from_decision(origin, scope, local, &proposal.header).map_err(refusal)?;
         header.record = is_new.then(|| record.bytes().clone());
         let transfer = Transfer {
             header: header.sign(self.network, &*self.identity.key),
@@ -189,7 +194,8 @@ impl Commit<'_> {
             Admission::Store(admitted) => admitted,
         };
         let is_too_wide = judge.state().replica.as_ref().is_some_and(|replica| {
-            replica.heads.len() >= MAX_HEADS && !event.header.deps.iter().any(|dep| replica.heads.contains(dep))
+            replica.heads.len() >= MAX_HEADS
+                && !event.header.deps.iter().any(|dep| replica.heads.contains(dep))
         });
         if is_too_wide {
             return Err(Refusal::Deferred);
@@ -262,7 +268,8 @@ impl Commit<'_> {
         };
         match header.class().filter(|_| admitted.void.is_none()) {
             Some(Class::Erase) => {
-                if let Some(((erased, message), record)) = target.zip(self.logged.records.get(&header.sender)) {
+                if let Some(((erased, message), record)) = target.zip(self.logged.records.get(&header.sender))
+                {
                     let proof = Erasure {
                         eraser: event.transfer.header.clone(),
                         record: record.bytes().clone(),
@@ -374,6 +381,8 @@ impl Context for View<'_> {
 
     fn open_requests(&self, address: &Address) -> usize {
         let mut counts = self.received.iter().flat_map(|received| &received.open_requests);
-        counts.find(|(of, _)| of == address).map_or(0, |(_, count)| *count)
+        counts
+            .find(|(of, _)| of == address)
+            .map_or(0, |(_, count)| *count)
     }
 }

@@ -6,6 +6,9 @@ pub enum Error {
     /// The text is not an address.
     #[error("invalid address; expected `tim1` and 52 characters from a-z and 2-7")]
     Address,
+    /// The text is not a cluster ID.
+    #[error("invalid cluster ID; expected 52 characters that start with `12D3KooW`")]
+    ClusterId,
     /// The input exceeds its limit in bytes.
     #[error("input exceeds the limit of {0} bytes")]
     TooLarge(usize),

@@ -212,7 +212,13 @@ impl Header {
 
     /// Returns a value that only the event `id` with this header and its twins have.
     pub(crate) fn group(&self, id: MessageKey) -> MessageGroup {
-        let identity = (self.sender, self.scope, self.client_id, self.operation, self.body_hash);
+        let identity = (
+            self.sender,
+            self.scope,
+            self.client_id,
+            self.operation,
+            self.body_hash,
+        );
         match self.client_id {
             Some(_) => first_half(sha256(&[&encode(&identity)])),
             None => id.0,

@@ -89,7 +89,11 @@ impl Holders {
         }
         clusters.push(local);
         let rings = Rings::new(self.conversation.id(), &clusters);
-        let mut neighbours = [rings.neighbours(local, is_reachable), rings.neighbours(local, |_| true)].concat();
+        let mut neighbours = [
+            rings.neighbours(local, is_reachable),
+            rings.neighbours(local, |_| true),
+        ]
+        .concat();
         neighbours.sort_unstable();
         neighbours.dedup();
         neighbours
@@ -175,7 +179,10 @@ mod tests {
             next += 1;
         }
         assert_eq!(reached.len(), 30);
-        assert_eq!(holders.neighbours(cluster(0), |_| false), holders.neighbours(cluster(0), |_| true));
+        assert_eq!(
+            holders.neighbours(cluster(0), |_| false),
+            holders.neighbours(cluster(0), |_| true)
+        );
     }
 
     #[test]

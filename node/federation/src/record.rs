@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::signature::sha256;
 use crate::{Address, ClusterId, Error, Network, Signer};
 
 /// The maximum size of a signed record.
@@ -137,16 +138,37 @@ impl<R: Record> Signed<R> {
         }
         Ok(Self {
             record: document.value,
-            digest: document.digest,
+            digest: sha256(&[bytes]),
             bytes: Bytes::copy_from_slice(bytes),
         })
     }
 
-    /// Returns whether it replaces the stored record of the same key: the higher version wins, then the lower hash.
+    /// Returns whether it replaces the stored record of the same key: the higher version wins, then the lower SHA-256 of
+    /// the signed bytes, as in the directory.
     #[must_use]
     pub fn supersedes(&self, stored: Option<&Self>) -> bool {
         let rank = |one: &Self| (one.version(), Reverse(one.digest));
         stored.is_none_or(|stored| self.key() == stored.key() && rank(self) > rank(stored))
+    }
+
+    /// Returns the input of [`Self::from_stored`]: the digest and the signed bytes.
+    #[must_use]
+    pub fn to_stored(&self) -> Vec<u8> {
+        [self.digest.as_slice(), &self.bytes].concat()
+    }
+
+    /// Decodes a record that this cluster has verified before. It does not check the signature.
+    ///
+    /// # Errors
+    /// If the input is not the result of [`Self::to_stored`].
+    pub fn from_stored(stored: &[u8]) -> Result<Self, Error> {
+        let (digest, bytes) = stored.split_first_chunk::<32>().ok_or(Error::Encoding)?;
+        let (_signature, payload) = bytes.split_first_chunk::<64>().ok_or(Error::Encoding)?;
+        Ok(Self {
+            record: crate::signature::decode(payload)?,
+            digest: *digest,
+            bytes: Bytes::copy_from_slice(bytes),
+        })
     }
 
     /// Returns the signed bytes.

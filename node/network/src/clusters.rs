@@ -43,7 +43,9 @@ impl Network {
 
     /// Returns the bytes of [`Self::own_record`], or none.
     pub fn own_record_bytes(&self) -> Bytes {
-        self.own_record().map(|record| record.bytes().clone()).unwrap_or_default()
+        self.own_record()
+            .map(|record| record.bytes().clone())
+            .unwrap_or_default()
     }
 
     /// Returns a cluster's record. The directory is queried only if none is stored or was offered.
@@ -121,7 +123,13 @@ impl Network {
     }
 
     async fn store_cluster(&self, record: &Record) -> Result<Option<Record>, Error> {
-        Ok(self.runtime.databases.put_cluster_record(record).boxed().await?.record)
+        Ok(self
+            .runtime
+            .databases
+            .put_cluster_record(record)
+            .boxed()
+            .await?
+            .record)
     }
 
     /// Signs and stores a new version of this cluster's record. Only the directory node does.
@@ -149,7 +157,12 @@ impl Network {
     }
 
     /// Returns the configured `HOST:PORT`, or else this node's own.
-    pub(crate) fn advertised(&self, key: &str, configured: &str, bound: SocketAddr) -> Result<String, Report> {
+    pub(crate) fn advertised(
+        &self,
+        key: &str,
+        configured: &str,
+        bound: SocketAddr,
+    ) -> Result<String, Report> {
         if !configured.is_empty() {
             return Ok(configured.to_owned());
         }
@@ -158,7 +171,8 @@ impl Network {
         }
         match self.runtime.config.listeners.advertise_host.as_str() {
             "" => {
-                let observed = format!("federation.advertise.{key} is not set, and listeners.{key} is {bound}");
+                let observed =
+                    format!("federation.advertise.{key} is not set, and listeners.{key} is {bound}");
                 Err(Report::new(&causes::CLUSTER_NOT_ADVERTISED, observed))
             }
             ipv6 if ipv6.contains(':') => Ok(format!("[{ipv6}]:{}", bound.port())),
@@ -175,7 +189,12 @@ impl Network {
                 *self.clusters.own.lock() = row.record;
             }
             let has_record = self.clusters.own.lock().is_some();
-            tokio::time::sleep(if has_record { POLL_INTERVAL } else { FIRST_POLL_INTERVAL }).await;
+            tokio::time::sleep(if has_record {
+                POLL_INTERVAL
+            } else {
+                FIRST_POLL_INTERVAL
+            })
+            .await;
         }
     }
 }

@@ -51,7 +51,9 @@ impl Key {
     /// Returns the record in `value` if it is authentic and belongs to this key.
     fn verify<R: Record>(self, network: tim_federation::Network<'_>, value: &[u8]) -> Option<Signed<R>> {
         let (Self::Address(Address(key)) | Self::Cluster(ClusterId(key))) = self;
-        Signed::<R>::verify(network, value).ok().filter(|record| *record.key() == key)
+        Signed::<R>::verify(network, value)
+            .ok()
+            .filter(|record| *record.key() == key)
     }
 }
 
@@ -101,7 +103,9 @@ impl Network {
             span.fail("lookup_failed");
         }
         span.end();
-        Ok(value.map_err(Error::Lookup)?.and_then(|value| key.verify(self.scheme(), &value)))
+        Ok(value
+            .map_err(Error::Lookup)?
+            .and_then(|value| key.verify(self.scheme(), &value)))
     }
 
     async fn find_here(&self, key: Key) -> Result<Option<Bytes>, String> {
@@ -123,7 +127,9 @@ impl Network {
 
     async fn find_at_directory_node(&self, key: Key) -> Result<Option<Bytes>, String> {
         let call = async {
-            let request = DirectoryKey { key: key.encode().into() };
+            let request = DirectoryKey {
+                key: key.encode().into(),
+            };
             let reply = self.directory_node().await?.find(request).await;
             reply.map_err(|status| status.message().to_owned())
         };
@@ -134,15 +140,22 @@ impl Network {
 
     async fn running_directory(&self) -> Result<Directory, String> {
         let mut running = self.directory.running.subscribe();
-        let started = async { Option::clone(&*running.wait_for(|directory| directory.is_some()).await.ok()?) };
+        let started =
+            async { Option::clone(&*running.wait_for(|directory| directory.is_some()).await.ok()?) };
         let directory = timeout(START_TIMEOUT, started).await.ok().flatten();
         directory.ok_or_else(|| "the directory is not running; retry later".to_owned())
     }
 
     async fn directory_node(&self) -> Result<DirectoryClient<Channel>, String> {
         let down = || "the directory node is down; retry later".to_owned();
-        let (members, config) = (self.runtime.members.borrow().clone(), &self.runtime.config.federation);
-        let name = members.nodes().keys().find(|name| config.is_directory_node(name.as_str()));
+        let (members, config) = (
+            self.runtime.members.borrow().clone(),
+            &self.runtime.config.federation,
+        );
+        let name = members
+            .nodes()
+            .keys()
+            .find(|name| config.is_directory_node(name.as_str()));
         let link = self.runtime.peers.links().link(name.ok_or_else(down)?).await;
         link.map(|link| link.directory()).map_err(|_| down())
     }
@@ -155,7 +168,10 @@ mod tests {
 
     #[test]
     fn validator_binds_a_record_to_its_key_type_and_network() {
-        let network = |name| tim_federation::Network { name, verifier: &Ed25519 };
+        let network = |name| tim_federation::Network {
+            name,
+            verifier: &Ed25519,
+        };
         let master = Ed25519Key::from_seed(&[1; 32]);
         let address = Address(master.public_key());
         let record = HostRecord {

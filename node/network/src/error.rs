@@ -7,7 +7,9 @@ use tonic::Status;
 /// Why a call failed. The messages contain no address of a user.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    #[error("invalid address or invitation; expected tim1… (56 characters) or tim:ADDRESS?via=CLUSTER_ID@HOST:PORT")]
+    #[error(
+        "invalid address or invitation; expected tim1… (56 characters) or tim:ADDRESS?via=CLUSTER_ID@HOST:PORT"
+    )]
     Invitation,
     #[error(transparent)]
     Record(#[from] tim_federation::Error),
@@ -36,7 +38,10 @@ impl Error {
 
     /// Omits the status message, which the peer chooses.
     pub(crate) fn of_call(cluster: ClusterId, status: &Status) -> Self {
-        Self::unreachable(cluster, format_args!("the call failed with status {:?}", status.code()))
+        Self::unreachable(
+            cluster,
+            format_args!("the call failed with status {:?}", status.code()),
+        )
     }
 }
 
@@ -46,8 +51,12 @@ impl From<Error> for Status {
             Error::Invitation | Error::Record(_) => Self::invalid_argument(error.to_string()),
             Error::Denied(_) => Self::permission_denied(error.to_string()),
             // The report names databases, which other clusters must not learn.
-            Error::Storage(report) => Self::unavailable(format!("storage is unavailable ({})", report.cause().code)),
-            Error::Inactive | Error::Unreachable { .. } | Error::Lookup(_) => Self::unavailable(error.to_string()),
+            Error::Storage(report) => {
+                Self::unavailable(format!("storage is unavailable ({})", report.cause().code))
+            }
+            Error::Inactive | Error::Unreachable { .. } | Error::Lookup(_) => {
+                Self::unavailable(error.to_string())
+            }
         }
     }
 }

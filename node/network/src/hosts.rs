@@ -175,7 +175,12 @@ impl Network {
     }
 
     /// Calls `Lookup` at a cluster. `border` comes from an invitation.
-    fn query<'a>(&'a self, cluster: ClusterId, border: Option<&'a String>, address: Address) -> BoxFuture<'a, Found> {
+    fn query<'a>(
+        &'a self,
+        cluster: ClusterId,
+        border: Option<&'a String>,
+        address: Address,
+    ) -> BoxFuture<'a, Found> {
         async move {
             if cluster == self.id() {
                 return Ok(None);
@@ -183,7 +188,10 @@ impl Network {
             match timeout(QUERY_TIMEOUT, self.call_lookup(cluster, border, address)).await {
                 Ok(Err(Error::Unreachable { .. })) | Err(_) if border.is_some() => {
                     // The exact reason would let users scan ports through the node.
-                    Err(Error::unreachable(cluster, "it does not respond at the invitation's address"))
+                    Err(Error::unreachable(
+                        cluster,
+                        "it does not respond at the invitation's address",
+                    ))
                 }
                 Ok(found) => found,
                 Err(_) => Err(Error::unreachable(cluster, "the call timed out")),
@@ -203,12 +211,18 @@ impl Network {
             address: address.0.to_vec().into(),
         };
         let reply = records(channel).lookup(request).await;
-        let reply = reply.map_err(|status| Error::of_call(cluster, &status))?.into_inner();
+        let reply = reply
+            .map_err(|status| Error::of_call(cluster, &status))?
+            .into_inner();
         if reply.host_record.is_empty() {
             return Ok(None);
         }
-        let record = self.verify(&reply.host_record).ok().filter(|record| record.address == address);
-        let record = record.ok_or_else(|| Error::Lookup(format!("cluster {cluster} returned an invalid record")))?;
+        let record = self
+            .verify(&reply.host_record)
+            .ok()
+            .filter(|record| record.address == address);
+        let record =
+            record.ok_or_else(|| Error::Lookup(format!("cluster {cluster} returned an invalid record")))?;
         for bytes in reply.cluster_records.iter().take(record.hosts.len()) {
             if let Ok(host) = Signed::<ClusterRecord>::verify(self.scheme(), bytes)
                 && record.hosts.contains(&host.cluster)

@@ -25,7 +25,9 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 use zeroize::Zeroizing;
 
 /// Precedes an Ed25519 key in a DER `SubjectPublicKeyInfo` (RFC 8410).
-const KEY_INFO_PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
+const KEY_INFO_PREFIX: [u8; 12] = [
+    0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
+];
 const OTHER_NETWORK: &str = "it has another network name or protocol version";
 
 /// A cluster's identity in one network.
@@ -48,8 +50,13 @@ impl Identity {
             Self::new(network, &seed)
         };
         load().map_err(|error: io::Error| {
-            Report::new(&configuration::UNREADABLE_FILE, format!("{}: {error}", file.display()))
-                .with_remedy("put the cluster's federation key in this file; `openssl rand -base64 32` creates one")
+            Report::new(
+                &configuration::UNREADABLE_FILE,
+                format!("{}: {error}", file.display()),
+            )
+            .with_remedy(
+                "put the cluster's federation key in this file; `openssl rand -base64 32` creates one",
+            )
         })
     }
 
@@ -148,17 +155,25 @@ fn protocols(network: &str) -> Vec<Vec<u8>> {
 }
 
 fn explain(error: io::Error) -> io::Error {
-    match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+    match error
+        .get_ref()
+        .and_then(|inner| inner.downcast_ref::<rustls::Error>())
+    {
         Some(rustls::Error::InvalidCertificate(_)) => io::Error::other("the server has another cluster ID"),
-        Some(rustls::Error::AlertReceived(AlertDescription::NoApplicationProtocol)) => io::Error::other(OTHER_NETWORK),
+        Some(rustls::Error::AlertReceived(AlertDescription::NoApplicationProtocol)) => {
+            io::Error::other(OTHER_NETWORK)
+        }
         _ => error,
     }
 }
 
 fn cluster_of(certificate: &CertificateDer<'_>) -> Result<ClusterId, rustls::Error> {
     let info = ParsedCertificate::try_from(certificate)?.subject_public_key_info();
-    let key = info.strip_prefix(&KEY_INFO_PREFIX).and_then(|key| key.try_into().ok());
-    key.map(ClusterId).ok_or_else(|| CertificateError::BadEncoding.into())
+    let key = info
+        .strip_prefix(&KEY_INFO_PREFIX)
+        .and_then(|key| key.try_into().ok());
+    key.map(ClusterId)
+        .ok_or_else(|| CertificateError::BadEncoding.into())
 }
 
 /// Accepts the expected Ed25519 key, or any if none is expected.
@@ -174,7 +189,9 @@ impl KeyVerifier {
     fn check(&self, certificate: &CertificateDer<'_>) -> Result<(), rustls::Error> {
         let presented = cluster_of(certificate)?;
         match self.expected {
-            Some(expected) if expected != presented => Err(CertificateError::ApplicationVerificationFailure.into()),
+            Some(expected) if expected != presented => {
+                Err(CertificateError::ApplicationVerificationFailure.into())
+            }
             _ => Ok(()),
         }
     }
@@ -192,11 +209,21 @@ impl ServerCertVerifier for KeyVerifier {
         self.check(certificate).map(|()| ServerCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(&self, _: &[u8], _: &CertificateDer<'_>, _: &DigitallySignedStruct) -> Verified {
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Verified {
         Err(rustls::PeerIncompatible::Tls12NotOffered.into())
     }
 
-    fn verify_tls13_signature(&self, text: &[u8], by: &CertificateDer<'_>, signed: &DigitallySignedStruct) -> Verified {
+    fn verify_tls13_signature(
+        &self,
+        text: &[u8],
+        by: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Verified {
         verify_tls13_signature(text, by, signed, &self.provider.signature_verification_algorithms)
     }
 
@@ -219,11 +246,21 @@ impl ClientCertVerifier for KeyVerifier {
         self.check(certificate).map(|()| ClientCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(&self, _: &[u8], _: &CertificateDer<'_>, _: &DigitallySignedStruct) -> Verified {
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Verified {
         Err(rustls::PeerIncompatible::Tls12NotOffered.into())
     }
 
-    fn verify_tls13_signature(&self, text: &[u8], by: &CertificateDer<'_>, signed: &DigitallySignedStruct) -> Verified {
+    fn verify_tls13_signature(
+        &self,
+        text: &[u8],
+        by: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Verified {
         verify_tls13_signature(text, by, signed, &self.provider.signature_verification_algorithms)
     }
 
@@ -241,7 +278,11 @@ mod tests {
     }
 
     /// Returns the client's error, and the caller as the server sees it.
-    async fn handshake(client: &Identity, expected: ClusterId, server: &Identity) -> (String, Option<ClusterId>) {
+    async fn handshake(
+        client: &Identity,
+        expected: ClusterId,
+        server: &Identity,
+    ) -> (String, Option<ClusterId>) {
         let (near, far) = tokio::io::duplex(1 << 16);
         let (connected, accepted) = tokio::join!(client.connect(expected, near), server.accept(far));
         let error = connected.err().map(|error| error.to_string());
@@ -251,7 +292,10 @@ mod tests {
     #[tokio::test]
     async fn handshake_checks_the_cluster_id_and_the_network() {
         let (alpha, beta) = (identity("one", 1), identity("one", 2));
-        assert_eq!(handshake(&alpha, beta.id, &beta).await, (String::new(), Some(alpha.id)));
+        assert_eq!(
+            handshake(&alpha, beta.id, &beta).await,
+            (String::new(), Some(alpha.id))
+        );
         let other_key = handshake(&alpha, beta.id, &identity("one", 3)).await;
         assert_eq!(other_key, ("the server has another cluster ID".to_owned(), None));
         let other_network = handshake(&alpha, beta.id, &identity("two", 2)).await;

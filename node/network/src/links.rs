@@ -77,14 +77,21 @@ impl Slot {
 
     fn finish(&self, result: Result<Link, Error>) -> Result<Channel, Error> {
         let (mut state, now) = (self.state.lock(), Instant::now());
-        let outcome = result.as_ref().map(|link| link.channel.clone()).map_err(Error::clone);
+        let outcome = result
+            .as_ref()
+            .map(|link| link.channel.clone())
+            .map_err(Error::clone);
         let backoff = match &*state {
             State::Failed { backoff, .. } => BACKOFF_MAX.min(*backoff * 2),
             _ => BACKOFF_MIN,
         };
         *state = match result {
             Ok(link) => State::Open { link, used: now },
-            Err(error) => State::Failed { error, at: now, backoff },
+            Err(error) => State::Failed {
+                error,
+                at: now,
+                backoff,
+            },
         };
         outcome
     }
@@ -141,7 +148,9 @@ impl Network {
                 None => slot.finish(network.open_link(cluster).await),
             }
         };
-        tokio::spawn(attempt.boxed()).await.unwrap_or(Err(Error::Inactive))
+        tokio::spawn(attempt.boxed())
+            .await
+            .unwrap_or(Err(Error::Inactive))
     }
 
     /// Whether [`Self::channel`] would fail at once.
@@ -188,8 +197,12 @@ impl Network {
             cluster_record: self.own_record_bytes(),
         };
         let reply = records(channel.clone()).hello(request).await;
-        let reply = reply.map_err(|_| io::Error::other("it closed the connection; it may deny this cluster"))?;
-        if let Err(error) = self.learn_cluster(cluster, &reply.into_inner().cluster_record).await {
+        let reply =
+            reply.map_err(|_| io::Error::other("it closed the connection; it may deny this cluster"))?;
+        if let Err(error) = self
+            .learn_cluster(cluster, &reply.into_inner().cluster_record)
+            .await
+        {
             tracing::debug!(%cluster, %error, "cannot use a cluster's record");
         }
         Ok(Link { channel, closed })
@@ -227,7 +240,9 @@ async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
 }
 
 /// Starts gRPC on an authenticated stream. The channel never reconnects.
-pub async fn open_channel(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> io::Result<Channel> {
+pub async fn open_channel(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+) -> io::Result<Channel> {
     let only = Mutex::new(Some(stream));
     let connector = tower::service_fn(move |_: Uri| {
         let stream = only.lock().take().map(TokioIo::new);
@@ -240,5 +255,8 @@ pub async fn open_channel(stream: impl AsyncRead + AsyncWrite + Unpin + Send + '
         .keep_alive_while_idle(true)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES);
-    endpoint.connect_with_connector(connector).await.map_err(io::Error::other)
+    endpoint
+        .connect_with_connector(connector)
+        .await
+        .map_err(io::Error::other)
 }

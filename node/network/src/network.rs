@@ -155,7 +155,13 @@ impl Network {
 
     /// Whether the databases are open and the feature level enables federation.
     pub fn is_active(&self) -> bool {
-        *self.has_databases.borrow() && self.runtime.databases.store().features().enables(Feature::Federation)
+        *self.has_databases.borrow()
+            && self
+                .runtime
+                .databases
+                .store()
+                .features()
+                .enables(Feature::Federation)
     }
 
     pub async fn until_active(&self) {
@@ -188,7 +194,10 @@ impl Network {
     /// Reports a long wait for the feature level. Never returns.
     pub async fn report_inactivity(self: Arc<Self>) {
         self.until_activated().await;
-        if tokio::time::timeout(LEVEL_EXPECTED, self.until_active()).await.is_err() {
+        if tokio::time::timeout(LEVEL_EXPECTED, self.until_active())
+            .await
+            .is_err()
+        {
             let observed = format!("it needs feature level {}", Feature::Federation.level().0);
             let report = Report::new(&causes::FEDERATION_INACTIVE, observed);
             self.runtime.board.raise(Place::Federation, Effect::Told, report);

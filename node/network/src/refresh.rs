@@ -142,7 +142,8 @@ mod tests {
     #[test]
     fn backoff_doubles_during_an_outage_and_restarts_after_it() {
         let start = Instant::now();
-        let after = |backoff, seconds| next_backoff(Some((start, backoff)), start + Duration::from_secs(seconds));
+        let after =
+            |backoff, seconds| next_backoff(Some((start, backoff)), start + Duration::from_secs(seconds));
         assert_eq!(next_backoff(None, start), Some(BACKOFF_MIN));
         assert_eq!(after(BACKOFF_MIN, 0), None);
         assert_eq!(after(BACKOFF_MIN, 1), Some(BACKOFF_MIN * 2));

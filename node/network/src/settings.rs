@@ -38,7 +38,9 @@ impl Settings {
             bootstrap,
             allow: parse_each("allow", &config.allow, |text| text.parse::<ClusterId>().ok())?,
             deny: parse_each("deny", &config.deny, |text| text.parse::<ClusterId>().ok())?,
-            private_networks: parse_each("private_networks", &config.private_networks, |text| text.parse::<IpNet>().ok())?,
+            private_networks: parse_each("private_networks", &config.private_networks, |text| {
+                text.parse::<IpNet>().ok()
+            })?,
             advertise: config.advertise.clone(),
         })
     }
@@ -65,7 +67,9 @@ impl Settings {
         let mut found = resolve(address).await?;
         found.retain(|address| self.scope(address.ip()) != Scope::Forbidden);
         if found.is_empty() {
-            return Err(io::Error::other("the address is not public and not in federation.private_networks"));
+            return Err(io::Error::other(
+                "the address is not public and not in federation.private_networks",
+            ));
         }
         Ok(found)
     }
@@ -76,8 +80,16 @@ fn parse_each<T, C: FromIterator<T>>(
     values: &[String],
     parse: impl Fn(&str) -> Option<T>,
 ) -> Result<C, Report> {
-    let invalid = |value: &str| Report::new(&configuration::INVALID_VALUE, format!("federation.{key}: \"{value}\""));
-    values.iter().map(|value| parse(value).ok_or_else(|| invalid(value))).collect()
+    let invalid = |value: &str| {
+        Report::new(
+            &configuration::INVALID_VALUE,
+            format!("federation.{key}: \"{value}\""),
+        )
+    };
+    values
+        .iter()
+        .map(|value| parse(value).ok_or_else(|| invalid(value)))
+        .collect()
 }
 
 /// Resolves `HOST:PORT` without checking the result.
@@ -95,7 +107,9 @@ pub(crate) async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
             let _permit = permit;
             Ok(address.to_socket_addrs()?.take(ADDRESSES_PER_NAME_MAX).collect())
         };
-        tokio::task::spawn_blocking(blocking).await.map_err(io::Error::other)?
+        tokio::task::spawn_blocking(blocking)
+            .await
+            .map_err(io::Error::other)?
     };
     tokio::time::timeout(NAME_LOOKUP_TIMEOUT, lookup).await?
 }
@@ -109,14 +123,19 @@ mod tests {
     #[test]
     fn only_public_and_listed_addresses_may_be_dialled() {
         let config = Federation {
-            private_networks: ["10.1.0.0/16", "fd00::/8", "0.0.0.0/8", "224.0.0.0/4"].map(str::to_owned).into(),
+            private_networks: ["10.1.0.0/16", "fd00::/8", "0.0.0.0/8", "224.0.0.0/4"]
+                .map(str::to_owned)
+                .into(),
             ..Federation::default()
         };
         let settings = Settings::parse(&config, OWN).unwrap();
         for (addresses, expected) in [
             ("11.0.0.1 2600:: ::ffff:11.0.0.1", Scope::Public),
             ("10.1.2.3 ::ffff:10.1.2.3 fd00::1", Scope::Private),
-            ("10.2.0.1 127.0.0.1 ::1 ::ffff:127.0.0.1 169.254.0.1 fe80::1 64:ff9b::10.1.2.3", Scope::Forbidden),
+            (
+                "10.2.0.1 127.0.0.1 ::1 ::ffff:127.0.0.1 169.254.0.1 fe80::1 64:ff9b::10.1.2.3",
+                Scope::Forbidden,
+            ),
             ("0.0.0.0 224.0.0.1", Scope::Forbidden),
         ] {
             for address in addresses.split(' ') {

@@ -51,11 +51,14 @@ impl Network {
     pub fn status(&self) -> Status {
         let figures = *self.figures.lock();
         let directory = self.directory.status().unwrap_or_default();
-        let unscanned = figures.scanned.map_or(0, |scanned| figures.hosted.saturating_sub(scanned).max(1));
+        let unscanned = figures
+            .scanned
+            .map_or(0, |scanned| figures.hosted.saturating_sub(scanned).max(1));
         let record = self.own_record();
         Status {
             id: self.id().to_string(),
-            bootstrap_address: record.map_or_else(String::new, |own| bootstrap_address(&own.directory, own.cluster)),
+            bootstrap_address: record
+                .map_or_else(String::new, |own| bootstrap_address(&own.directory, own.cluster)),
             serves_directory: self.listening.directory.is_some(),
             peers: directory.peers as u64,
             hosted: figures.hosted,
@@ -70,26 +73,47 @@ impl Network {
             let this = self.this.clone();
             move || Vec::from_iter(this.upgrade().map(|network| (read(&network), Vec::new())))
         };
-        observe_u64(&names::FEDERATION_LINKS, reading(|network| network.links.count_open() as u64));
+        observe_u64(
+            &names::FEDERATION_LINKS,
+            reading(|network| network.links.count_open() as u64),
+        );
         let failed_dials = reading(|network| network.figures.lock().failed_dials);
         observe_u64_counter(&names::FEDERATION_DIALS_FAILED, failed_dials);
-        observe_u64_counter(&names::FEDERATION_THROTTLED, reading(|network| network.usage.delays()));
+        observe_u64_counter(
+            &names::FEDERATION_THROTTLED,
+            reading(|network| network.usage.delays()),
+        );
         if self.listening.directory.is_none() {
             return;
         }
         fn directory(network: &Network) -> tim_directory::Status {
             network.directory.status().unwrap_or_default()
         }
-        observe_u64(&names::FEDERATION_HOSTED, reading(|network| network.status().hosted));
+        observe_u64(
+            &names::FEDERATION_HOSTED,
+            reading(|network| network.status().hosted),
+        );
         observe_u64(&names::DIRECTORY_PEERS, reading(|network| network.status().peers));
-        observe_u64(&names::DIRECTORY_UNPUBLISHED, reading(|network| network.status().unpublished));
-        observe_u64(&names::DIRECTORY_HELD, reading(|network| directory(network).held as u64));
-        observe_u64_counter(&names::DIRECTORY_PUTS_REFUSED, reading(|network| directory(network).refused_puts));
+        observe_u64(
+            &names::DIRECTORY_UNPUBLISHED,
+            reading(|network| network.status().unpublished),
+        );
+        observe_u64(
+            &names::DIRECTORY_HELD,
+            reading(|network| directory(network).held as u64),
+        );
+        observe_u64_counter(
+            &names::DIRECTORY_PUTS_REFUSED,
+            reading(|network| directory(network).refused_puts),
+        );
         let invalid = reading(|network| directory(network).invalid_responses);
         observe_u64_counter(&names::DIRECTORY_RESPONSES_INVALID, invalid);
         let this = self.this.clone();
         observe_u64_counter(&names::DIRECTORY_LOOKUPS, move || {
-            let figures = this.upgrade().map(|network| *network.figures.lock()).unwrap_or_default();
+            let figures = this
+                .upgrade()
+                .map(|network| *network.figures.lock())
+                .unwrap_or_default();
             let failed = vec![attribute(&names::ERROR_TYPE, "lookup_failed")];
             vec![(figures.lookups, Vec::new()), (figures.failed_lookups, failed)]
         });

@@ -27,7 +27,12 @@ impl<S> LinkStream<S> {
     pub(crate) fn outbound(network: &Network, peer: ClusterId, stream: S, closed: CancellationToken) -> Self {
         let (mut settings, token) = (network.settings.subscribe(), closed.clone());
         let closing = async move {
-            let denied = async { settings.wait_for(|settings| !settings.permits(peer)).await.is_ok() };
+            let denied = async {
+                settings
+                    .wait_for(|settings| !settings.permits(peer))
+                    .await
+                    .is_ok()
+            };
             token.run_until_cancelled(denied).await;
         };
         Self {
@@ -57,7 +62,11 @@ impl<S> LinkStream<S> {
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for LinkStream<S> {
-    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         self.check_open(context)?;
         if let Some(charging) = &mut self.charging {
             ready!(charging.poll_unpin(context));
@@ -74,7 +83,11 @@ impl<S: AsyncRead + Unpin> AsyncRead for LinkStream<S> {
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for LinkStream<S> {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         self.check_open(context)?;
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }

@@ -114,7 +114,11 @@ impl Claim {
         if shipment.heads.len() > HEADS_MAX
             || shipment.records.len() > RECORDS_MAX
             || shipment.invitees.len() > INVITEES_MAX
-            || shipment.transfers.iter().chain(&shipment.records).any(is_too_short)
+            || shipment
+                .transfers
+                .iter()
+                .chain(&shipment.records)
+                .any(is_too_short)
         {
             return None;
         }

@@ -3,10 +3,12 @@
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::audience::Audiences;
+use crate::network::Signals;
 use crate::online_news::OnlineNews;
 use crate::pending_events::PendingEvents;
 use crate::push::Push;
 use std::sync::Arc;
+use tim_node_network::Network;
 use tim_node_runtime::Runtime;
 
 /// The entry point for adapters. Each module of this crate adds its use cases as methods.
@@ -17,20 +19,25 @@ pub struct Service {
     pub attachments: Arc<Attachments>,
     pub online_news: Arc<OnlineNews>,
     pub push: Arc<Push>,
+    /// Present with the section `[federation]`.
+    pub network: Option<Arc<Network>>,
     pub(crate) audiences: Audiences,
     pub(crate) events: PendingEvents,
+    pub(crate) signals: Signals,
 }
 
 impl Service {
-    pub fn new(runtime: Arc<Runtime>, accounts: Accounts, push: Push) -> Self {
+    pub fn new(runtime: Arc<Runtime>, accounts: Accounts, push: Push, network: Option<Arc<Network>>) -> Self {
         Self {
             accounts: Arc::new(accounts),
             attachments: Arc::new(Attachments::new(Arc::clone(&runtime))),
             online_news: Arc::new(OnlineNews::new(Arc::clone(&runtime))),
             push: Arc::new(push),
+            network,
             runtime,
             audiences: Audiences::default(),
             events: PendingEvents::default(),
+            signals: Signals::default(),
         }
     }
 }

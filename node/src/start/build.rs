@@ -111,7 +111,12 @@ pub(super) async fn build(
         data_centers,
         (&links, members),
     );
-    let service = service(&runtime, Accounts::new(&runtime, password_tags)?, sockets.listening).await?;
+    let service = service(
+        &runtime,
+        Accounts::new(&runtime, password_tags)?,
+        sockets.listening,
+    )
+    .await?;
     let webhooks = Arc::new(Webhooks::new(&runtime.config.webhooks));
     let (comings, coming_inputs) = comings::channel(&service, &webhooks);
     let (drain, drain_inputs) = drain::channel();
@@ -195,21 +200,32 @@ async fn service(
     let push = Push::new(Arc::clone(runtime))
         .map_err(|error| Report::new(&configuration::UNREADABLE_FILE, error.to_string()))?;
     let network = Box::pin(network(runtime, listening)).await?;
-    Ok(Arc::new(Service::new(Arc::clone(runtime), accounts, push, network)))
+    Ok(Arc::new(Service::new(
+        Arc::clone(runtime),
+        accounts,
+        push,
+        network,
+    )))
 }
 
 /// Waits for the cluster's key, and gives it to the store, which signs events.
-async fn network(runtime: &Arc<Runtime>, listening: Option<Listening>) -> Result<Option<Arc<Network>>, Report> {
+async fn network(
+    runtime: &Arc<Runtime>,
+    listening: Option<Listening>,
+) -> Result<Option<Arc<Network>>, Report> {
     let identity = federation_identity(&runtime.config, &runtime.board).await;
     let Some((identity, listening)) = identity.zip(listening) else {
         return Ok(None);
     };
     let network = Network::new(Arc::clone(runtime), identity, listening)?;
     let key = Arc::clone(network.key());
-    runtime.databases.store().set_federation(tim_federation::Identity {
-        network: network.name().to_owned(),
-        key,
-    });
+    runtime
+        .databases
+        .store()
+        .set_federation(tim_federation::Identity {
+            network: network.name().to_owned(),
+            key,
+        });
     Ok(Some(network))
 }
 

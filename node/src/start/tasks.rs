@@ -131,7 +131,10 @@ fn run_border_tasks(node: &Node, mut listener: Option<TcpListener>, supervisor: 
         && let Some(listener) = listener.take()
     {
         supervisor.run("border listener", Box::pin(federation.clone().serve(listener)));
-        supervisor.run("federation start", Arc::clone(&federation.network).report_inactivity());
+        supervisor.run(
+            "federation start",
+            Arc::clone(&federation.network).report_inactivity(),
+        );
         for (name, task) in federation.tasks() {
             supervisor.run(name, task);
         }

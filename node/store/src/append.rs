@@ -326,7 +326,9 @@ impl Locked<'_> {
         let decision = match identity.zip(logged) {
             Some((identity, logged)) => {
                 let (decision, additions) = identity.decide(&state, (found, logged), one.batch, now_ns);
-                writes.signed.add(database, one, additions, state.version.next())?;
+                writes
+                    .signed
+                    .add(database, one, additions, state.version.next())?;
                 decision
             }
             None => decide(&state, found, one.batch, now_ns),

@@ -133,7 +133,8 @@ impl Database {
                 let (rows, mut found) = transaction.admit_each::<Option<Host>, 1>(wanted, query).await?;
                 for row in rows {
                     let index = read::place(&row, 0).map_err(|error| self.error(error))?;
-                    found[index] = Ok(self.host_of(self.host_contents(&wanted[index].keys[0], &row, 1)?)?);
+                    found[index] =
+                        Ok(self.host_of(self.host_contents(&wanted[index].keys[0], &row, 1)?)?);
                 }
                 Ok((transaction, found))
             })
@@ -267,7 +268,10 @@ impl Database {
                      ORDER BY hosted, account LIMIT {HOSTED_PAGE}"
                 );
                 let mut hosts = Vec::new();
-                for row in transaction.rows(summary("SELECT", HOST.name), &text, values).await? {
+                for row in transaction
+                    .rows(summary("SELECT", HOST.name), &text, values)
+                    .await?
+                {
                     let key = read::key(&row, 0).map_err(|error| self.error(error))?;
                     hosts.extend(self.host_of(self.host_contents(&key, &row, 1)?)?);
                 }
@@ -287,7 +291,9 @@ impl Database {
                 let mut values = Vec::new();
                 let served = transaction.and_served(&mut values).await?;
                 let text = format!("SELECT COUNT(*) FROM tim_host WHERE hosted = 1{served}");
-                let rows = transaction.rows(summary("SELECT", HOST.name), &text, values).await?;
+                let rows = transaction
+                    .rows(summary("SELECT", HOST.name), &text, values)
+                    .await?;
                 let count = rows.first().map_or(Ok(0), |row| read::number(row, 0));
                 Ok((transaction, count.map_err(|error| self.error(error))?))
             })
@@ -329,7 +335,9 @@ impl Transaction {
         let Some(row) = rows.first() else {
             return Ok(None);
         };
-        let version = row.try_get_by_index(1).map_err(|error| self.database.error(error))?;
+        let version = row
+            .try_get_by_index(1)
+            .map_err(|error| self.database.error(error))?;
         Ok(Some((self.database.host_contents(&key, row, 0)?, version)))
     }
 

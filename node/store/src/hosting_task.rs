@@ -94,7 +94,9 @@ impl Database {
     ) -> Result<(), StoreError> {
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
-                transaction.admit_slot(queued.slot(), epoch, Access::Write).await?;
+                transaction
+                    .admit_slot(queued.slot(), epoch, Access::Write)
+                    .await?;
                 transaction.settle_task(queued, next).await?;
                 Ok((transaction, ()))
             })
@@ -140,7 +142,10 @@ impl Database {
             Box::pin(async move {
                 let slot = subject.slot();
                 transaction.admit_slot(slot, epoch, Access::Read).await?;
-                let values = vec![(slot.0 as i32).into(), self.task_subject_key(subject).to_vec().into()];
+                let values = vec![
+                    (slot.0 as i32).into(),
+                    self.task_subject_key(subject).to_vec().into(),
+                ];
                 let found = transaction.tasks_where(condition, values).await?;
                 let tasks = found.into_iter().filter_map(|queued| queued.task).collect();
                 Ok((transaction, tasks))
@@ -241,7 +246,10 @@ impl Transaction {
         let (mut rows, now_ms) = (Vec::with_capacity(keyed.len()), now_ms());
         for (key, task) in keyed {
             let version = stored.get(&key).map_or(0, |row| row[6].as_number()) + 1;
-            rows.push(self.database.task_row(key, Some(task), (now_ms, now_ms), version)?);
+            rows.push(
+                self.database
+                    .task_row(key, Some(task), (now_ms, now_ms), version)?,
+            );
         }
         self.upsert(&HOSTING_TASK, rows).await
     }
@@ -282,8 +290,12 @@ impl Transaction {
             .rows(summary("SELECT", HOSTING_TASK.name), &text, values)
             .await?;
         let rows = found.iter().map(|row| read_row(&HOSTING_TASK, row));
-        rows.map(|row| Ok(self.database.queued(row.map_err(|error| self.database.error(error))?)))
-            .collect()
+        rows.map(|row| {
+            Ok(self
+                .database
+                .queued(row.map_err(|error| self.database.error(error))?))
+        })
+        .collect()
     }
 
     async fn settle_task(&mut self, queued: &Queued, next: &Next) -> Result<(), StoreError> {

@@ -162,8 +162,15 @@ impl StorageKeys {
     }
 
     /// The key of an offer in `tim_owed`.
-    pub(crate) fn offer(&self, conversation: &ConversationId, to: Option<&tim_federation::ClusterId>) -> RowKey {
-        self.keyed(b"offer", &[&conversation.0, &to.map_or([0; 32], |cluster| cluster.0)])
+    pub(crate) fn offer(
+        &self,
+        conversation: &ConversationId,
+        to: Option<&tim_federation::ClusterId>,
+    ) -> RowKey {
+        self.keyed(
+            b"offer",
+            &[&conversation.0, &to.map_or([0; 32], |cluster| cluster.0)],
+        )
     }
 
     /// The key of a member state in `tim_owed`.

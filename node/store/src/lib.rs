@@ -62,7 +62,8 @@ pub mod token;
 mod transaction;
 
 pub use account::{
-    ADDRESS_CREDENTIAL, Account, AccountDigest, AccountRow, Created, DeviceChange, Merged, PutKeys, SecurityStamp,
+    ADDRESS_CREDENTIAL, Account, AccountDigest, AccountRow, Created, DeviceChange, Merged, PutKeys,
+    SecurityStamp,
 };
 pub use admit::Admitted;
 pub use annotation::Annotated;

@@ -1,7 +1,7 @@
 //! Other clusters of the network: their newest records, and the directory's peers for the next start.
 
-use serde::de::DeserializeOwned;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tim_core::id::Epoch;
 use tim_core::placement;
 use tim_federation::{ClusterId, ClusterRecord, Signed};
@@ -51,14 +51,20 @@ impl Database {
     ///
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
-    pub async fn merge_peer(&self, epoch: Epoch, cluster: &ClusterId, learnt: &Peer) -> Result<Peer, StoreError> {
+    pub async fn merge_peer(
+        &self,
+        epoch: Epoch,
+        cluster: &ClusterId,
+        learnt: &Peer,
+    ) -> Result<Peer, StoreError> {
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
                 transaction.admit_one(&cluster.0, epoch, Access::Write).await?;
                 let (contents, version) = transaction.peer_row(&cluster.0, transaction.row_lock()).await?;
                 let before = self.peer_of(contents)?;
                 let newer = learnt.record.as_ref();
-                let newer = newer.filter(|new| new.cluster == *cluster && new.supersedes(before.record.as_ref()));
+                let newer =
+                    newer.filter(|new| new.cluster == *cluster && new.supersedes(before.record.as_ref()));
                 let after = Peer {
                     record: newer.or(before.record.as_ref()).cloned(),
                     is_known: before.is_known || learnt.is_known,
@@ -90,7 +96,8 @@ impl Database {
             Box::pin(async move {
                 let id = DIRECTORY_PEERS_ID;
                 transaction.admit_one(id, epoch, Access::Write).await?;
-                let (before, version): (Vec<String>, _) = transaction.peer_row(id, transaction.row_lock()).await?;
+                let (before, version): (Vec<String>, _) =
+                    transaction.peer_row(id, transaction.row_lock()).await?;
                 if before != peers {
                     transaction.write_peer_row(id, &peers, version).await?;
                 }
@@ -123,7 +130,11 @@ impl Database {
 
 impl Transaction {
     /// Returns a row's contents and version, or the default and 0.
-    async fn peer_row<T: DeserializeOwned + Default>(&self, id: &[u8], lock: &str) -> Result<(T, i64), StoreError> {
+    async fn peer_row<T: DeserializeOwned + Default>(
+        &self,
+        id: &[u8],
+        lock: &str,
+    ) -> Result<(T, i64), StoreError> {
         let key = self.database.keys().peer_cluster(id);
         let text = format!("SELECT sealed, version FROM tim_peer WHERE slot = ? AND peer = ?{lock}");
         let values = vec![(placement::slot(id).0 as i32).into(), key.to_vec().into()];

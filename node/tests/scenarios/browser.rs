@@ -195,7 +195,10 @@ async fn serve(socket: TcpStream) -> Option<()> {
     let (mut network, mut peer_url) = (None, None);
     let cluster = if options.federation {
         let network = network.insert(Federation::start(&[1, 1]).await);
-        peer_url = Some(format!("http://127.0.0.1:{}/", network[BETA].nodes[0].client_port));
+        peer_url = Some(format!(
+            "http://127.0.0.1:{}/",
+            network[BETA].nodes[0].client_port
+        ));
         &mut network[ALPHA]
     } else if options.second_data_center {
         deployment.adopt(cluster);

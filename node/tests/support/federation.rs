@@ -102,7 +102,10 @@ impl Federation {
     pub fn adopt(&mut self, cluster: Cluster) -> usize {
         let site = self.sites.len();
         let seed = self.seed(site);
-        replace_file(&cluster.directory.path().join("federation.key"), &authority::base64_key(seed[0]));
+        replace_file(
+            &cluster.directory.path().join("federation.key"),
+            &authority::base64_key(seed[0]),
+        );
         let ports = cluster.nodes.iter().map(|node| node.border_port).collect();
         let identity = Identity::new(NETWORK, &seed).unwrap();
         self.sites.push(Site {
@@ -139,7 +142,11 @@ impl Federation {
     /// Changes a cluster's settings. Running nodes reload them.
     pub fn configure(&mut self, site: usize, change: impl FnOnce(&mut Settings)) {
         change(&mut self.sites[site].settings);
-        let Site { cluster, settings, proxy } = &self.sites[site];
+        let Site {
+            cluster,
+            settings,
+            proxy,
+        } = &self.sites[site];
         let peer = |peer: &usize| {
             let port = self[*peer].nodes[0].directory_port;
             format!("/ip4/127.0.0.1/tcp/{port}/p2p/{}", self.id(*peer))
@@ -189,7 +196,11 @@ impl Federation {
 
     /// Waits until all nodes of a cluster are ready, see each other and have the cluster's record.
     pub async fn ready(&self, site: usize) {
-        let has_record = |status: &Value| status["bootstrapAddress"].as_str().is_some_and(|text| !text.is_empty());
+        let has_record = |status: &Value| {
+            status["bootstrapAddress"]
+                .as_str()
+                .is_some_and(|text| !text.is_empty())
+        };
         for index in 0..self[site].nodes.len() {
             self[site].ready(index).await;
             self.until_at(site, index, "federating", &has_record).await;
@@ -279,13 +290,23 @@ impl Federation {
     }
 
     fn set_mode(&self, one: usize, other: usize, mode: Mode) {
-        self.links.between(self.id(one), self.id(other)).mode.send_replace(mode);
-        self.links.between(self.id(other), self.id(one)).mode.send_replace(mode);
+        self.links
+            .between(self.id(one), self.id(other))
+            .mode
+            .send_replace(mode);
+        self.links
+            .between(self.id(other), self.id(one))
+            .mode
+            .send_replace(mode);
     }
 
     /// Returns the decrypted HTTP/2 bytes of the links that `from` has opened to `to`: the requests, then the responses.
     pub fn traffic(&self, from: usize, to: usize) -> Vec<u8> {
-        self.links.between(self.id(from), self.id(to)).traffic.lock().concat()
+        self.links
+            .between(self.id(from), self.id(to))
+            .traffic
+            .lock()
+            .concat()
     }
 
     /// Connects to a cluster's first running node as the cluster with this seed, bypassing the proxy.
@@ -299,7 +320,9 @@ impl Federation {
 
     fn running(&self, site: usize) -> Vec<usize> {
         let nodes = &self[site].nodes;
-        (0..nodes.len()).filter(|index| nodes[*index].process.is_some()).collect()
+        (0..nodes.len())
+            .filter(|index| nodes[*index].process.is_some())
+            .collect()
     }
 
     /// `federation` in `/status` of a cluster's first running node.
@@ -313,8 +336,11 @@ impl Federation {
     }
 
     async fn until_at(&self, site: usize, index: usize, what: &str, wanted: &impl Fn(&Value) -> bool) {
-        let fits = |_, body: &str| wanted(&serde_json::from_str::<Value>(body).unwrap_or_default()["federation"]);
-        self[site].until(index, "/status", &format!("cluster {site}: {what}"), fits).await;
+        let fits =
+            |_, body: &str| wanted(&serde_json::from_str::<Value>(body).unwrap_or_default()["federation"]);
+        self[site]
+            .until(index, "/status", &format!("cluster {site}: {what}"), fits)
+            .await;
     }
 
     /// Waits until no running node reports a backlog.
@@ -323,7 +349,8 @@ impl Federation {
     pub async fn nothing_owed(&self) {
         for site in 0..self.sites.len() {
             for index in self.running(site) {
-                self.until_at(site, index, "nothing owed", &|status: &Value| status["owed"] == 0).await;
+                self.until_at(site, index, "nothing owed", &|status: &Value| status["owed"] == 0)
+                    .await;
             }
         }
     }

@@ -284,7 +284,10 @@ impl Cluster {
             return self.listeners.clone();
         }
         let (border, directory) = (node.border_port, node.directory_port);
-        format!("border = \"127.0.0.1:{border}\"\ndirectory = \"127.0.0.1:{directory}\"\n{}", self.listeners)
+        format!(
+            "border = \"127.0.0.1:{border}\"\ndirectory = \"127.0.0.1:{directory}\"\n{}",
+            self.listeners
+        )
     }
 
     fn write_config(&self, index: usize) {
@@ -354,7 +357,8 @@ log_filter = "info,tim_node=debug"
             passwords = self.passwords,
             listeners = self.listener_lines(node),
         );
-        let sections = self.redis_section() + &self.attachments_section() + &self.data_center + &self.federation;
+        let sections =
+            self.redis_section() + &self.attachments_section() + &self.data_center + &self.federation;
         replace_file(&node.directory.join("node.toml"), &(sections + &text));
     }
 

@@ -110,9 +110,10 @@ impl IdScheme {
     /// Returns whether an ID is that of a room founded by an address.
     #[must_use]
     pub fn is_network_room(&self, id: &str) -> bool {
-        id.split_at_checked(ADDRESS_LENGTH).is_some_and(|(founder, suffix)| {
-            self.is_address(founder) && suffix.len() == ROOM_SUFFIX_LENGTH && is_base32(suffix)
-        })
+        id.split_at_checked(ADDRESS_LENGTH)
+            .is_some_and(|(founder, suffix)| {
+                self.is_address(founder) && suffix.len() == ROOM_SUFFIX_LENGTH && is_base32(suffix)
+            })
     }
 
     /// What the ids of accounts depend on: two schemes with the same rule make the same ones. It holds the salt.

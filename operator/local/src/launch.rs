@@ -306,8 +306,12 @@ fn port_for_clusters(
         Some(port) if port::is_free(port) => Ok(Some(port)),
         Some(port) => {
             let name = name.as_str();
-            let report = Report::new(&command_line::PORT_TAKEN, format!("{name} port {}", used_by(port)));
-            let remedy = format!("free the port, or change this cluster's address or the {name} listener's port");
+            let report = Report::new(
+                &command_line::PORT_TAKEN,
+                format!("{name} port {}", used_by(port)),
+            );
+            let remedy =
+                format!("free the port, or change this cluster's address or the {name} listener's port");
             Err(LaunchError::Refused(report.with_remedy(remedy)))
         }
         None => pick(before, None, avoid, &mut Vec::new()).map(Some),

@@ -94,7 +94,11 @@ pub(crate) fn required_port(cluster: &TimCluster, name: ListenerName) -> Option<
         _ => return None,
     };
     let loopback = loopback_port(address.as_ref()?);
-    Some(declared_port(cluster, name).or(loopback).unwrap_or(spec.listener(name).port))
+    Some(
+        declared_port(cluster, name)
+            .or(loopback)
+            .unwrap_or(spec.listener(name).port),
+    )
 }
 
 fn declared_port(cluster: &TimCluster, name: ListenerName) -> Option<u16> {

@@ -189,7 +189,10 @@ impl TrustFiles {
     /// The files cannot be removed.
     pub fn delete(&self, kind: SecretKind) -> Result<(), TrustFileError> {
         match kind {
-            SecretKind::Cluster | SecretKind::Storage | SecretKind::Administrator | SecretKind::Federation => {
+            SecretKind::Cluster
+            | SecretKind::Storage
+            | SecretKind::Administrator
+            | SecretKind::Federation => {
                 crate::file::remove_file(&self.marker(kind))?;
             }
             SecretKind::Authority => remove_folder(&self.directory.tls())?,

@@ -86,7 +86,8 @@ pub fn check(cluster: &TimCluster) -> Result<(), Report> {
 }
 
 fn section(spec: &Federation, defaults: Advertise) -> tim_config::Federation {
-    let or = |explicit: &Option<String>, default: Option<String>| explicit.clone().or(default).unwrap_or_default();
+    let or =
+        |explicit: &Option<String>, default: Option<String>| explicit.clone().or(default).unwrap_or_default();
     let addresses = spec.bootstrap.iter().filter_map(|peer| peer.address.clone());
     tim_config::Federation {
         network: spec.network.clone(),
@@ -103,7 +104,11 @@ fn section(spec: &Federation, defaults: Advertise) -> tim_config::Federation {
     }
 }
 
-fn neighbour_address(own: &Federation, name: &str, neighbours: &[TimCluster]) -> Result<String, &'static str> {
+fn neighbour_address(
+    own: &Federation,
+    name: &str,
+    neighbours: &[TimCluster],
+) -> Result<String, &'static str> {
     let mut neighbours = neighbours.iter();
     let neighbour = neighbours
         .find(|neighbour| neighbour.metadata.name.as_deref() == Some(name))

@@ -132,7 +132,10 @@ pub fn render(cluster: &TimCluster, surroundings: &Surroundings) -> Result<Strin
         // The other keys are in `federation::SETTINGS_FILE`.
         for (key, value) in [
             ("federation.network", spec.network.clone()),
-            ("federation.key_file", surroundings.federation_key_file.display().to_string()),
+            (
+                "federation.key_file",
+                surroundings.federation_key_file.display().to_string(),
+            ),
             ("listeners.border", surroundings.border.to_string()),
             ("listeners.directory", surroundings.directory.to_string()),
         ] {

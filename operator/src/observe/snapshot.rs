@@ -124,9 +124,13 @@ impl Snapshot {
         let is_needed = |id: &ObjectId| match id.kind.as_str() {
             "ConfigMap" => false,
             "NetworkPolicy" => cluster.spec.network_policy.enabled,
-            "Service" if id.name == names::border_service(&name) => cluster.spec.has_listener(ListenerName::Border),
+            "Service" if id.name == names::border_service(&name) => {
+                cluster.spec.has_listener(ListenerName::Border)
+            }
             "Service" if id.name == names::directory_service(&name) => cluster.spec.federation.is_some(),
-            "Secret" if id.name == names::federation_settings_secret(&name) => cluster.spec.federation.is_some(),
+            "Secret" if id.name == names::federation_settings_secret(&name) => {
+                cluster.spec.federation.is_some()
+            }
             _ => true,
         };
         let needed = self.objects.iter().filter(|(id, _)| is_needed(id));

@@ -20,7 +20,10 @@ const LOOKUP_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Registers an account, joins the network and logs in as the new address.
 async fn join(cluster: &Cluster) -> anyhow::Result<(Encryption, Events)> {
-    let (server, credentials) = (cluster.service().await?, Credentials::password("alice", "correct horse", ""));
+    let (server, credentials) = (
+        cluster.service().await?,
+        Credentials::password("alice", "correct horse", ""),
+    );
     ensure_account(&server, &credentials, Encoding::Thrift).await?;
     let (options, key) = (Options::new(server, credentials), RecoveryKey::generate());
     let (owner, _events) = Client::connect(options.clone()).await?;
@@ -58,12 +61,17 @@ async fn chat(one: &Cluster, other: &Cluster) -> anyhow::Result<()> {
     receive(&mut callee_events, |message| message.from_node() == Some(from)).await?;
     callee.client().add_friend(from, "").await?;
     Box::pin(callee.send(&Chat::Peer(from.to_owned()), Content::text("hello"))).await?;
-    receive(&mut caller_events, |message| message.data_string.as_deref() == Some("hello")).await
+    receive(&mut caller_events, |message| {
+        message.data_string.as_deref() == Some("hello")
+    })
+    .await
 }
 
 async fn identity(cluster: &Cluster) -> anyhow::Result<FederationStatus> {
     let status = cluster.get().await?.status;
-    status.and_then(|status| status.federation).context("no status.federation")
+    status
+        .and_then(|status| status.federation)
+        .context("no status.federation")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -83,20 +91,29 @@ async fn federated_clusters_find_each_other_and_deny_applies_without_a_restart()
         let output = sandbox.tim(&["status", "beta", "--output=json"]).await?;
         let reported = serde_json::from_str::<Value>(&output.stdout)?["federation"].take();
         anyhow::ensure!(
-            reported["id"] == expected.id && reported["bootstrapAddress"] == json!(expected.bootstrap_address),
+            reported["id"] == expected.id
+                && reported["bootstrapAddress"] == json!(expected.bootstrap_address),
             "{reported} differs from {expected:?}"
         );
 
         let pods = super::life::uids(&gamma).await?;
         let deny = [identity(&alpha).await?.id, expected.id];
         gamma.patch(json!({"federation": {"deny": deny}})).await?;
-        gamma.until_condition("FederationConnected", "False", "TIM-K119").await?;
+        gamma
+            .until_condition("FederationConnected", "False", "TIM-K119")
+            .await?;
         anyhow::ensure!(super::life::uids(&gamma).await? == pods, "deny replaced a pod");
 
         let key = sandbox.api::<Secret>().get("gamma-federation").await?;
-        anyhow::ensure!(key.owner_references().is_empty(), "the key would be deleted with the TimCluster");
+        anyhow::ensure!(
+            key.owner_references().is_empty(),
+            "the key would be deleted with the TimCluster"
+        );
         sandbox.kubectl(&["delete", "secret", "gamma-federation"]).await?;
-        gamma.until_condition("Stalled", "True", "TIM-K118").await.map(drop)
+        gamma
+            .until_condition("Stalled", "True", "TIM-K118")
+            .await
+            .map(drop)
     })
     .await
 }

@@ -13,7 +13,8 @@ use tim_node_network::Hosts;
 use tim_store::Host;
 
 /// The same for every conversation, so that it does not reveal whether one exists.
-const NOT_A_HOST: &str = "one of the two clusters is not known to host a participant; send a current host record";
+const NOT_A_HOST: &str =
+    "one of the two clusters is not known to host a participant; send a current host record";
 
 /// What a peer presents in addition to the stored state.
 #[derive(Debug, Default)]
@@ -74,7 +75,13 @@ impl Access {
                 }
             }
         }
-        let mut concerned = [&guests[..], &members[..], evidence.invitees, &evidence.admitted[..]].concat();
+        let mut concerned = [
+            &guests[..],
+            &members[..],
+            evidence.invitees,
+            &evidence.admitted[..],
+        ]
+        .concat();
         concerned.sort_unstable();
         concerned.dedup();
         let rows = databases.hosts(&concerned).await.map_err(unavailable)?;
@@ -83,7 +90,11 @@ impl Access {
         let new = Box::pin(merge_records(federation, &concerned, &mut hosts, &evidence)).await?;
 
         let is_local = |address: &Address| is_hosted_here(federation, hosts.get(address));
-        let is_remote = |address: &Address| hosts.get(address).is_some_and(|host| host.record.hosts.contains(&peer));
+        let is_remote = |address: &Address| {
+            hosts
+                .get(address)
+                .is_some_and(|host| host.record.hosts.contains(&peer))
+        };
         let mut local = guests.iter().chain(&members).copied().find(is_local);
         // An invitee counts only while no other local user is in the room. Otherwise a peer that shares any user with this
         // cluster could write to all of its rooms.
@@ -122,7 +133,11 @@ impl Access {
     }
 
     /// Returns what the commit needs to repeat the check.
-    pub(super) fn arrival(&self, peer: ClusterId, open_requests: Vec<(Address, usize)>) -> tim_federation::Arrival {
+    pub(super) fn arrival(
+        &self,
+        peer: ClusterId,
+        open_requests: Vec<(Address, usize)>,
+    ) -> tim_federation::Arrival {
         let is_needed = |record: &&Hosts| self.guests.is_empty() || self.witnesses.contains(&record.address);
         let guests = self.witnesses.into_iter().filter(|one| self.guests.contains(one));
         tim_federation::Arrival {
@@ -136,7 +151,9 @@ impl Access {
     /// Stores the records of addresses that were unknown. Call it only for a conversation that is or will be stored.
     pub(super) async fn store_new_records(&self, federation: &Federation) -> Result<(), Answer> {
         for record in self.new.values() {
-            Box::pin(federation.network.learn(record)).await.map_err(unavailable)?;
+            Box::pin(federation.network.learn(record))
+                .await
+                .map_err(unavailable)?;
         }
         Ok(())
     }
@@ -148,7 +165,11 @@ pub(super) fn is_hosted_here(federation: &Federation, host: Option<&Host>) -> bo
 }
 
 /// Returns whether a user has added a founder as a friend, and thereby consents to the founder's rooms.
-pub(super) async fn has_added(federation: &Federation, user: &Address, founder: &Address) -> Result<bool, Answer> {
+pub(super) async fn has_added(
+    federation: &Federation,
+    user: &Address,
+    founder: &Address,
+) -> Result<bool, Answer> {
     let id = Conversation::Direct(*user, *founder).id();
     let state = federation.runtime.databases.conversation_state(&id).await;
     let side = Side::of(&user.account(), &founder.account());
@@ -181,7 +202,9 @@ async fn merge_records(
         if stored.is_none() || new.contains_key(&address) {
             new.insert(address, record.clone());
         } else {
-            Box::pin(federation.network.learn(&record)).await.map_err(unavailable)?;
+            Box::pin(federation.network.learn(&record))
+                .await
+                .map_err(unavailable)?;
         }
         hosts.insert(address, Host { record, hosting });
     }

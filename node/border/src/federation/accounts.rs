@@ -1,9 +1,9 @@
 //! Serves the key records and profiles of hosted addresses.
 
-use tim_peer::shipments::decode_address;
 use super::{Federation, caller};
 use tim_federation::Address;
 use tim_node_service::network::{FETCH_ADDRESSES_MAX, Part};
+use tim_peer::shipments::decode_address;
 use tim_proto::federation::v1::accounts_server::{Accounts, AccountsServer};
 use tim_proto::federation::v1::{AccountPart, FetchAccountsReply, FetchAccountsRequest};
 use tonic::{Request, Response, Status};
@@ -25,13 +25,21 @@ impl Accounts for Handler {
     ) -> Result<Response<FetchAccountsReply>, Status> {
         let (peer, federation) = (caller(&request)?, &self.0);
         let request = request.into_inner();
-        let addresses: Option<Vec<Address>> = request.addresses.iter().map(|key| decode_address(key)).collect();
+        let addresses: Option<Vec<Address>> =
+            request.addresses.iter().map(|key| decode_address(key)).collect();
         let addresses = addresses.filter(|addresses| addresses.len() <= FETCH_ADDRESSES_MAX);
         let addresses = addresses.ok_or_else(|| {
             Status::invalid_argument(format!("expected at most {FETCH_ADDRESSES_MAX} keys of 32 bytes"))
         })?;
-        let part = if request.wants_profiles { Part::Profile } else { Part::KeyRecord };
-        federation.network.charge(peer, addresses.len().saturating_sub(1), 0).await;
+        let part = if request.wants_profiles {
+            Part::Profile
+        } else {
+            Part::KeyRecord
+        };
+        federation
+            .network
+            .charge(peer, addresses.len().saturating_sub(1), 0)
+            .await;
         let values = Box::pin(federation.service.hosted_parts(&addresses, part)).await;
         let values = values.map_err(|_| Status::unavailable("a database is unavailable"))?;
         let bytes = values.iter().flatten().map(bytes::Bytes::len).sum();

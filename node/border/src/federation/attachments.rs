@@ -26,7 +26,10 @@ fn unavailable<E>(_: E) -> Status {
 
 #[tonic::async_trait]
 impl Attachments for Handler {
-    async fn read_piece(&self, request: Request<ReadPieceRequest>) -> Result<Response<ReadPieceResponse>, Status> {
+    async fn read_piece(
+        &self,
+        request: Request<ReadPieceRequest>,
+    ) -> Result<Response<ReadPieceResponse>, Status> {
         let (peer, federation) = (caller(&request)?, &self.0);
         let request = request.into_inner();
         let conversation = decode_name(request.conversation.as_ref()).ok_or_else(malformed)?;
@@ -36,11 +39,12 @@ impl Attachments for Handler {
         federation.network.charge(peer, 0, length as usize).await;
 
         let attachments = &federation.service.attachments;
-        let download = match Box::pin(Access::check(federation, peer, conversation, Evidence::default())).await {
-            Ok(_) => Box::pin(attachments.locate_sent(&sender, conversation.id(), id)).await,
-            Err(Answer::Refused(_)) => Ok(None),
-            Err(answer) => return Err(unavailable(answer)),
-        };
+        let download =
+            match Box::pin(Access::check(federation, peer, conversation, Evidence::default())).await {
+                Ok(_) => Box::pin(attachments.locate_sent(&sender, conversation.id(), id)).await,
+                Err(Answer::Refused(_)) => Ok(None),
+                Err(answer) => return Err(unavailable(answer)),
+            };
         let Some(download) = download.map_err(unavailable)? else {
             return Ok(Response::new(ReadPieceResponse::default()));
         };

@@ -106,11 +106,18 @@ async fn run_task(federation: Federation, queued: Queued) {
     let next = match &queued.task {
         Some(task) => {
             let span = tracing::debug_span!("hosting task", kind = ?task.work.kind());
-            Box::pin(attempt(&federation, task, queued.since_ms)).instrument(span).await
+            Box::pin(attempt(&federation, task, queued.since_ms))
+                .instrument(span)
+                .await
         }
         None => Next::Done(Vec::new()),
     };
-    if let Err(report) = federation.runtime.databases.settle_hosting_task(&queued, &next).await {
+    if let Err(report) = federation
+        .runtime
+        .databases
+        .settle_hosting_task(&queued, &next)
+        .await
+    {
         tracing::debug!(%report, "cannot record the result of a hosting task");
         sleep(Duration::from_millis(POLL_MS.unsigned_abs())).await;
     }
@@ -130,14 +137,24 @@ async fn attempt(federation: &Federation, task: &Task, since_ms: i64) -> Next {
         Ok(work) if work == [Work::Sync] && kind == Kind::Sync => {
             ("done", Next::RepeatAt(now_ms + SYNC_INTERVAL_MS))
         }
-        Ok(work) => ("done", Next::Done(work.into_iter().map(|work| work.of(address)).collect())),
+        Ok(work) => (
+            "done",
+            Next::Done(work.into_iter().map(|work| work.of(address)).collect()),
+        ),
         Err(Retry(reason)) if attempt.age_ms > EXPIRY_MS && expires(kind) => {
-            tracing::warn!(?kind, reason, "dropped a hosting task that has failed for 30 days");
+            tracing::warn!(
+                ?kind,
+                reason,
+                "dropped a hosting task that has failed for 30 days"
+            );
             ("expired", Next::Done(Vec::new()))
         }
         Err(Retry(reason)) => {
             tracing::debug!(?kind, reason, "a hosting task will be retried");
-            ("retried", Next::RetryAt(now_ms + retry_delay_ms(now_ms - since_ms)))
+            (
+                "retried",
+                Next::RetryAt(now_ms + retry_delay_ms(now_ms - since_ms)),
+            )
         }
     };
     counter(&names::FEDERATION_HOSTING_TASKS).add(1, &[attribute(&names::HOSTING_OUTCOME, outcome)]);
@@ -179,7 +196,11 @@ impl Attempt<'_> {
     async fn host_in(self, states: &[HostingState]) -> Result<Option<Host>, Retry> {
         let service = &self.federation.service;
         let host = service.current_host(&self.address).await?;
-        Ok(host.filter(|host| service.hosting_state(host).is_some_and(|state| states.contains(&state))))
+        Ok(host.filter(|host| {
+            service
+                .hosting_state(host)
+                .is_some_and(|state| states.contains(&state))
+        }))
     }
 
     /// Fails while the address has a task of one of the kinds.

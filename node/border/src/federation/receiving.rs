@@ -71,7 +71,10 @@ struct Submitted {
 impl Events for Receiver {
     type ShipStream = ReceiverStream<Result<ShipResponse, Status>>;
 
-    async fn ship(&self, request: Request<Streaming<ShipRequest>>) -> Result<Response<Self::ShipStream>, Status> {
+    async fn ship(
+        &self,
+        request: Request<Streaming<ShipRequest>>,
+    ) -> Result<Response<Self::ShipStream>, Status> {
         let peer = caller(&request)?;
         let (responses, stream) = mpsc::channel(REQUESTS_MAX);
         let serve = Box::pin(Arc::clone(&self.0).serve(peer, request.into_inner(), responses));
@@ -88,9 +91,17 @@ impl Events for Receiver {
 }
 
 impl Shared {
-    async fn serve(self: Arc<Self>, peer: ClusterId, mut requests: Streaming<ShipRequest>, responses: Responses) {
+    async fn serve(
+        self: Arc<Self>,
+        peer: ClusterId,
+        mut requests: Streaming<ShipRequest>,
+        responses: Responses,
+    ) {
         while let Ok(slot) = responses.clone().reserve_owned().await {
-            let decoded = requests.message().await.and_then(|request| request.map(decode).transpose());
+            let decoded = requests
+                .message()
+                .await
+                .and_then(|request| request.map(decode).transpose());
             let (id, shipments) = match decoded {
                 Ok(Some(request)) => request,
                 Ok(None) => return,
@@ -110,7 +121,9 @@ impl Shared {
             };
             let span = Span::root(&names::FEDERATION_RECEIVE, Kind::Server);
             let prepare = |shipment| Box::pin(prepare::shipment(&self, peer, shipment));
-            let prepared = futures::stream::iter(shipments).map(prepare).buffered(CONCURRENCY);
+            let prepared = futures::stream::iter(shipments)
+                .map(prepare)
+                .buffered(CONCURRENCY);
             let submitted: Vec<Submitted> = prepared.map(|one| self.submit(one, &span)).collect().await;
             let shared = Arc::clone(&self);
             tokio::spawn(async move {
@@ -185,7 +198,9 @@ fn decode(ShipRequest { id, shipments }: ShipRequest) -> Result<(u64, Vec<Claim>
 }
 
 fn malformed() -> Status {
-    Status::invalid_argument("a conversation, head, event, record or invitee has an invalid size; see events.proto")
+    Status::invalid_argument(
+        "a conversation, head, event, record or invitee has an invalid size; see events.proto",
+    )
 }
 
 /// Returns a request's charge in events, and its share of the budget.

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use tim_federation::{Address, MAX_RECORD_BYTES};
 use tim_node_network::{ANNOUNCED_MAX, Error, Hosts};
 use tim_proto::federation::v1::records_server::{Records, RecordsServer};
-use tim_proto::federation::v1::{AnnounceReply, AnnounceRequest, HelloReply, HelloRequest, LookupReply, LookupRequest};
+use tim_proto::federation::v1::{
+    AnnounceReply, AnnounceRequest, HelloReply, HelloRequest, LookupReply, LookupRequest,
+};
 use tonic::{Request, Response, Status};
 
 #[derive(Debug)]
@@ -22,7 +24,9 @@ impl Records for Server {
         let (network, caller) = (&self.0.network, caller(&request)?);
         match network.greet(caller, &request.into_inner().cluster_record).await {
             // The link still serves the other databases' conversations.
-            Err(Error::Storage(report)) => tracing::debug!(%caller, %report, "cannot store a cluster's record"),
+            Err(Error::Storage(report)) => {
+                tracing::debug!(%caller, %report, "cannot store a cluster's record")
+            }
             result => result?,
         }
         let cluster_record = network.own_record_bytes();
@@ -33,14 +37,22 @@ impl Records for Server {
         let (network, caller) = (&self.0.network, caller(&request)?);
         let address = request.into_inner().address[..].try_into().map(Address);
         let address = address.map_err(|_| Status::invalid_argument("an address has 32 bytes"))?;
-        let host = self.0.runtime.databases.host(&address).await.map_err(Error::Storage)?;
+        let host = self
+            .0
+            .runtime
+            .databases
+            .host(&address)
+            .await
+            .map_err(Error::Storage)?;
         // Any other record would show a third cluster whom the local users know.
         let host = host.filter(|host| host.hosting.is_some() || host.record.hosts.contains(&caller));
         let mut reply = LookupReply::default();
         if let Some(host) = host {
             for cluster in &host.record.hosts {
                 let record = network.stored_cluster(*cluster).await?;
-                reply.cluster_records.extend(record.map(|record| record.bytes().clone()));
+                reply
+                    .cluster_records
+                    .extend(record.map(|record| record.bytes().clone()));
             }
             reply.host_record = host.record.bytes().clone();
         }
@@ -51,7 +63,9 @@ impl Records for Server {
         let (network, caller) = (&self.0.network, caller(&request)?);
         let offered = request.into_inner().host_records;
         if offered.len() > ANNOUNCED_MAX {
-            return Err(Status::invalid_argument(format!("at most {ANNOUNCED_MAX} records per call")));
+            return Err(Status::invalid_argument(format!(
+                "at most {ANNOUNCED_MAX} records per call"
+            )));
         }
         let mut records: Vec<Hosts> = Vec::new();
         for bytes in offered {
@@ -59,7 +73,13 @@ impl Records for Server {
             records.push(network.verify(&bytes).map_err(Error::Record)?);
         }
         let addresses: Vec<Address> = records.iter().map(|record| record.address).collect();
-        let known = self.0.runtime.databases.hosts(&addresses).await.map_err(Error::Storage)?;
+        let known = self
+            .0
+            .runtime
+            .databases
+            .hosts(&addresses)
+            .await
+            .map_err(Error::Storage)?;
         for (record, known) in records.iter().zip(known) {
             // Addresses cost nothing, so unknown ones would fill the database.
             if known.is_some_and(|known| record.supersedes(Some(&known.record))) {

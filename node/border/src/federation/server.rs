@@ -45,7 +45,10 @@ impl Federation {
         self.network.until_active().await;
         let network = Arc::clone(&self.network);
         let limit = self.runtime.config.federation.limits.connections as usize;
-        let connections = Arc::new(Connections::new(limit, Box::new(move |cluster| network.quota_of(cluster))));
+        let connections = Arc::new(Connections::new(
+            limit,
+            Box::new(move |cluster| network.quota_of(cluster)),
+        ));
         let counted = Arc::downgrade(&connections);
         observe_u64(&names::FEDERATION_CONNECTIONS, move || {
             Vec::from_iter(counted.upgrade().map(|all| (all.count() as u64, Vec::new())))
@@ -59,7 +62,8 @@ impl Federation {
             .map(move |stream| accept(Arc::clone(&self.network), Arc::clone(&connections), stream))
             .buffer_unordered(HANDSHAKES_MAX)
             .filter_map(|accepted| {
-                let accepted = accepted.inspect_err(|error| tracing::debug!(%error, "refused a cluster's connection"));
+                let accepted =
+                    accepted.inspect_err(|error| tracing::debug!(%error, "refused a cluster's connection"));
                 std::future::ready(accepted.ok().map(Ok::<_, io::Error>))
             });
         let served = tonic::transport::Server::builder()
@@ -127,7 +131,10 @@ impl Service<http::Request<Body>> for Gate {
                 receiving.receive(frame.data_ref().map_or(0, bytes::Bytes::len));
                 frame
             };
-            let response = gate.routes.oneshot(request.map(|body| Body::new(body.map_frame(count)))).await;
+            let response = gate
+                .routes
+                .oneshot(request.map(|body| Body::new(body.map_frame(count))))
+                .await;
             drop(call);
             response
         })

@@ -52,7 +52,9 @@ pub(super) async fn run(federation: Federation) {
 async fn serve_databases(federation: &Federation) {
     let total = Arc::new(Mutex::new((0_u64, Duration::ZERO)));
     let (rows, oldest) = (Arc::clone(&total), Arc::clone(&total));
-    observe_f64(&names::FEDERATION_BACKLOG, move || vec![(rows.lock().0 as f64, Vec::new())]);
+    observe_f64(&names::FEDERATION_BACKLOG, move || {
+        vec![(rows.lock().0 as f64, Vec::new())]
+    });
     observe_f64(&names::FEDERATION_BACKLOG_AGE, move || {
         vec![(oldest.lock().1.as_secs_f64(), Vec::new())]
     });
@@ -70,7 +72,10 @@ async fn serve_databases(federation: &Federation) {
                 (Arc::clone(&gateway), tasks.spawn(gateway.run(started)))
             });
         }
-        let backlogs: Vec<Backlog> = running.values().map(|(gateway, _)| *gateway.backlog.lock()).collect();
+        let backlogs: Vec<Backlog> = running
+            .values()
+            .map(|(gateway, _)| *gateway.backlog.lock())
+            .collect();
         let owed = backlogs.iter().map(|backlog| backlog.rows).sum();
         let oldest = backlogs.iter().filter_map(|backlog| backlog.oldest_ns).min();
         let oldest = oldest.map(age).unwrap_or_default();
@@ -95,7 +100,10 @@ async fn follow_moves(federation: &Federation) {
             }
             Err(RecvError::Closed) => return std::future::pending().await,
         };
-        if change.previous.is_some_and(|previous| previous.hosts == change.record.hosts) {
+        if change
+            .previous
+            .is_some_and(|previous| previous.hosts == change.record.hosts)
+        {
             continue;
         }
         let account = change.record.address.account();
@@ -126,7 +134,10 @@ pub(super) struct Gateway {
 }
 
 impl Gateway {
-    fn new(federation: &Federation, database: &DatabaseName) -> (Arc<Self>, mpsc::UnboundedReceiver<Arc<Worker>>) {
+    fn new(
+        federation: &Federation,
+        database: &DatabaseName,
+    ) -> (Arc<Self>, mpsc::UnboundedReceiver<Arc<Worker>>) {
         let (started, receiver) = mpsc::unbounded_channel();
         let gateway = Self {
             federation: federation.clone(),
@@ -178,7 +189,9 @@ impl Gateway {
     /// Returns `false` for a cluster whose events wait for a connection.
     fn is_reachable(&self, cluster: ClusterId) -> bool {
         let workers = self.workers.lock();
-        !workers.get(&(cluster, Job::Events)).is_some_and(|worker| worker.is_down())
+        !workers
+            .get(&(cluster, Job::Events))
+            .is_some_and(|worker| worker.is_down())
     }
 
     async fn run_workers(self: &Arc<Self>, mut started: mpsc::UnboundedReceiver<Arc<Worker>>) {
@@ -228,7 +241,13 @@ impl Gateway {
         loop {
             let begun = Instant::now();
             // `Databases` reports a database that fails.
-            if let Ok(backlog) = self.federation.runtime.databases.total_backlog(&self.database).await {
+            if let Ok(backlog) = self
+                .federation
+                .runtime
+                .databases
+                .total_backlog(&self.database)
+                .await
+            {
                 *self.backlog.lock() = backlog;
             }
             let pause = begun.elapsed() * COUNTING_SHARE;
@@ -244,11 +263,16 @@ async fn expire(queue: &Queue, kind: OwedKind) -> Result<bool, Report> {
     if oldest.iter().all(|row| row.since_ns >= before_ns) {
         return Ok(!oldest.is_empty());
     }
-    let mut rows = queue.list(kind, OwedOrder::Oldest(None), MAX_OWED_LISTED as usize).await?;
+    let mut rows = queue
+        .list(kind, OwedOrder::Oldest(None), MAX_OWED_LISTED as usize)
+        .await?;
     let listed = rows.len();
     rows.retain(|row| row.since_ns < before_ns);
     queue.databases.clear_owed(&queue.database, &rows).await?;
     counter(&names::FEDERATION_EXPIRED).add(rows.len() as u64, &[]);
-    tracing::info!(rows = rows.len(), "dropped changes that a cluster has not acknowledged for 30 days");
+    tracing::info!(
+        rows = rows.len(),
+        "dropped changes that a cluster has not acknowledged for 30 days"
+    );
     Ok(rows.len() < listed || listed >= MAX_OWED_LISTED as usize)
 }

@@ -31,7 +31,10 @@ impl Signals for Handler {
             let reason = format!("expected at most {SIGNALS_MAX} signals in a request");
             return Err(Status::invalid_argument(reason));
         }
-        federation.network.charge(peer, signals.len().saturating_sub(1), 0).await;
+        federation
+            .network
+            .charge(peer, signals.len().saturating_sub(1), 0)
+            .await;
         let signals: Vec<Signal> = signals.iter().filter_map(Signal::decode).collect();
         let senders: Vec<Address> = signals.iter().map(|signal| signal.sender).collect();
         let hosts = federation.runtime.databases.hosts(&senders).await;
@@ -41,7 +44,8 @@ impl Signals for Handler {
                 tracing::debug!(%peer, "a signal is ignored, because the peer does not host its sender");
                 continue;
             }
-            let shown = tokio::time::timeout(TIMEOUT, Box::pin(federation.service.receive_signal(signal))).await;
+            let shown =
+                tokio::time::timeout(TIMEOUT, Box::pin(federation.service.receive_signal(signal))).await;
             if !matches!(shown, Ok(Ok(()))) {
                 tracing::debug!(%peer, "a signal is ignored, because its sender may not write or a lookup failed");
             }

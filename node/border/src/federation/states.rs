@@ -47,7 +47,10 @@ pub(super) async fn send(gateway: &Gateway, cluster: ClusterId) -> Result<(), Re
                     return Ok(());
                 }
             };
-            let done = rows.into_iter().zip(merged).filter_map(|(row, is_merged)| is_merged.then_some(row));
+            let done = rows
+                .into_iter()
+                .zip(merged)
+                .filter_map(|(row, is_merged)| is_merged.then_some(row));
             let done: Vec<Owed> = done.collect();
             queue.databases.clear_owed(&queue.database, &done).await?;
         }
@@ -63,11 +66,18 @@ pub(super) async fn push(
     conversation: &ConversationId,
 ) -> Result<bool, Status> {
     let (account, conversation) = (address.account(), *conversation);
-    let cursors = federation.runtime.databases.cursor_ids(&account, conversation).await;
+    let cursors = federation
+        .runtime
+        .databases
+        .cursor_ids(&account, conversation)
+        .await;
     let cursors = cursors.map_err(status)?;
     let roles = vec![Role::OtherHost; cursors.len()];
     let mut merged = Box::pin(send_cursors(federation, peer, &cursors, &roles)).await?;
-    let ids = [MemberStateId { conversation, account }];
+    let ids = [MemberStateId {
+        conversation,
+        account,
+    }];
     merged.extend(Box::pin(send_member_states(federation, peer, &ids, &[Role::OtherHost])).await?);
     Ok(!merged.contains(&false))
 }
@@ -84,7 +94,9 @@ async fn send_rows(gateway: &Gateway, cluster: ClusterId, rows: &[Owed]) -> Resu
             states.push(id.clone());
         }
     }
-    let roles = Box::pin(roles(gateway, cluster, &subjects)).await.map_err(status)?;
+    let roles = Box::pin(roles(gateway, cluster, &subjects))
+        .await
+        .map_err(status)?;
     match cursors.is_empty() {
         false => Box::pin(send_cursors(&gateway.federation, cluster, &cursors, &roles)).await,
         true => Box::pin(send_member_states(&gateway.federation, cluster, &states, &roles)).await,
@@ -125,7 +137,12 @@ async fn send_member_states(
     ids: &[MemberStateId],
     roles: &[Role],
 ) -> Result<Vec<bool>, Status> {
-    let stored = federation.runtime.databases.member_states(ids).await.map_err(status)?;
+    let stored = federation
+        .runtime
+        .databases
+        .member_states(ids)
+        .await
+        .map_err(status)?;
     let (mut sent, mut request) = (Vec::new(), MergeMemberStatesRequest::default());
     for (index, id) in ids.iter().enumerate() {
         if let Some(state) = stored[index].and_then(|state| roles[index].share(state)) {
@@ -170,7 +187,10 @@ async fn roles(
             false => holders.includes(cluster).then_some(Role::Holder),
         }
     };
-    Ok(subjects.iter().map(|subject| role(subject).unwrap_or(Role::None)).collect())
+    Ok(subjects
+        .iter()
+        .map(|subject| role(subject).unwrap_or(Role::None))
+        .collect())
 }
 
 async fn client(federation: &Federation, cluster: ClusterId) -> Result<StatesClient<Channel>, Status> {

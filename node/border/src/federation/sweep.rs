@@ -63,7 +63,10 @@ pub(super) async fn compare_rooms(federation: &Federation) {
     loop {
         tokio::time::sleep(ROOM_INTERVAL).await;
         let mut rooms = BTreeSet::new();
-        for account in runtime.local_accounts.matching(|account| Address::of(account).is_some()) {
+        for account in runtime
+            .local_accounts
+            .matching(|account| Address::of(account).is_some())
+        {
             // `Databases` reports the errors.
             for listed in runtime.databases.listed(&account).await.unwrap_or_default() {
                 if let Listed::Room(room) = listed.what {
@@ -82,7 +85,9 @@ pub(super) async fn compare_rooms(federation: &Federation) {
 async fn pass(federation: &Federation, database: &DatabaseName) -> Result<bool, Report> {
     let (databases, mut after, mut is_complete) = (&federation.runtime.databases, None, true);
     loop {
-        let page = databases.replicated_conversations(database, after, PAGE as u32).await?;
+        let page = databases
+            .replicated_conversations(database, after, PAGE as u32)
+            .await?;
         if page.is_empty() {
             return Ok(is_complete);
         }
@@ -95,8 +100,14 @@ async fn pass(federation: &Federation, database: &DatabaseName) -> Result<bool, 
 }
 
 /// Compares a direct conversation with each other holder, and a room with a random one. Returns whether all of them answered.
-async fn compare_with_holders(federation: &Federation, conversations: &[Conversation]) -> Result<bool, Report> {
-    let (local, all) = (federation.network.id(), federation.runtime.databases.holders(conversations).await?);
+async fn compare_with_holders(
+    federation: &Federation,
+    conversations: &[Conversation],
+) -> Result<bool, Report> {
+    let (local, all) = (
+        federation.network.id(),
+        federation.runtime.databases.holders(conversations).await?,
+    );
     let mut by_peer: BTreeMap<ClusterId, Vec<&Holders>> = BTreeMap::new();
     for holders in all.iter().filter(|holders| holders.includes(local)) {
         let mut peers = holders.clusters();
@@ -112,7 +123,10 @@ async fn compare_with_holders(federation: &Federation, conversations: &[Conversa
     for (peer, shared) in by_peer {
         calls.push(Box::pin(compare_with(federation, peer, shared)));
     }
-    let answered: Vec<bool> = futures::stream::iter(calls).buffer_unordered(PEERS_AT_ONCE).collect().await;
+    let answered: Vec<bool> = futures::stream::iter(calls)
+        .buffer_unordered(PEERS_AT_ONCE)
+        .collect()
+        .await;
     Ok(!answered.contains(&false))
 }
 
@@ -139,7 +153,13 @@ pub(super) async fn compare(
 ) -> Result<Vec<Compared>, Status> {
     let holders = federation.runtime.databases.holders(conversations).await;
     let holders = holders.map_err(|report| crate::status(&report))?;
-    Box::pin(exchange(federation, peer, &Vec::from_iter(&holders), wants_records)).await
+    Box::pin(exchange(
+        federation,
+        peer,
+        &Vec::from_iter(&holders),
+        wants_records,
+    ))
+    .await
 }
 
 async fn exchange(
@@ -150,7 +170,9 @@ async fn exchange(
 ) -> Result<Vec<Compared>, Status> {
     let status = |report: Report| crate::status(&report);
     let channel = Box::pin(federation.network.channel(peer)).await?;
-    let request = Box::pin(request(federation, holders, wants_records)).await.map_err(status)?;
+    let request = Box::pin(request(federation, holders, wants_records))
+        .await
+        .map_err(status)?;
     let mut client = EventsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let response = tokio::time::timeout(CALL_TIMEOUT, Box::pin(client.compare(request))).await;
     let response = response.map_err(|_| Status::deadline_exceeded("the peer did not answer"))?;
@@ -166,10 +188,16 @@ async fn exchange(
         }
     }
     let ids: Vec<ConversationId> = holders.iter().map(|holders| holders.conversation.id()).collect();
-    Box::pin(evaluate(federation, peer, &ids, &results)).await.map_err(status)
+    Box::pin(evaluate(federation, peer, &ids, &results))
+        .await
+        .map_err(status)
 }
 
-async fn request(federation: &Federation, all: &[&Holders], wants_records: bool) -> Result<CompareRequest, Report> {
+async fn request(
+    federation: &Federation,
+    all: &[&Holders],
+    wants_records: bool,
+) -> Result<CompareRequest, Report> {
     let (databases, local) = (&federation.runtime.databases, federation.network.id());
     let ids: Vec<ConversationId> = all.iter().map(|holders| holders.conversation.id()).collect();
     let mut comparisons = Vec::new();
@@ -178,7 +206,12 @@ async fn request(federation: &Federation, all: &[&Holders], wants_records: bool)
         if record.is_none() {
             // The copy of a room does not show the local user's admission yet.
             let members = databases.copy_members(&holders.conversation.id()).await?;
-            let mut records = databases.hosts(&members).await?.into_iter().flatten().map(|host| host.record);
+            let mut records = databases
+                .hosts(&members)
+                .await?
+                .into_iter()
+                .flatten()
+                .map(|host| host.record);
             record = records.find(|record| record.hosts.contains(&local));
         }
         comparisons.push(Comparison {

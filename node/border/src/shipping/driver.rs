@@ -108,7 +108,10 @@ impl<L: Link> Driver<L> {
                 Ok(Event::Read(id, pages))
             }),
             Effect::Settle(id, rows) => self.spawn(id, async move {
-                queue.databases.settle_owed(&queue.database, queue.peer, &rows).await?;
+                queue
+                    .databases
+                    .settle_owed(&queue.database, queue.peer, &rows)
+                    .await?;
                 Ok(Event::Settled(id))
             }),
             Effect::SendBaseline(id, conversation) => {

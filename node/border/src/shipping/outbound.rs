@@ -53,7 +53,11 @@ impl Outbound {
     }
 
     fn connect(&self, stream: Stream) -> Option<Connection> {
-        let channel = self.gateway.border.data_centers.channel(self.gateway.peer.number)?;
+        let channel = self
+            .gateway
+            .border
+            .data_centers
+            .channel(self.gateway.peer.number)?;
         let (requests, queue) = mpsc::unbounded_channel();
         let (events, data_center) = (self.events.0.clone(), self.gateway.peer.name.clone());
         let reader = tokio::spawn(async move {

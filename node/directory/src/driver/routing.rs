@@ -43,7 +43,11 @@ impl Driver {
         }
         peers.remove(self.swarm.local_peer_id());
         for (peer, addresses) in peers {
-            if self.table.address(&peer).is_none_or(|known| !addresses.contains(known)) {
+            if self
+                .table
+                .address(&peer)
+                .is_none_or(|known| !addresses.contains(known))
+            {
                 self.dial(peer, addresses);
             }
         }

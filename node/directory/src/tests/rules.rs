@@ -148,9 +148,14 @@ fn schedule_retries_with_backoff_and_ignores_replaced_attempts() {
 fn schedule_ends_the_backoff_of_failed_publications_only() {
     let (limits, now) = (Limits::default(), Instant::now());
     let later = now + SECOND;
-    for (result, due) in [(Err(Error::NoPeers), later), (Ok(1), now + limits.republish_interval)] {
+    for (result, due) in [
+        (Err(Error::NoPeers), later),
+        (Ok(1), now + limits.republish_interval),
+    ] {
         let mut schedule = Schedule::new(limits, now);
-        schedule.insert(b"k", record(b"k", 1), Priority::Change, now).unwrap();
+        schedule
+            .insert(b"k", record(b"k", 1), Priority::Change, now)
+            .unwrap();
         let attempt = schedule.start(now).unwrap();
         schedule.finish(&attempt, &result, now);
         schedule.retry_failed(later);

@@ -19,7 +19,10 @@ pub(crate) fn address_user(server: &Server) -> (User, String) {
 #[test]
 fn address_has_one_spelling_and_is_found_in_an_invitation() {
     let address = RecoveryKey::generate().address();
-    assert_eq!(parse_address(&format!("tim:{address}?via=ID@host:1")), Some(address.as_str()));
+    assert_eq!(
+        parse_address(&format!("tim:{address}?via=ID@host:1")),
+        Some(address.as_str())
+    );
     let padded = format!("{}b", &address[..55]);
     for text in [&address[..55], &address.to_uppercase(), &padded, "alice"] {
         assert!(!is_address(text), "{text}");
@@ -40,18 +43,28 @@ fn first_contact_is_verified_and_cannot_be_impersonated_or_downgraded() {
     assert_eq!(alice.receive(&peer(&b), &plain), Err(Unreadable::NotEncrypted));
 
     // The server replaces the master in Bob's record, and signs the result with it.
-    let (honest, forger) = (server.data().keys[&b].clone(), Ed25519SecretKey::from_slice(&[1; 32]));
+    let (honest, forger) = (
+        server.data().keys[&b].clone(),
+        Ed25519SecretKey::from_slice(&[1; 32]),
+    );
     let mut record: Value = serde_json::from_slice(&decode(&honest["records"][0]["record"])[64..]).unwrap();
     record["master"] = forger.public_key().to_base64().into();
     let signature = forger.sign(format!("tim.e2ee.v1 record\0{record}").as_bytes());
     let mut forged = honest.clone();
-    forged["records"][0]["record"] = encode(&[&signature.to_bytes()[..], record.to_string().as_bytes()].concat());
+    forged["records"][0]["record"] =
+        encode(&[&signature.to_bytes()[..], record.to_string().as_bytes()].concat());
     server.data().keys.insert(b.clone(), forged);
     assert_eq!(failure(run(alice.device.contact(&b))), "invalidRecord");
 
     server.data().keys.insert(b.clone(), honest);
-    assert_eq!(run(alice.device.contact(&b)).unwrap().unwrap().trust, Trust::Verified);
-    assert_eq!(failure(run(bob.device.reset(&alice.key, "Other"))), "wrongRecoveryKey");
+    assert_eq!(
+        run(alice.device.contact(&b)).unwrap().unwrap().trust,
+        Trust::Verified
+    );
+    assert_eq!(
+        failure(run(bob.device.reset(&alice.key, "Other"))),
+        "wrongRecoveryKey"
+    );
 
     // The server names Bob as the founder of a room with Alice's ID.
     let room = Chat::Room(format!("{a}abcdefgh"));
@@ -78,7 +91,10 @@ fn export_restores_history_on_a_host_without_keys() {
     state.restore(&alice.key, &exported).unwrap();
     let mut moved = User::logged_in(&server, &a, state, alice.key);
     run(moved.device.set_up_address(&moved.key, "New")).unwrap();
-    assert_eq!(moved.look_up(&peer(&b), &message).as_deref(), Ok("before the move"));
+    assert_eq!(
+        moved.look_up(&peer(&b), &message).as_deref(),
+        Ok("before the move")
+    );
     let reply = moved.send(&peer(&b), "after it");
     assert_eq!(bob.receive(&peer(&a), &reply).as_deref(), Ok("after it"));
 }

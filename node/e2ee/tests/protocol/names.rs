@@ -20,7 +20,11 @@ fn devices_share_the_latest_name_and_its_removal() {
     let earlier = server.data().keys["ALICE"].clone();
     run(phone.device.set_name("BOB", "")).unwrap();
     server.data().keys.insert("ALICE".to_owned(), earlier);
-    assert_eq!(name_of_bob(&mut phone), None, "an older vault does not restore it");
+    assert_eq!(
+        name_of_bob(&mut phone),
+        None,
+        "an older vault does not restore it"
+    );
     assert_eq!(name_of_bob(&mut laptop), None);
 }
 

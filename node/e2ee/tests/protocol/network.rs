@@ -31,16 +31,28 @@ impl Directory {
     }
 
     fn record(&self) -> Vec<u8> {
-        self.request.lock().unwrap().get("record").map(decode).unwrap_or_default()
+        self.request
+            .lock()
+            .unwrap()
+            .get("record")
+            .map(decode)
+            .unwrap_or_default()
     }
 
     /// Skips the signature, format, address, six bytes of version and the count.
     fn hosts(&self) -> Vec<u8> {
-        self.record().into_iter().skip(64 + 1 + 32 + 6 + 1).step_by(32).collect()
+        self.record()
+            .into_iter()
+            .skip(64 + 1 + 32 + 6 + 1)
+            .step_by(32)
+            .collect()
     }
 
     fn join(&self, cluster: u8, key: &RecoveryKey, mode: JoinMode) -> Result<Vec<u8>, &'static str> {
-        let options = Join { mode, ..Join::default() };
+        let options = Join {
+            mode,
+            ..Join::default()
+        };
         let joined = run(network::join(&Cluster(self, cluster), "ALICE", key, options));
         joined.map(|_| self.hosts()).map_err(|error| error.code())
     }
@@ -84,11 +96,18 @@ fn address_keeps_one_or_two_hosts() {
     let first = directory.record();
     assert_eq!(directory.join(1, &key, JoinMode::Add), Ok(vec![1]));
     assert_eq!(directory.record(), first, "a repetition signs nothing new");
-    assert_eq!(directory.join(1, &RecoveryKey::generate(), JoinMode::New), Err("otherAddress"));
+    assert_eq!(
+        directory.join(1, &RecoveryKey::generate(), JoinMode::New),
+        Err("otherAddress")
+    );
     assert_eq!(failure(leave(1)), "lastHost");
 
     assert_eq!(directory.join(2, &key, JoinMode::Add), Ok(vec![1, 2]));
-    assert_eq!(directory.record()[97], first[97] + 1, "the version rises without the clock");
+    assert_eq!(
+        directory.record()[97],
+        first[97] + 1,
+        "the version rises without the clock"
+    );
     assert_eq!(directory.join(3, &key, JoinMode::Add), Err("tooManyHosts"));
     leave(1).unwrap();
     assert_eq!(directory.hosts(), [2]);
@@ -124,13 +143,25 @@ fn forced_join_names_the_contacts_and_rooms_of_a_device() {
     let room = format!("{own}abcdefgh");
     run(alice.device.enable(&peer(&contact))).unwrap();
     run(alice.device.enable(&tim_e2ee::Chat::Room(room.clone()))).unwrap();
-    let (directory, state) = (Directory::new(&alice.key), State::parse(&alice.saved_state()).unwrap());
+    let (directory, state) = (
+        Directory::new(&alice.key),
+        State::parse(&alice.saved_state()).unwrap(),
+    );
     let options = Join {
         mode: JoinMode::Only,
         known: None,
         source: Some(&state),
     };
-    run(network::join(&Cluster(&directory, 1), "ALICE", &alice.key, options)).unwrap();
+    run(network::join(
+        &Cluster(&directory, 1),
+        "ALICE",
+        &alice.key,
+        options,
+    ))
+    .unwrap();
     let request = directory.request.lock().unwrap();
-    assert_eq!([&request["accounts"], &request["rooms"]], [&json!([contact]), &json!([room])]);
+    assert_eq!(
+        [&request["accounts"], &request["rooms"]],
+        [&json!([contact]), &json!([room])]
+    );
 }

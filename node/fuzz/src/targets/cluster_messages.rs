@@ -39,7 +39,11 @@ fn shipment(shipment: proto::Shipment) {
         verifier: &AcceptAll,
     };
     let rules = Rules::new(network, is_ciphertext);
-    for event in claim.transfers.iter().filter_map(|transfer| rules.verify(transfer).ok()) {
+    for event in claim
+        .transfers
+        .iter()
+        .filter_map(|transfer| rules.verify(transfer).ok())
+    {
         let arrival = Arrival {
             peer: ClusterId([0; 32]),
             records: event.record().cloned().into_iter().collect(),

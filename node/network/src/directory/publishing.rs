@@ -42,7 +42,12 @@ impl Network {
             Some(record) => queued.supersedes(Some(record)),
             None => !queued.hosts.contains(&self.id()),
         };
-        if pending.len() < PENDING_MAX && !pending.get(&address).and_then(Option::as_ref).is_some_and(is_kept) {
+        if pending.len() < PENDING_MAX
+            && !pending
+                .get(&address)
+                .and_then(Option::as_ref)
+                .is_some_and(is_kept)
+        {
             pending.insert(address, record);
             self.directory.has_pending.notify_one();
         }
@@ -51,14 +56,23 @@ impl Network {
     /// Hands queued changes to the directory, on this node or another.
     pub(crate) async fn forward_publications(self: Arc<Self>) {
         loop {
-            let first = self.directory.pending.lock().first_key_value().map(|(key, value)| (*key, value.clone()));
+            let first = self
+                .directory
+                .pending
+                .lock()
+                .first_key_value()
+                .map(|(key, value)| (*key, value.clone()));
             let Some((address, record)) = first else {
                 self.directory.has_pending.notified().await;
                 continue;
             };
             let result = match self.listening.directory {
                 Some(_) => self.publish_here(address, record.clone()).await,
-                None => self.publish_at_directory_node(address, record.as_ref()).boxed().await,
+                None => {
+                    self.publish_at_directory_node(address, record.as_ref())
+                        .boxed()
+                        .await
+                }
             };
             if let Err(error) = result {
                 tracing::debug!(%error, "cannot hand a record to the directory");
@@ -72,7 +86,11 @@ impl Network {
         }
     }
 
-    async fn publish_at_directory_node(&self, address: Address, record: Option<&Hosts>) -> Result<(), String> {
+    async fn publish_at_directory_node(
+        &self,
+        address: Address,
+        record: Option<&Hosts>,
+    ) -> Result<(), String> {
         let request = DirectoryRecord {
             key: Key::Address(address).encode().into(),
             value: record.map(|record| record.bytes().clone()).unwrap_or_default(),
@@ -110,8 +128,13 @@ impl Network {
     }
 
     fn warn_of_publication(&self, error: &tim_directory::Error) {
-        let report = Report::new(&causes::DIRECTORY_UNAVAILABLE, format!("cannot publish a host record: {error}"));
-        self.directory.warnings.warn(&report.with_remedy("move users to another cluster"));
+        let report = Report::new(
+            &causes::DIRECTORY_UNAVAILABLE,
+            format!("cannot publish a host record: {error}"),
+        );
+        self.directory
+            .warnings
+            .warn(&report.with_remedy("move users to another cluster"));
     }
 
     /// Publishes every hosted address after a start of the directory. Never returns.
@@ -121,12 +144,19 @@ impl Network {
         loop {
             let mut is_complete = true;
             for database in self.database_names() {
-                let result = self.scan_database(directory, &database, &mut checked).boxed().await;
+                let result = self
+                    .scan_database(directory, &database, &mut checked)
+                    .boxed()
+                    .await;
                 is_complete &= result.unwrap_or(false);
             }
             self.figures.lock().scanned = None;
             sleep(if is_complete { SCAN_INTERVAL } else { backoff }).await;
-            backoff = if is_complete { SCAN_BACKOFF_MIN } else { SCAN_INTERVAL.min(backoff * 2) };
+            backoff = if is_complete {
+                SCAN_BACKOFF_MIN
+            } else {
+                SCAN_INTERVAL.min(backoff * 2)
+            };
         }
     }
 
@@ -139,7 +169,11 @@ impl Network {
     ) -> Result<bool, Error> {
         let (mut after, mut is_complete) = (None, true);
         loop {
-            let page = self.runtime.databases.hosted_addresses(database, after.as_ref()).await?;
+            let page = self
+                .runtime
+                .databases
+                .hosted_addresses(database, after.as_ref())
+                .await?;
             let Some(last) = page.last() else {
                 return Ok(is_complete);
             };
@@ -173,7 +207,9 @@ impl Network {
         let newest = self.conclude(&stored.address, results).await?;
         if let Some(record) = newest.filter(|record| record.hosts.contains(&self.id())) {
             let key = Key::Address(record.address).encode();
-            if let Err(error @ tim_directory::Error::Full) = directory.republish(&key, record.bytes().to_vec()).await {
+            if let Err(error @ tim_directory::Error::Full) =
+                directory.republish(&key, record.bytes().to_vec()).await
+            {
                 self.warn_of_publication(&error);
             }
         }
@@ -197,6 +233,12 @@ impl Network {
     }
 
     fn database_names(&self) -> Vec<DatabaseName> {
-        self.runtime.databases.map().databases().into_iter().cloned().collect()
+        self.runtime
+            .databases
+            .map()
+            .databases()
+            .into_iter()
+            .cloned()
+            .collect()
     }
 }

@@ -74,7 +74,10 @@ impl Network {
     fn directory_config(&self, listen: SocketAddr, applied: &Applied) -> Config {
         let (name, settings) = (self.name().to_owned(), self.settings.subscribe());
         let validator = move |key: &[u8], value: &[u8]| {
-            let network = tim_federation::Network { name: &name, verifier: &Ed25519 };
+            let network = tim_federation::Network {
+                name: &name,
+                verifier: &Ed25519,
+            };
             version_of(network, key, value)
         };
         let filter = move |address| settings.borrow().scope(address);
@@ -84,7 +87,11 @@ impl Network {
                 listen: multiaddr(listen),
                 advertise: applied.addresses.iter().copied().map(multiaddr).collect(),
             },
-            known_peers: applied.stored_peers.iter().filter_map(|peer| peer.parse().ok()).collect(),
+            known_peers: applied
+                .stored_peers
+                .iter()
+                .filter_map(|peer| peer.parse().ok())
+                .collect(),
             access: access(&applied.settings),
             ..Config::new(self.name(), keypair, Arc::new(validator), Arc::new(filter))
         }
@@ -94,11 +101,19 @@ impl Network {
     async fn directory_addresses(&self, listen: SocketAddr) -> Result<Vec<SocketAddr>, Report> {
         let address = self.advertised("directory", &self.settings().advertise.directory, listen)?;
         resolve(&address).await.map_err(|error| {
-            Report::new(&causes::CLUSTER_NOT_ADVERTISED, format!("cannot resolve {address}: {error}"))
+            Report::new(
+                &causes::CLUSTER_NOT_ADVERTISED,
+                format!("cannot resolve {address}: {error}"),
+            )
         })
     }
 
-    async fn maintain(&self, directory: &Directory, listen: SocketAddr, mut applied: Applied) -> Result<(), Report> {
+    async fn maintain(
+        &self,
+        directory: &Directory,
+        listen: SocketAddr,
+        mut applied: Applied,
+    ) -> Result<(), Report> {
         let (mut settings, mut status) = (self.settings.subscribe(), directory.status());
         let mut backoff = BACKOFF_MIN;
         loop {
@@ -108,27 +123,43 @@ impl Network {
                 return Err(unavailable(&format_args!("the listener on {listen} has closed")));
             }
             if current != applied.settings {
-                directory.set_access(access(&current)).await.map_err(|error| unavailable(&error))?;
+                directory
+                    .set_access(access(&current))
+                    .await
+                    .map_err(|error| unavailable(&error))?;
                 (applied.settings, backoff) = (Arc::clone(&current), BACKOFF_MIN);
             }
             let addresses = self.directory_addresses(listen).await;
             // A name with several addresses may return some of them each time.
-            if addresses.as_ref().is_ok_and(|now| now.iter().all(|one| !applied.addresses.contains(one))) {
+            if addresses
+                .as_ref()
+                .is_ok_and(|now| now.iter().all(|one| !applied.addresses.contains(one)))
+            {
                 return Ok(());
             }
             let signed = self.publish_own_record(directory, listen, &mut applied).await;
             let (bootstrap, unusable) = resolve_bootstrap(&current).await;
-            directory.set_bootstrap(bootstrap).await.map_err(|error| unavailable(&error))?;
+            directory
+                .set_bootstrap(bootstrap)
+                .await
+                .map_err(|error| unavailable(&error))?;
             self.store_peers(directory, &mut applied).await;
 
             let is_alone = seen.peers == 0 && !current.bootstrap.is_empty();
             let is_late = is_alone && applied.started.elapsed() >= JOIN_EXPECTED;
-            let no_peers = is_late.then(|| unusable.unwrap_or_else(|| "no bootstrap peer responds".to_owned()));
+            let no_peers =
+                is_late.then(|| unusable.unwrap_or_else(|| "no bootstrap peer responds".to_owned()));
             let no_peers = no_peers.map(|observed| Report::new(&causes::DIRECTORY_WITHOUT_PEERS, observed));
             let problem = signed.err().or(addresses.err()).or(no_peers);
-            let wait = if is_alone || problem.is_some() { backoff } else { INTERVAL };
+            let wait = if is_alone || problem.is_some() {
+                backoff
+            } else {
+                INTERVAL
+            };
             backoff = BACKOFF_MAX.min(backoff * 2);
-            self.runtime.board.observe(Place::Federation, Effect::Told, problem);
+            self.runtime
+                .board
+                .observe(Place::Federation, Effect::Told, problem);
 
             sleep(BACKOFF_MIN).await;
             let has_changed = |now: &tim_directory::Status| now.peers != seen.peers || now.is_listener_closed;
@@ -164,7 +195,13 @@ impl Network {
         peers.sort_unstable();
         if !peers.is_empty()
             && peers != applied.stored_peers
-            && self.runtime.databases.put_directory_peers(&peers).boxed().await.is_ok()
+            && self
+                .runtime
+                .databases
+                .put_directory_peers(&peers)
+                .boxed()
+                .await
+                .is_ok()
         {
             tracing::debug!(count = peers.len(), "stored the directory's peers");
             applied.stored_peers = peers;
@@ -183,7 +220,11 @@ async fn resolve_bootstrap(settings: &Settings) -> (Vec<Multiaddr>, Option<Strin
     for ((cluster, address), result) in settings.bootstrap.iter().zip(results) {
         match result {
             Ok(found) => {
-                let with_id = |at| format!("{}/p2p/{cluster}", multiaddr(at)).parse::<Multiaddr>().ok();
+                let with_id = |at| {
+                    format!("{}/p2p/{cluster}", multiaddr(at))
+                        .parse::<Multiaddr>()
+                        .ok()
+                };
                 usable.extend(found.into_iter().filter_map(with_id));
             }
             Err(error) => {
@@ -199,7 +240,12 @@ fn multiaddr(address: SocketAddr) -> Multiaddr {
 }
 
 fn access(settings: &Settings) -> Access {
-    let peers = |clusters: &BTreeSet<ClusterId>| clusters.iter().filter_map(|id| id.to_string().parse().ok()).collect();
+    let peers = |clusters: &BTreeSet<ClusterId>| {
+        clusters
+            .iter()
+            .filter_map(|id| id.to_string().parse().ok())
+            .collect()
+    };
     Access {
         allow: peers(&settings.allow),
         deny: peers(&settings.deny),

@@ -33,7 +33,9 @@ impl Directory for Network {
         };
         let record = (!value.is_empty()).then(|| self.verify(&value));
         let record = record.transpose().map_err(|_| malformed())?;
-        self.publish_here(address, record).await.map_err(Status::unavailable)?;
+        self.publish_here(address, record)
+            .await
+            .map_err(Status::unavailable)?;
         Ok(Response::new(DirectoryKey { key }))
     }
 }

@@ -8,7 +8,10 @@ const BOB: Address = Address([2; 32]);
 
 fn alice() -> Signed<HostRecord> {
     let (master, verifier) = (Ed25519Key::from_seed(&[1; 32]), &Ed25519);
-    let network = Network { name: "example", verifier };
+    let network = Network {
+        name: "example",
+        verifier,
+    };
     let record = HostRecord {
         address: Address(master.public_key()),
         version: 1,
@@ -91,14 +94,22 @@ fn readable_content_is_refused_and_a_notice_loses_its_text() {
         |message| message.data_string = Some("text".to_owned()),
         |message| message.data_binary = None,
         |message| message.extend = None,
-        |message| message.extend.get_or_insert_default().extend([("note".into(), "text".into())]),
+        |message| {
+            message
+                .extend
+                .get_or_insert_default()
+                .extend([("note".into(), "text".into())])
+        },
         |message| message.extra = Some([("note".to_owned(), "text".into())].into()),
         |message| message.bn_type = Some(5),
     ];
     for change in changes {
         let mut message = encrypted();
         change(&mut message);
-        assert_eq!(originated(Operation::Message, message), Err(Refusal::EncryptionRequired));
+        assert_eq!(
+            originated(Operation::Message, message),
+            Err(Refusal::EncryptionRequired)
+        );
     }
     let request = TimMessage {
         data_string: Some("text".to_owned()),

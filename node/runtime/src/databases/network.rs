@@ -199,7 +199,11 @@ impl Databases {
     }
 
     async fn host_owned_by(&self, address: &Address, owner: &AccountId) -> Result<Option<Host>, Report> {
-        let is_owned = |host: &Host| host.hosting.as_ref().is_some_and(|hosting| hosting.owner == *owner);
+        let is_owned = |host: &Host| {
+            host.hosting
+                .as_ref()
+                .is_some_and(|hosting| hosting.owner == *owner)
+        };
         Ok(self.host(address).await?.filter(is_owned))
     }
 

@@ -6,7 +6,8 @@ use tim_core::border::shipping::{LogRange, Page, Settled};
 use tim_core::conversation::{CursorPosition, EventRef};
 use tim_core::id::{ConversationId, DataCenterNumber, DatabaseName};
 use tim_store::replication::{
-    Backlog, BaselineCursor, BaselinePage, CursorId, ForeignCursor, Owed, OwedPeer, OwedQuery, Resend, SignedLog, Subject,
+    Backlog, BaselineCursor, BaselinePage, CursorId, ForeignCursor, Owed, OwedPeer, OwedQuery, Resend,
+    SignedLog, Subject,
 };
 use tim_store::{Database, StoreError};
 
@@ -28,7 +29,11 @@ impl Databases {
     }
 
     /// Lists a page of a database's owed rows.
-    pub async fn owed(&self, name: &DatabaseName, query: OwedQuery<impl Into<OwedPeer>>) -> Result<Vec<Owed>, Report> {
+    pub async fn owed(
+        &self,
+        name: &DatabaseName,
+        query: OwedQuery<impl Into<OwedPeer>>,
+    ) -> Result<Vec<Owed>, Report> {
         let query = query.generalise();
         self.on_database(name, false, |database| async move { database.owed(query).await })
             .await
@@ -134,7 +139,10 @@ impl Databases {
     }
 
     /// Returns the name and extent of each conversation's log, or `None` if it has no signed event.
-    pub async fn signed_logs(&self, conversations: &[ConversationId]) -> Result<Vec<Option<SignedLog>>, Report> {
+    pub async fn signed_logs(
+        &self,
+        conversations: &[ConversationId],
+    ) -> Result<Vec<Option<SignedLog>>, Report> {
         self.of_each(
             conversations,
             |conversation| &conversation.0[..],

@@ -54,7 +54,9 @@ impl Databases {
 
     /// [`Self::offer`] for a cluster that needs the whole log.
     pub async fn offer_log(&self, conversations: &[ConversationId], to: ClusterId) -> Result<(), Report> {
-        let subjects = conversations.iter().map(|id| (*id, Subject::Offer(*id, Some(to))));
+        let subjects = conversations
+            .iter()
+            .map(|id| (*id, Subject::Offer(*id, Some(to))));
         self.owe_to_router(subjects.collect(), Resend::Everything).await
     }
 
@@ -70,7 +72,10 @@ impl Databases {
                 Listed::Room(_) => None,
             };
             for account in peer.into_iter().chain([address.clone()]) {
-                add(Subject::MemberState(MemberStateId { conversation, account }));
+                add(Subject::MemberState(MemberStateId {
+                    conversation,
+                    account,
+                }));
             }
             for class in list.classes.iter().copied() {
                 add(Subject::Cursor(CursorId {
@@ -84,7 +89,11 @@ impl Databases {
     }
 
     /// Returns the cursors that an account has in a conversation.
-    pub async fn cursor_ids(&self, account: &AccountId, conversation: ConversationId) -> Result<Vec<CursorId>, Report> {
+    pub async fn cursor_ids(
+        &self,
+        account: &AccountId,
+        conversation: ConversationId,
+    ) -> Result<Vec<CursorId>, Report> {
         let query = |(conversation, epoch)| PositionQuery {
             conversation,
             epoch,
@@ -119,20 +128,32 @@ impl Databases {
 
     /// See [`tim_store::Database::route_owed`].
     pub async fn route_owed(&self, name: &DatabaseName, routed: &[Routed]) -> Result<(), Report> {
-        self.on_database(name, true, |database| async move { database.route_owed(routed).await })
-            .await
+        self.on_database(
+            name,
+            true,
+            |database| async move { database.route_owed(routed).await },
+        )
+        .await
     }
 
     /// See [`tim_store::Database::owed_clusters`].
     pub async fn owed_clusters(&self, name: &DatabaseName) -> Result<Vec<ClusterId>, Report> {
-        self.on_database(name, false, |database| async move { database.owed_clusters().await })
-            .await
+        self.on_database(
+            name,
+            false,
+            |database| async move { database.owed_clusters().await },
+        )
+        .await
     }
 
     /// See [`tim_store::Database::total_backlog`].
     pub async fn total_backlog(&self, name: &DatabaseName) -> Result<Backlog, Report> {
-        self.on_database(name, false, |database| async move { database.total_backlog().await })
-            .await
+        self.on_database(
+            name,
+            false,
+            |database| async move { database.total_backlog().await },
+        )
+        .await
     }
 
     /// See [`tim_store::Database::replicated_conversations`].
@@ -148,7 +169,11 @@ impl Databases {
         .await
     }
 
-    async fn owe_to_router(&self, subjects: Vec<(ConversationId, Subject)>, resend: Resend) -> Result<(), Report> {
+    async fn owe_to_router(
+        &self,
+        subjects: Vec<(ConversationId, Subject)>,
+        resend: Resend,
+    ) -> Result<(), Report> {
         let mut by_database: HashMap<DatabaseName, Vec<Subject>> = HashMap::new();
         for (conversation, subject) in subjects {
             let (name, _) = self.place(&conversation.0);
@@ -178,7 +203,10 @@ impl Databases {
                 database.room_members(id, epoch).await
             })
             .await?;
-        let members = rows.iter().filter_map(member).filter(|one| one.address != founder);
+        let members = rows
+            .iter()
+            .filter_map(member)
+            .filter(|one| one.address != founder);
         Ok([permanent(founder)].into_iter().chain(members).collect())
     }
 }

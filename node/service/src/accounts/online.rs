@@ -61,7 +61,11 @@ pub(super) async fn log_out(accounts: &Accounts, account: &AccountId, kept: Opti
 }
 
 /// Like [`log_out`], without the address.
-pub(super) async fn end_sessions(accounts: &Accounts, account: &AccountId, kept: Option<SessionId>) -> LoggedOut {
+pub(super) async fn end_sessions(
+    accounts: &Accounts,
+    account: &AccountId,
+    kept: Option<SessionId>,
+) -> LoggedOut {
     let mut ended = LoggedOut {
         sessions: log_out_here(accounts, account, kept) as u64,
         missing: Vec::new(),

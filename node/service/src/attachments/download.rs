@@ -168,7 +168,12 @@ impl Attachments {
     }
 
     /// Returns at most [`PIECE_BYTES_MAX`] of the content, for another data centre or cluster.
-    pub async fn read_piece(self: &Arc<Self>, download: &Download, offset: u64, length: u32) -> Result<Bytes, Error> {
+    pub async fn read_piece(
+        self: &Arc<Self>,
+        download: &Download,
+        offset: u64,
+        length: u32,
+    ) -> Result<Bytes, Error> {
         let end = offset.saturating_add(length.min(PIECE_BYTES_MAX).into());
         let content = Box::pin(self.read(download, offset..end)).await?;
         let chunks: Vec<Bytes> = content.try_collect().await?;

@@ -38,7 +38,11 @@ impl Foreign {
             length: 0,
         };
         let network = Arc::clone(network);
-        Self { network, host, request }
+        Self {
+            network,
+            host,
+            request,
+        }
     }
 
     /// Returns the size, and exactly `length` bytes.
@@ -53,7 +57,11 @@ impl Foreign {
             let mut client = client.max_decoding_message_size(2 * PIECE_BYTES_MAX as usize);
             Some(client.read_piece(request).await.ok()?.into_inner())
         };
-        match tokio::time::timeout(PIECE_TIMEOUT, Box::pin(call)).await.ok().flatten() {
+        match tokio::time::timeout(PIECE_TIMEOUT, Box::pin(call))
+            .await
+            .ok()
+            .flatten()
+        {
             Some(response) if !response.found => Err(AttachmentError::NotFound.into()),
             Some(response) if response.data.len() == length as usize => Ok(response),
             _ => {

@@ -249,7 +249,9 @@ impl Service {
         let entry = entry.filter(|entry| visibility.is_none_or(|visibility| visibility.shows(entry.seq)));
         let entry = entry.ok_or(AttachmentError::NotFound)?;
         let message = Envelope::open(&entry.body).and_then(Envelope::message);
-        let id = message.ok().and_then(|message| message.extend?.remove(ATTACHMENT));
+        let id = message
+            .ok()
+            .and_then(|message| message.extend?.remove(ATTACHMENT));
         let id = id.ok_or(AttachmentError::NotFound)?;
         let name = match scope {
             Scope::Any(_) => None,

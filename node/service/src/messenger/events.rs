@@ -91,7 +91,11 @@ impl Service {
     /// Notifies the other members that the caller is typing. A repeat within 2 s has no effect.
     pub async fn typing(&self, principal: &Principal, chat: &Chat) -> Result<(), Error> {
         let me = &principal.account;
-        if self.events.typists.contains_key(&(me.clone(), chat.conversation(me))) {
+        if self
+            .events
+            .typists
+            .contains_key(&(me.clone(), chat.conversation(me)))
+        {
             return Ok(());
         }
         match chat {

@@ -21,7 +21,11 @@ impl Service {
     }
 
     /// Fails unless a founder's invitee is a friend. The friendship is the invitee's consent, and its host checks it too.
-    pub(crate) async fn require_consent(&self, founder: &AccountId, invitee: &AccountId) -> Result<(), Error> {
+    pub(crate) async fn require_consent(
+        &self,
+        founder: &AccountId,
+        invitee: &AccountId,
+    ) -> Result<(), Error> {
         if founder == invitee || self.are_friends(founder, invitee).await? {
             return Ok(());
         }

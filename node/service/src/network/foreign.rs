@@ -91,7 +91,10 @@ impl Service {
         addresses: &[Address],
     ) -> Result<Vec<Signed<HostRecord>>, Error> {
         let (mut records, mut lookups) = (Vec::new(), Vec::new());
-        for (address, host) in addresses.iter().zip(self.runtime.databases.hosts(addresses).await?) {
+        for (address, host) in addresses
+            .iter()
+            .zip(self.runtime.databases.hosts(addresses).await?)
+        {
             match host {
                 Some(host) if host.hosting.is_none() => records.push(host.record),
                 None if lookups.len() < LOOKUPS_MAX => {
@@ -111,9 +114,10 @@ impl Service {
             return Ok(databases.key_records(accounts).await?);
         }
         let rows = databases.find_accounts(accounts).await?;
-        let profiles = rows
-            .iter()
-            .map(|row| row.account().map(|account| Bytes::copy_from_slice(&account.profile)));
+        let profiles = rows.iter().map(|row| {
+            row.account()
+                .map(|account| Bytes::copy_from_slice(&account.profile))
+        });
         Ok(profiles.collect())
     }
 }
@@ -135,7 +139,11 @@ async fn fetch(network: &Network, records: &[Signed<HostRecord>], part: Part) ->
     let mut values: BTreeMap<_, _> = join_all(calls).await.into_iter().flatten().collect();
     let mut fetched = Vec::new();
     for record in records {
-        match record.hosts.iter().find_map(|host| values.remove(&(*host, record.address))) {
+        match record
+            .hosts
+            .iter()
+            .find_map(|host| values.remove(&(*host, record.address)))
+        {
             Some(value) => fetched.push((record.address, value)),
             // The address may have moved.
             None => network.refresh(&record.address),
@@ -151,7 +159,10 @@ async fn fetch_from(
     part: Part,
 ) -> Vec<((ClusterId, Address), Bytes)> {
     let request = FetchAccountsRequest {
-        addresses: addresses.iter().map(|address| Bytes::copy_from_slice(&address.0)).collect(),
+        addresses: addresses
+            .iter()
+            .map(|address| Bytes::copy_from_slice(&address.0))
+            .collect(),
         wants_profiles: part == Part::Profile,
     };
     let call = async {

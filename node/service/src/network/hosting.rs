@@ -29,7 +29,9 @@ impl Service {
     /// Returns `None` unless this cluster hosts the address and its newest record agrees.
     pub fn hosting_state(&self, host: &Host) -> Option<HostingState> {
         let hosting = host.hosting.as_ref();
-        hosting.filter(|_| self.is_named(host)).map(|hosting| hosting.state)
+        hosting
+            .filter(|_| self.is_named(host))
+            .map(|hosting| hosting.state)
     }
 
     /// Returns the address's other host, if it has two.
@@ -50,7 +52,9 @@ impl Service {
                 let found = Box::pin(self.runtime.databases.find_hosting_tasks(&blockers)).await?;
                 match found.is_empty() {
                     true => Ok(()),
-                    false => Err(moving("this cluster is still copying the conversation; retry later")),
+                    false => Err(moving(
+                        "this cluster is still copying the conversation; retry later",
+                    )),
                 }
             }
             Some(HostingState::Leaving) | None => {
@@ -67,20 +71,37 @@ impl Service {
         }
         let kinds = [Kind::Copy, Kind::Handover, Kind::Leave];
         let tasks = self.tasks_of(address, &kinds, Self::TRANSFERS_MAX).await?;
-        let pending: BTreeSet<_> = tasks.iter().filter_map(Task::conversation).map(|one| one.id()).collect();
+        let pending: BTreeSet<_> = tasks
+            .iter()
+            .filter_map(Task::conversation)
+            .map(|one| one.id())
+            .collect();
         let listed = self.runtime.databases.listed(&address.account()).await?;
-        let is_unplanned = |task: &Task| matches!(task.work, Work::Leave { is_planned: false, .. });
+        let is_unplanned = |task: &Task| {
+            matches!(
+                task.work,
+                Work::Leave {
+                    is_planned: false,
+                    ..
+                }
+            )
+        };
         let others = listed.iter().filter(|one| !pending.contains(&one.conversation));
         let others = u32::try_from(others.count()).unwrap_or(u32::MAX);
         let total = others.saturating_add(u32::try_from(pending.len()).unwrap_or(u32::MAX));
-        Ok(Some((total, if tasks.iter().any(is_unplanned) { 0 } else { others })))
+        Ok(Some((
+            total,
+            if tasks.iter().any(is_unplanned) { 0 } else { others },
+        )))
     }
 
     /// Returns the conversations in an address's list.
     pub async fn scopes_of(&self, address: &Address) -> Result<Vec<Scope>, Report> {
         let listed = self.runtime.databases.listed(&address.account()).await?;
         let scope = |listed: &ListedConversation| match &listed.what {
-            Listed::Direct(peer) => Address::of(peer).filter(|peer| peer != address).map(Scope::Direct),
+            Listed::Direct(peer) => Address::of(peer)
+                .filter(|peer| peer != address)
+                .map(Scope::Direct),
             Listed::Room(room) => RoomName::of(room).map(Scope::Room),
         };
         Ok(listed.iter().filter_map(scope).collect())
@@ -106,7 +127,12 @@ impl Service {
     }
 
     /// Returns up to `limit` of an address's queued tasks of these kinds.
-    pub async fn tasks_of(&self, address: Address, kinds: &[Kind], limit: usize) -> Result<Vec<Task>, Report> {
+    pub async fn tasks_of(
+        &self,
+        address: Address,
+        kinds: &[Kind],
+        limit: usize,
+    ) -> Result<Vec<Task>, Report> {
         let databases = &self.runtime.databases;
         Box::pin(databases.hosting_tasks(Subject::Address(address), kinds, limit)).await
     }
@@ -124,7 +150,11 @@ impl Service {
                 hosting.state = to;
             }
         };
-        self.runtime.databases.change_host(address, &change).await.map(drop)
+        self.runtime
+            .databases
+            .change_host(address, &change)
+            .await
+            .map(drop)
     }
 
     fn is_named(&self, host: &Host) -> bool {

@@ -41,7 +41,10 @@ impl Service {
         let host = host.filter(|host| self.hosting_state(host).is_some());
         let account = host.ok_or(NetworkError::NotJoined)?.record.address.account();
         let address = Tid::of(account.as_str());
-        let (token, _) = self.accounts.make_token(&Verified::from(account), address).await?;
+        let (token, _) = self
+            .accounts
+            .make_token(&Verified::from(account), address)
+            .await?;
         Ok(token.text())
     }
 
@@ -51,14 +54,25 @@ impl Service {
         record.map_err(|error| invalid("record", error))
     }
 
-    fn verify_join(&self, owner: &AccountId, record: &[u8], proof: &[u8]) -> Result<Signed<HostRecord>, Error> {
+    fn verify_join(
+        &self,
+        owner: &AccountId,
+        record: &[u8],
+        proof: &[u8],
+    ) -> Result<Signed<HostRecord>, Error> {
         let (network, record) = (self.require_network()?, self.host_record(record)?);
         if !record.hosts.contains(&network.id()) {
             let error = tim_federation::Error::Record("expected this cluster among the hosts");
             return Err(invalid("record", error));
         }
-        JoinProof::verify(network.scheme(), proof, &record.address, network.id(), owner.as_str())
-            .map_err(|error| invalid("proof", error))?;
+        JoinProof::verify(
+            network.scheme(),
+            proof,
+            &record.address,
+            network.id(),
+            owner.as_str(),
+        )
+        .map_err(|error| invalid("proof", error))?;
         Ok(record)
     }
 
@@ -75,7 +89,11 @@ impl Service {
         let insert = |host: &mut Option<Host>| {
             host.get_or_insert_with(|| hosted.clone());
         };
-        let change = self.runtime.databases.change_host(&record.address, &insert).await?;
+        let change = self
+            .runtime
+            .databases
+            .change_host(&record.address, &insert)
+            .await?;
         if let Some(stored) = &change.before {
             return check_stored(stored, owner, record).map(|()| false);
         }
@@ -94,7 +112,11 @@ fn invalid(field: &'static str, error: tim_federation::Error) -> Error {
 }
 
 fn check_stored(stored: &Host, owner: &AccountId, record: &Signed<HostRecord>) -> Result<(), Error> {
-    if stored.hosting.as_ref().is_some_and(|hosting| hosting.owner != *owner) {
+    if stored
+        .hosting
+        .as_ref()
+        .is_some_and(|hosting| hosting.owner != *owner)
+    {
         return Err(NetworkError::OtherOwner.into());
     }
     if stored.record.supersedes(Some(record)) {

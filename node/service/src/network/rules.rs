@@ -144,7 +144,10 @@ fn unsupported(sender: &AccountId, command: &Command) -> Option<&'static str> {
         },
         Command::UpdateRoom { change, .. } => {
             let hands_over = change.founder.as_ref().is_some_and(|founder| founder != sender);
-            let has_managers = change.managers.as_ref().is_some_and(|managers| !managers.is_empty());
+            let has_managers = change
+                .managers
+                .as_ref()
+                .is_some_and(|managers| !managers.is_empty());
             return (hands_over || has_managers).then_some("changing a room's founder or managers");
         }
         _ => return None,

@@ -47,7 +47,9 @@ impl Signals {
                 queue.insert(VecDeque::from([signal]));
                 tokio::spawn(Box::pin(self.clone().drain(Arc::clone(network), to)));
             }
-            Entry::Vacant(_) => tracing::debug!(cluster = %to, "a signal is dropped; too many clusters are waited for"),
+            Entry::Vacant(_) => {
+                tracing::debug!(cluster = %to, "a signal is dropped; too many clusters are waited for")
+            }
         }
     }
 
@@ -55,7 +57,10 @@ impl Signals {
         while let Some(request) = self.take(to) {
             let send = async {
                 let client = SignalsClient::new(network.channel(to).await?);
-                client.max_decoding_message_size(RESPONSE_BYTES_MAX).send_signals(request).await
+                client
+                    .max_decoding_message_size(RESPONSE_BYTES_MAX)
+                    .send_signals(request)
+                    .await
             };
             if !matches!(tokio::time::timeout(TIMEOUT, Box::pin(send)).await, Ok(Ok(_))) {
                 tracing::debug!(cluster = %to, "signals are dropped; the cluster did not accept them");
@@ -98,7 +103,10 @@ impl Service {
             }
             Scope::Room(name) => {
                 let holders = Box::pin(databases.holders(&[Conversation::Room(name)])).await?;
-                holders.iter().flat_map(tim_federation::Holders::clusters).collect()
+                holders
+                    .iter()
+                    .flat_map(tim_federation::Holders::clusters)
+                    .collect()
             }
         };
         clusters.retain(|cluster| *cluster != network.id());
@@ -131,7 +139,14 @@ impl Service {
             show: presence.show,
         });
         let friends: Vec<Address> = friends.iter().filter_map(Address::of).collect();
-        for host in self.runtime.databases.hosts(&friends).await?.into_iter().flatten() {
+        for host in self
+            .runtime
+            .databases
+            .hosts(&friends)
+            .await?
+            .into_iter()
+            .flatten()
+        {
             let signal = Signal {
                 sender,
                 scope: Scope::Direct(host.record.address),

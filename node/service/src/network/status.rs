@@ -75,7 +75,10 @@ async fn describe_cluster(network: &Network, id: ClusterId) -> TimHost {
         network.client_url()
     } else {
         let record = tokio::time::timeout(CLIENT_URL_TIMEOUT, network.cluster(id)).await;
-        record.ok().and_then(Result::ok).map(|record| record.client_url.clone())
+        record
+            .ok()
+            .and_then(Result::ok)
+            .map(|record| record.client_url.clone())
     };
     TimHost {
         id: id.to_string(),

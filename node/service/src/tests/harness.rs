@@ -46,7 +46,7 @@ pub(super) async fn start(mut config: NodeConfig) -> (Arc<Service>, TempDir) {
 
     let accounts = Accounts::new(&runtime, password_tags).unwrap();
     let push = crate::push::Push::new(Arc::clone(&runtime)).unwrap();
-    let service = Arc::new(Service::new(Arc::clone(&runtime), accounts, push));
+    let service = Arc::new(Service::new(Arc::clone(&runtime), accounts, push, None));
     let parts = engine_task::Parts {
         name: runtime.name.clone(),
         view: runtime.view.load_full(),

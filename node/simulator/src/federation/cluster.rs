@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
-use tim_core::conversation::{ConversationState, Decision, EventRef, Refusal, RoomMember, Submission, Verdict};
+use tim_core::conversation::{
+    ConversationState, Decision, EventRef, Refusal, RoomMember, Submission, Verdict,
+};
 use tim_core::id::ConversationId;
 use tim_federation::{
-    Address, Body, ClusterId, Context, Conversation, Erasure, Header, HostRecord, Identity, Logged, Network, Signed, Signer,
-    Transfer, Verifier, Void, initial_state,
+    Address, Body, ClusterId, Context, Conversation, Erasure, Header, HostRecord, Identity, Logged, Network,
+    Signed, Signer, Transfer, Verifier, Void, initial_state,
 };
 
 use super::liar::Expected;
@@ -106,7 +108,12 @@ impl Replica {
     }
 
     /// Returns the event that a node's commit signs for a local submission, without storing it.
-    pub(super) fn sign(&self, submission: Submission, origin: ClusterId, now_ns: i64) -> Result<Transfer, Refusal> {
+    pub(super) fn sign(
+        &self,
+        submission: Submission,
+        origin: ClusterId,
+        now_ns: i64,
+    ) -> Result<Transfer, Refusal> {
         let identity = Identity {
             network: NETWORK.name.to_owned(),
             key: Arc::new(Key(origin.0)),
@@ -114,12 +121,16 @@ impl Replica {
         let is_target = |one: &&Stored| Some(one.id.mid) == submission.operation.target();
         let targets = self.events.iter().filter(is_target);
         let logged = Logged {
-            headers: targets.map(|one| (one.id.id, one.transfer.header.clone())).collect(),
+            headers: targets
+                .map(|one| (one.id.id, one.transfer.header.clone()))
+                .collect(),
             records: self.records.clone(),
         };
-        let decided = self.log.load(&[Arc::new(submission)], context(origin, now_ns), |found, batch| {
-            identity.decide(&self.log.state, (found, logged), batch, now_ns)
-        });
+        let decided = self.log.load(
+            &[Arc::new(submission)],
+            context(origin, now_ns),
+            |found, batch| identity.decide(&self.log.state, (found, logged), batch, now_ns),
+        );
         let Some((Decision::Apply { verdicts, .. }, mut additions)) = decided else {
             return Err(Refusal::Malformed);
         };

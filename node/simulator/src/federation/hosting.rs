@@ -4,7 +4,9 @@ use bytes::Bytes;
 use rand::Rng as _;
 use tim_core::conversation::{EntryKind, Operation, RoomOperation, Write};
 use tim_core::id::{DeviceClass, Mid};
-use tim_federation::{Address, Conversation, Header, HostRecord, Record as _, Restate, Scope, Signed, next_version};
+use tim_federation::{
+    Address, Conversation, Header, HostRecord, Record as _, Restate, Scope, Signed, next_version,
+};
 
 use super::cluster::{Chat, Key, NETWORK};
 use super::world::{ACCOMPLICE, LIAR, World};

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use rand::Rng as _;
 use tim_core::conversation::{
-    Grants, MemberList, Operation, Refusal, RoomBody as _, RoomCreation, RoomMute, RoomOperation, RoomProfile,
-    Submission,
+    Grants, MemberList, Operation, Refusal, RoomBody as _, RoomCreation, RoomMute, RoomOperation,
+    RoomProfile, Submission,
 };
 use tim_core::id::{ContentHash, DeviceClass, MessageKey, Mid};
 use tim_federation::{Address, Conversation, Event, RoomName, Scope, mark_local};

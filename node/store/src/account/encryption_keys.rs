@@ -129,14 +129,23 @@ impl Database {
     ///
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database. Safe to repeat.
-    pub async fn cache_key_record(&self, epoch: Epoch, id: &AccountId, record: &Bytes) -> Result<(), StoreError> {
+    pub async fn cache_key_record(
+        &self,
+        epoch: Epoch,
+        id: &AccountId,
+        record: &Bytes,
+    ) -> Result<(), StoreError> {
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
                 transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
                 let lock = transaction.row_lock();
                 let exists = transaction.account(id, lock).await?.is_some();
                 let before = transaction.keys_row(id, lock).await?;
-                if exists && before.as_ref().is_none_or(|row| row.keys.version == KeysVersion::CACHED) {
+                if exists
+                    && before
+                        .as_ref()
+                        .is_none_or(|row| row.keys.version == KeysVersion::CACHED)
+                {
                     let keys = AccountKeys {
                         version: KeysVersion::CACHED,
                         record: record.clone(),

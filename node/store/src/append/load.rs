@@ -121,7 +121,8 @@ impl Transaction {
                 let (by_message, by_client) = transaction.known_queries(prepared, is_read);
                 let conversations = transaction.conversation_query(prepared, is_read);
                 let cursors = transaction.cursor_query(prepared, is_read);
-                let may_have_events = |place: usize| (replicates || prepared[place].is_signed) && is_read(place);
+                let may_have_events =
+                    |place: usize| (replicates || prepared[place].is_signed) && is_read(place);
                 let places = (0..prepared.len()).filter(|place| may_have_events(*place));
                 let replicas = transaction.replica_query(conversation_keys(prepared, places));
                 let events = transaction.event_query(prepared, &may_have_events);
@@ -260,7 +261,11 @@ impl Transaction {
                 .batch
                 .submissions
                 .iter()
-                .flat_map(|submission| concerned(submission).into_iter().chain(presented_accounts(submission)))
+                .flat_map(|submission| {
+                    concerned(submission)
+                        .into_iter()
+                        .chain(presented_accounts(submission))
+                })
                 .collect();
             accounts.sort_unstable();
             accounts.dedup();

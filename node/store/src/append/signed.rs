@@ -41,12 +41,16 @@ impl SignedWrites {
     ) -> Result<(), StoreError> {
         let (conversation, version) = (one.conversation, signed(version.0));
         for (id, group, transfer) in &additions.events {
-            let row = database.signed_event_row((one.slot, &conversation), (&id.0, group), transfer, version)?;
+            let row =
+                database.signed_event_row((one.slot, &conversation), (&id.0, group), transfer, version)?;
             self.events.push(row);
         }
         for (address, record) in &additions.records {
             let account = database.keys().account(&address.account());
-            let sealed = database.encrypt(place(&LOGGED_RECORD, &[&conversation, &account]), &record.to_stored())?;
+            let sealed = database.encrypt(
+                place(&LOGGED_RECORD, &[&conversation, &account]),
+                &record.to_stored(),
+            )?;
             self.records.push(vec![
                 Cell::Number(i64::from(one.slot.0)),
                 Cell::bytes(&conversation),
@@ -57,7 +61,10 @@ impl SignedWrites {
         }
         let proven = additions.erasures.into_iter();
         let proven = proven.map(|(group, proof)| (conversation, group, Some(proof)));
-        let late = additions.late.into_iter().map(|group| (conversation, group, None));
+        let late = additions
+            .late
+            .into_iter()
+            .map(|group| (conversation, group, None));
         self.erasures.extend(proven.chain(late));
         self.restatements.extend(additions.restate);
         Ok(())
@@ -109,13 +116,23 @@ impl Transaction {
             let stored: Vec<u8> = self.database.decrypt(place(&LOGGED_RECORD, &keys), sealed)?;
             let record = Signed::<HostRecord>::from_stored(&stored);
             let record = record.map_err(|_| self.database.undecodable(&LOGGED_RECORD))?;
-            logged.entry(index).or_default().records.insert(record.address, record);
+            logged
+                .entry(index)
+                .or_default()
+                .records
+                .insert(record.address, record);
         }
         let headers = self.signed_query(&SIGNED_EVENT, "t.event, t.message, t.header", events);
         for row in self.rows_found(headers).await? {
             let index = self.database.index_of(&row)?;
-            let (id, _, header) = self.database.signed_header(&prepared[index].conversation, &row, 1)?;
-            logged.entry(index).or_default().headers.insert(MessageKey(id), header);
+            let (id, _, header) = self
+                .database
+                .signed_header(&prepared[index].conversation, &row, 1)?;
+            logged
+                .entry(index)
+                .or_default()
+                .headers
+                .insert(MessageKey(id), header);
         }
         Ok(logged)
     }

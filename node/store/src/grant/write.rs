@@ -1,7 +1,8 @@
 //! Stores the key material of a group commit. A batch without any runs no statement.
 
 use tim_core::conversation::{
-    ConversationBatch, ConversationOutcome, Entry, EntryKind, Grants, KeyOperation, MemberList, RoomBody, Verdict,
+    ConversationBatch, ConversationOutcome, Entry, EntryKind, Grants, KeyOperation, MemberList, RoomBody,
+    Verdict,
 };
 use tim_core::id::ConversationId;
 

@@ -155,7 +155,9 @@ impl Transaction {
         let key = self.database.keys().conversation(conversation);
         keys.row().number(0).bytes(&key).number(signed(mid.0));
         let rows = self.rows_found(self.events_by_mid(KNOWN_COLUMNS, keys)).await?;
-        let places = rows.iter().map(|row| Ok(self.database.known_event(row, 1)?.content));
+        let places = rows
+            .iter()
+            .map(|row| Ok(self.database.known_event(row, 1)?.content));
         let places = places.collect::<Result<Vec<Seq>, StoreError>>()?;
         // Another cluster must not hide an entry by reusing its `mid`.
         let is_decidable = places.len() == 1 || self.database.is_federated();

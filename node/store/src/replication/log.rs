@@ -291,9 +291,9 @@ impl Transaction {
             let (table, selected, holds_content) = self.content_source(inline_bytes);
             let entry = match self.engine() {
                 // In a plain join, PostgreSQL reads the whole conversation for each event and then compares `seq`.
-                Engine::Postgres => format!(
-                    "CROSS JOIN LATERAL (SELECT * FROM {table} m WHERE {holds_content} LIMIT 1) m"
-                ),
+                Engine::Postgres => {
+                    format!("CROSS JOIN LATERAL (SELECT * FROM {table} m WHERE {holds_content} LIMIT 1) m")
+                }
                 engine => format!("{} {table} m ON {holds_content}", join(engine)),
             };
             format!(

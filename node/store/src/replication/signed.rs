@@ -133,7 +133,9 @@ impl Database {
         column: usize,
     ) -> Result<LogEvent, StoreError> {
         let (event, group, header) = self.signed_header(conversation, row, column)?;
-        let sealed = row.try_get_by_index(column + 3).map_err(|error| self.error(error))?;
+        let sealed = row
+            .try_get_by_index(column + 3)
+            .map_err(|error| self.error(error))?;
         let body = self.decrypt(place("body", &[conversation, &event, &group]), sealed)?;
         let submission = Transfer { header, body }.shipped(&record);
         Ok(LogEvent {
@@ -196,7 +198,9 @@ impl Transaction {
         let text = "SELECT event, body FROM tim_signed_event WHERE conversation = ? AND message = ? AND erased = 1 \
             ORDER BY event LIMIT 1";
         let values = vec![conversation.to_vec().into(), group.to_vec().into()];
-        let rows = self.rows(summary("SELECT", SIGNED_EVENT.name), text, values).await?;
+        let rows = self
+            .rows(summary("SELECT", SIGNED_EVENT.name), text, values)
+            .await?;
         let Some(row) = rows.first() else {
             return Ok(None);
         };
@@ -219,7 +223,10 @@ impl Transaction {
         group: &MessageGroup,
         proof: Erasure,
     ) -> Result<(), StoreError> {
-        let (body, condition) = (Body::Erased(proof), "conversation = ? AND message = ? AND erased = 0");
+        let (body, condition) = (
+            Body::Erased(proof),
+            "conversation = ? AND message = ? AND erased = 0",
+        );
         loop {
             let values = vec![conversation.to_vec().into(), group.to_vec().into()];
             let mut piece = self.read_where(&SIGNED_EVENT, condition, "event", values).await?;
@@ -249,7 +256,8 @@ impl Transaction {
             (SELECT event FROM tim_event WHERE slot = ? AND conversation = ? AND seq <= ?)";
         let key: [Value; 2] = [slot.0.cast_signed().into(), conversation.to_vec().into()];
         let values = [key.to_vec(), key.to_vec(), vec![signed(seq.0).into()]].concat();
-        self.run(summary("DELETE", SIGNED_EVENT.name), text, values).await?;
+        self.run(summary("DELETE", SIGNED_EVENT.name), text, values)
+            .await?;
         Ok(())
     }
 }

@@ -29,7 +29,11 @@ pub(crate) async fn fill(fresh: &Fresh) -> Cluster {
 
 pub(crate) async fn chat(own: &Cluster) {
     let empty = Fresh::new(Engine::Sqlite).await;
-    let (other, alice, bob) = (Cluster::open(&empty, 2).await, user(11, 1, &[1]), user(12, 1, &[2]));
+    let (other, alice, bob) = (
+        Cluster::open(&empty, 2).await,
+        user(11, 1, &[1]),
+        user(12, 1, &[2]),
+    );
     let (chat, both) = (own.befriend(&alice, &other, &bob).await, [&alice, &bob]);
     let request = Request::direct(&alice, bob.address);
     let mid = own.send(&request, Operation::Message, b"text").await.mid();
@@ -38,5 +42,12 @@ pub(crate) async fn chat(own: &Cluster) {
     other.send(&reply, Operation::React(mid), b"reaction").await;
     own.send(&request, Operation::Revoke(mid), b"").await;
     other.ship(own, chat, &both).await;
-    while own.site.database.remove_conversation(EPOCH, &chat.id()).await.unwrap() != Removal::Done {}
+    while own
+        .site
+        .database
+        .remove_conversation(EPOCH, &chat.id())
+        .await
+        .unwrap()
+        != Removal::Done
+    {}
 }

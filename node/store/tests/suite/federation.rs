@@ -48,7 +48,9 @@ fn users() -> (User, User) {
 }
 
 fn bodies(log: &[Event]) -> Vec<Option<&[u8]>> {
-    let content = log.iter().filter(|event| event.header().operation.needs_key_epoch());
+    let content = log
+        .iter()
+        .filter(|event| event.header().operation.needs_key_epoch());
     let body = content.map(|event| match &event.transfer().body {
         Body::Present(body) => Some(&body[..]),
         Body::Erased(_) => None,
@@ -78,10 +80,18 @@ async fn erased_message_is_relayed_as_a_proof_and_nothing_else_expires(engine: E
     let ([alpha, beta, gamma], _fresh) = clusters(engine).await;
     let (alice, bob) = users();
     let (chat, both) = (alpha.befriend(&alice, &beta, &bob).await, [&alice, &bob]);
-    let (from_alice, from_bob) = (Request::direct(&alice, bob.address), Request::direct(&bob, alice.address));
+    let (from_alice, from_bob) = (
+        Request::direct(&alice, bob.address),
+        Request::direct(&bob, alice.address),
+    );
     let large = "large ".repeat(20_000);
-    alpha.send(&from_alice, Operation::Message, large.as_bytes()).await;
-    let mid = alpha.send(&from_alice, Operation::Message, b"mistake").await.mid();
+    alpha
+        .send(&from_alice, Operation::Message, large.as_bytes())
+        .await;
+    let mid = alpha
+        .send(&from_alice, Operation::Message, b"mistake")
+        .await
+        .mid();
     alpha.send(&from_alice, Operation::Edit(mid), b"edit").await;
     alpha.ship(&beta, chat, &both).await;
     // The reaction reaches alpha after its message was erased.
@@ -100,7 +110,14 @@ async fn erased_message_is_relayed_as_a_proof_and_nothing_else_expires(engine: E
         ..Retention::default()
     };
     let database = &alpha.site.database;
-    assert_eq!(database.trim_page(&retention, None, now_ns()).await.unwrap().removed, 0);
+    assert_eq!(
+        database
+            .trim_page(&retention, None, now_ns())
+            .await
+            .unwrap()
+            .removed,
+        0
+    );
     for cluster in [&alpha, &beta, &gamma] {
         assert!(cluster.site.texts(chat.id()).await == [large.as_str()]);
         assert!(bodies(&cluster.log(chat).await) == [Some(large.as_bytes()), None, None, None]);
@@ -114,7 +131,11 @@ async fn erased_message_is_relayed_as_a_proof_and_nothing_else_expires(engine: E
     let owed = database.owed(query).await.unwrap();
     let ends: Vec<_> = owed.iter().map(|row| (row.first, row.last)).collect();
     assert_eq!(ends, [(Seq(1), Seq(7))]);
-    let log = database.signed_logs(&[(chat.id(), EPOCH)]).await.unwrap().remove(0);
+    let log = database
+        .signed_logs(&[(chat.id(), EPOCH)])
+        .await
+        .unwrap()
+        .remove(0);
     let log = log.unwrap().unwrap();
     assert_eq!((log.name.id(), log.head, log.heads.len()), (chat.id(), Seq(7), 2));
 }
@@ -131,7 +152,11 @@ async fn room_converges_and_its_copy_can_be_removed(engine: Engine) {
         chat,
         ..Request::direct(sender, peer.address)
     };
-    let (by_alice, about_bob, by_bob) = (request(&alice, &alice), request(&alice, &bob), request(&bob, &bob));
+    let (by_alice, about_bob, by_bob) = (
+        request(&alice, &alice),
+        request(&alice, &bob),
+        request(&bob, &bob),
+    );
     let creation = RoomCreation {
         id: name.id(),
         private: true,
@@ -149,7 +174,10 @@ async fn room_converges_and_its_copy_can_be_removed(engine: Engine) {
     let unsupported = alpha.submit(&by_alice, cancel, b"").await;
     assert_eq!(kind(&unsupported), Err(Refusal::NotFederated));
     let pulled = alpha.send(&about_bob, pull, b"notice").await;
-    assert_eq!((pulled.kind, &pulled.body[..]), (EntryKind::RoomPulled, &b"notice"[..]));
+    assert_eq!(
+        (pulled.kind, &pulled.body[..]),
+        (EntryKind::RoomPulled, &b"notice"[..])
+    );
     assert_eq!(pulled.audience, [bob.address.account()]);
     alpha.ship(&beta, chat, &both).await;
     beta.send(&by_bob, message, b"as a member").await;
@@ -161,15 +189,27 @@ async fn room_converges_and_its_copy_can_be_removed(engine: Engine) {
     assert_eq!(alpha.site.texts(chat.id()).await, ["as a member"]);
     assert_eq!(bodies(&alpha.log(chat).await).len(), 2, "a void event is relayed");
     assert_eq!(alpha.key_epoch(chat).await, beta.key_epoch(chat).await);
-    assert_eq!(kind(&beta.submit(&by_bob, message, b"late").await), Err(Refusal::NotAMember));
+    assert_eq!(
+        kind(&beta.submit(&by_bob, message, b"late").await),
+        Err(Refusal::NotAMember)
+    );
 
     let database = &alpha.site.database;
-    let log = database.signed_logs(&[(chat.id(), EPOCH)]).await.unwrap().remove(0);
+    let log = database
+        .signed_logs(&[(chat.id(), EPOCH)])
+        .await
+        .unwrap()
+        .remove(0);
     assert!(matches!(log.unwrap().unwrap().name, Conversation::Room(found) if found == name));
     while database.remove_conversation(EPOCH, &chat.id()).await.unwrap() != Removal::Done {}
-    let tables = "conversation message event signed_event logged_record replica room room_member key_epoch owed";
+    let tables =
+        "conversation message event signed_event logged_record replica room room_member key_epoch owed";
     for table in tables.split(' ') {
-        assert_eq!(fresh.sql(&format!("SELECT COUNT(*) FROM tim_{table}")).await, "0", "{table}");
+        assert_eq!(
+            fresh.sql(&format!("SELECT COUNT(*) FROM tim_{table}")).await,
+            "0",
+            "{table}"
+        );
     }
     beta.ship(&alpha, chat, &both).await;
 }
@@ -182,15 +222,23 @@ async fn retries_and_twins_are_stored_once() {
     beta.ship(&gamma, chat, &both).await;
     let mut request = Request::direct(&bob, alice.address);
     let submission = request.submission(Operation::Message, b"once", 1);
-    let verdicts = beta.site.submit(vec![submission.clone(), submission.clone()]).await;
+    let verdicts = beta
+        .site
+        .submit(vec![submission.clone(), submission.clone()])
+        .await;
     let retried = beta.site.submit(vec![submission.clone()]).await;
     assert!(matches!(&verdicts[0], Verdict::Store { entry, .. } if entry.key == submission.key));
-    assert!(matches!((&verdicts[1], &retried[0]), (Verdict::Known(one), Verdict::Known(other)) if one == other));
+    assert!(
+        matches!((&verdicts[1], &retried[0]), (Verdict::Known(one), Verdict::Known(other)) if one == other)
+    );
 
     request.client_id = Some(7);
     let first = beta.send(&request, Operation::Message, b"twin").await.mid();
     let second = gamma.send(&request, Operation::Message, b"twin").await.mid();
-    assert!(matches!(beta.submit(&request, Operation::Message, b"twin").await, Verdict::Known(_)));
+    assert!(matches!(
+        beta.submit(&request, Operation::Message, b"twin").await,
+        Verdict::Known(_)
+    ));
     gamma.ship(&alpha, chat, &both).await;
     beta.ship(&alpha, chat, &both).await;
     gamma.ship(&beta, chat, &both).await;
@@ -221,7 +269,10 @@ async fn local_submission_is_refused_unless_it_can_cross_clusters() {
         (message(b"text", 2), Refusal::StaleKeyEpoch),
         (message(&vec![0; MAX_EVENT_BYTES], 1), Refusal::EventTooLarge),
     ] {
-        assert_eq!(alpha.site.submit(vec![submission]).await, [Verdict::Refuse(refusal)]);
+        assert_eq!(
+            alpha.site.submit(vec![submission]).await,
+            [Verdict::Refuse(refusal)]
+        );
     }
     alpha.site.send(message(b"text", 1)).await;
     assert_eq!(alpha.log(chat).await.len(), 3);
@@ -253,7 +304,10 @@ async fn lying_host_cannot_grant_for_others_or_shadow_a_message() {
         kind: EntryKind::Unannounced,
         ..honest
     };
-    let lies = [forged(as_bob.clone(), b"same mid"), forged(as_alice, &grants.to_body())];
+    let lies = [
+        forged(as_bob.clone(), b"same mid"),
+        forged(as_alice, &grants.to_body()),
+    ];
     let verdicts = alpha.receive(beta.id, &lies, &both).await;
     let kinds: Vec<_> = verdicts.iter().map(kind).collect();
     assert_eq!(kinds, [Ok(EntryKind::Message), Ok(EntryKind::Tombstone)]);
@@ -271,7 +325,9 @@ async fn lying_host_cannot_grant_for_others_or_shadow_a_message() {
     });
     let concurrent: Vec<_> = concurrent.map(|header| forged(header, b"head")).collect();
     let verdicts = alpha.receive(beta.id, &concurrent, &both).await;
-    let deferred = verdicts.iter().position(|verdict| kind(verdict) == Err(Refusal::Deferred));
+    let deferred = verdicts
+        .iter()
+        .position(|verdict| kind(verdict) == Err(Refusal::Deferred));
     assert_eq!(deferred, Some(MAX_HEADS - 1));
 }
 
@@ -288,7 +344,15 @@ async fn logged_record_ends_a_former_hosts_authority() {
     alpha.ship(&gamma, chat, &[&alice, &moved]).await;
     assert_eq!(restate(Restate::Record).await, Ok(EntryKind::Unannounced));
     assert_eq!(restate(Restate::Record).await, Err(Refusal::AlreadyReplicated));
-    assert!(alpha.site.database.next_hosting_tasks(10).await.unwrap().is_empty());
+    assert!(
+        alpha
+            .site
+            .database
+            .next_hosting_tasks(10)
+            .await
+            .unwrap()
+            .is_empty()
+    );
     gamma.ship(&alpha, chat, &[&alice, &moved]).await;
     assert_eq!(alpha.site.database.next_hosting_tasks(10).await.unwrap().len(), 1);
 
@@ -308,7 +372,10 @@ async fn logged_record_ends_a_former_hosts_authority() {
 #[tokio::test]
 async fn federation_adds_no_statement_to_messages_of_local_accounts() {
     let fresh = [Fresh::new(Engine::Sqlite).await, Fresh::new(Engine::Sqlite).await];
-    let (plain, federated) = (Site::open(&fresh[0], 1).await, Cluster::open(&fresh[1], ALPHA).await);
+    let (plain, federated) = (
+        Site::open(&fresh[0], 1).await,
+        Cluster::open(&fresh[1], ALPHA).await,
+    );
     let mut counts = Vec::new();
     for database in [&plain.database, &federated.site.database] {
         let pair = Pair::new("alice", "bob");

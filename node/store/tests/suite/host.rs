@@ -143,7 +143,10 @@ async fn cached_key_record_yields_to_real_keys(engine: Engine) {
     let (database, id) = (fresh.node().await, address(1).account());
     create(&database, &id, ADDRESS_CREDENTIAL).await;
     let cache = async |record: &'static str| {
-        database.cache_key_record(EPOCH, &id, &record.into()).await.unwrap();
+        database
+            .cache_key_record(EPOCH, &id, &record.into())
+            .await
+            .unwrap();
         let records = database.key_records(&[(id.clone(), EPOCH)]).await;
         records.unwrap().remove(0).unwrap().unwrap()
     };

@@ -36,19 +36,37 @@ async fn task_that_is_queued_again_survives_its_earlier_attempt(engine: Engine) 
     database.queue_hosting_task(EPOCH, &sync).await.unwrap();
     let outdated = read(&database, &sync).await;
     database.queue_hosting_task(EPOCH, &sync).await.unwrap();
-    database.settle_hosting_task(EPOCH, &outdated, &done).await.unwrap();
+    database
+        .settle_hosting_task(EPOCH, &outdated, &done)
+        .await
+        .unwrap();
     assert_eq!(tasks(&database).await, std::slice::from_ref(&sync));
 
     let (current, later) = (read(&database, &sync).await, Next::RetryAt(i64::MAX));
-    database.settle_hosting_task(EPOCH, &current, &later).await.unwrap();
+    database
+        .settle_hosting_task(EPOCH, &current, &later)
+        .await
+        .unwrap();
     let postponed = read(&database, &sync).await;
-    assert_eq!((postponed.since_ms, postponed.due_ms), (current.since_ms, i64::MAX));
-    database.queue_hosting_task(EPOCH, &announce(address, 2)).await.unwrap();
+    assert_eq!(
+        (postponed.since_ms, postponed.due_ms),
+        (current.since_ms, i64::MAX)
+    );
+    database
+        .queue_hosting_task(EPOCH, &announce(address, 2))
+        .await
+        .unwrap();
     assert_eq!(tasks(&database).await, [announce(address, 2), sync.clone()]);
 
-    database.settle_hosting_task(EPOCH, &postponed, &done).await.unwrap();
+    database
+        .settle_hosting_task(EPOCH, &postponed, &done)
+        .await
+        .unwrap();
     let like = [sync, follower.clone()];
-    assert_eq!(database.find_hosting_tasks(EPOCH, &like).await.unwrap(), [follower]);
+    assert_eq!(
+        database.find_hosting_tasks(EPOCH, &like).await.unwrap(),
+        [follower]
+    );
     for (of, kind, count) in [(1, Kind::Announce, 2), (1, Kind::Sync, 0), (2, Kind::Announce, 0)] {
         let subject = Subject::Address(Address([of; 32]));
         let found = database.hosting_tasks(EPOCH, subject, &[kind], 10).await;
@@ -62,7 +80,9 @@ async fn tasks_finished_during_a_copy_stay_finished(engine: Engine) {
     let store = split.node().await;
     let database = store.database(&database_name("d0")).unwrap();
     let mut addresses = (0..=u8::MAX).map(|byte| Address([byte; 32]));
-    let address = addresses.find(|one| Subject::Address(*one).slot() >= HALF).unwrap();
+    let address = addresses
+        .find(|one| Subject::Address(*one).slot() >= HALF)
+        .unwrap();
     let (first, follower) = (announce(address, 1), announce(address, 2));
     database.queue_hosting_task(EPOCH, &first).await.unwrap();
     split.copied(&store).await;
@@ -77,6 +97,9 @@ async fn tasks_finished_during_a_copy_stay_finished(engine: Engine) {
     let finished = target.next_hosting_tasks(10).await.unwrap().pop().unwrap();
     assert_eq!(finished.task, None);
     let done = Next::Done(Vec::new());
-    target.settle_hosting_task(Epoch(2), &finished, &done).await.unwrap();
+    target
+        .settle_hosting_task(Epoch(2), &finished, &done)
+        .await
+        .unwrap();
     assert_eq!(target.next_hosting_tasks(10).await.unwrap().len(), 1);
 }

@@ -26,7 +26,9 @@ fn assert_error(error: Option<TimError>, text: &str) {
 }
 
 fn contains(haystack: &[u8], needle: &str) -> bool {
-    haystack.windows(needle.len()).any(|window| window == needle.as_bytes())
+    haystack
+        .windows(needle.len())
+        .any(|window| window == needle.as_bytes())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -41,7 +43,10 @@ async fn users_of_the_same_name_chat_across_clusters() {
     share_keys_and_profile(&mut one, &mut other).await;
     let first = one.send(&other.id, "first").await;
     let received = other.receive().await;
-    assert_eq!((received.mid, ciphertext(&received)), (Some(first), "first".to_owned()));
+    assert_eq!(
+        (received.mid, ciphertext(&received)),
+        (Some(first), "first".to_owned())
+    );
     assert_eq!(received.from_tid.unwrap().node, one.id);
 
     // The recipient's cluster is down, and then the recipient is offline.
@@ -72,7 +77,10 @@ async fn users_of_the_same_name_chat_across_clusters() {
 }
 
 async fn request_friendship(net: &Federation, one: &mut User, other: &mut User) {
-    let found = one.client.call(with_peer(op::FIND_ADDRESS, &other.invitation)).await;
+    let found = one
+        .client
+        .call(with_peer(op::FIND_ADDRESS, &other.invitation))
+        .await;
     let found = found.network.unwrap();
     assert_eq!(found.address.as_ref(), Some(&other.id));
     assert_eq!(found.hosts.unwrap()[0].id, net.id(BETA).to_string());
@@ -87,7 +95,10 @@ async fn request_friendship(net: &Federation, one: &mut User, other: &mut User) 
     };
     one.client.send_struct(Command::Business, &add).await;
     let notice = other.notice(business::ADD_ROSTER).await;
-    assert_eq!((notice.from_tid.unwrap().node, notice.data_string), (one.id.clone(), None));
+    assert_eq!(
+        (notice.from_tid.unwrap().node, notice.data_string),
+        (one.id.clone(), None)
+    );
     other.client.add_friend(&one.id).await;
     other.notice(business::FRIEND).await;
     one.notice(business::FRIEND).await;
@@ -133,7 +144,11 @@ async fn share_keys_and_profile(one: &mut User, other: &mut User) {
     };
     eventually("the grant, with its sender's current record", async || {
         let response = other.client.call(wanted.clone()).await;
-        let is_granted = response.grants.unwrap().first().is_some_and(|grant| grant.data == "box");
+        let is_granted = response
+            .grants
+            .unwrap()
+            .first()
+            .is_some_and(|grant| grant.data == "box");
         assert!(!is_granted || response.records.unwrap()[0].record == "rotated");
         is_granted
     })
@@ -158,7 +173,10 @@ async fn share_keys_and_profile(one: &mut User, other: &mut User) {
     other.client.send_struct(Command::Nodes, &query).await;
     let frame = other.client.frame(Command::Nodes).await;
     let profiles = TimNodes::decode_payload(&frame.payload, Encoding::Thrift).unwrap();
-    assert_eq!(profiles.usermap.unwrap()[&one.id].nick_name.as_deref(), Some("Ally"));
+    assert_eq!(
+        profiles.usermap.unwrap()[&one.id].nick_name.as_deref(),
+        Some("Ally")
+    );
 }
 
 /// `one` has sent both messages.
@@ -192,7 +210,9 @@ async fn erase(sender: &mut User, recipient: &mut User, (command, od_type): (Com
     sender.client.send_struct(command, &message).await;
     let ack = sender.client.ack(command).await;
     assert!(ack.ok, "{ack:?}");
-    let notice = recipient.message_where(|message| message.od_type == od_type).await;
+    let notice = recipient
+        .message_where(|message| message.od_type == od_type)
+        .await;
     assert_eq!(notice.mid, Some(mid));
 }
 
@@ -239,7 +259,9 @@ async fn addresses_are_kept_apart_from_local_accounts_and_end_with_their_owner()
     }
     refuse_mixed_and_unsupported(&mut owner.client, &mut alice, &bob.id, &room).await;
 
-    let admin = async |method: &str, path: String, body: &str| administer(cluster, &token, (method, &path), body).await;
+    let admin = async |method: &str, path: String, body: &str| {
+        administer(cluster, &token, (method, &path), body).await
+    };
     let password = format!("accounts/{}/password", alice.id);
     assert_eq!(admin("PUT", password, r#"{"password":"chosen"}"#).await, 409);
     let unused = owner.token().await;
@@ -252,7 +274,10 @@ async fn addresses_are_kept_apart_from_local_accounts_and_end_with_their_owner()
 /// Returns the status of a call to the admin API.
 async fn administer(cluster: &Cluster, token: &str, (method, path): (&str, &str), body: &str) -> u16 {
     let (bearer, path) = (format!("Bearer {token}"), format!("/api/v1/{path}"));
-    let headers = [("Authorization", bearer.as_str()), ("Content-Type", "application/json")];
+    let headers = [
+        ("Authorization", bearer.as_str()),
+        ("Content-Type", "application/json"),
+    ];
     let port = cluster.nodes[0].admin_port;
     let response = http::request_with(port, (method, &path), &headers, body.as_bytes()).await;
     response.unwrap().0
@@ -291,7 +316,10 @@ async fn refuse_mixed_and_unsupported(local: &mut Raw, user: &mut User, friend: 
     for chat in [friend, room] {
         assert_error(local.try_call(in_chat(op::ENCRYPT, chat)).await.error, MIXED);
     }
-    assert_error(user.business(business::ADD_ROSTER, "bob", None).await.error, MIXED);
+    assert_error(
+        user.business(business::ADD_ROSTER, "bob", None).await.error,
+        MIXED,
+    );
 
     let own = user.id.clone();
     for (to, od_type) in [(friend, STREAM), (own.as_str(), NORMAL)] {

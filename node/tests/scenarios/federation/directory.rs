@@ -34,12 +34,17 @@ async fn host(net: &Federation, site: usize, master: Master) -> String {
 
 async fn until_found(client: &mut Raw, master: Master, host: ClusterId) {
     let (address, expected) = (master.address().to_string(), Ok(master.record(1, &[host])));
-    eventually("the address is found", async || find(client, &address).await == expected).await;
+    eventually("the address is found", async || {
+        find(client, &address).await == expected
+    })
+    .await;
 }
 
 async fn lookup(channel: &Channel, master: Master) -> Result<Bytes, tonic::Status> {
     let address = master.address().0.to_vec().into();
-    let reply = RecordsClient::new(channel.clone()).lookup(LookupRequest { address }).await;
+    let reply = RecordsClient::new(channel.clone())
+        .lookup(LookupRequest { address })
+        .await;
     Ok(reply?.into_inner().host_record)
 }
 
@@ -55,13 +60,17 @@ async fn bare_addresses_are_found_after_the_bootstrap_peer_stops_and_the_others_
     let mut carol = Owner::register(&net, GAMMA, "carol").await;
     until_found(&mut carol.client, Master(1), net.id(BETA)).await;
     until_found(&mut bob, Master(2), net.id(GAMMA)).await;
-    let missing = carol.client.try_call(with_peer(op::FIND_ADDRESS, &Master(9).address().to_string())).await;
+    let missing = carol
+        .client
+        .try_call(with_peer(op::FIND_ADDRESS, &Master(9).address().to_string()))
+        .await;
     assert_eq!(missing.error.unwrap().code, Some(4109));
 
     // Neither cluster has stored the other's second address.
     host(&net, BETA, Master(3)).await;
     host(&net, GAMMA, Master(4)).await;
-    let is_settled = |status: &Value| status["peers"] == 2 && status["hosted"] == 2 && status["unpublished"] == 0;
+    let is_settled =
+        |status: &Value| status["peers"] == 2 && status["hosted"] == 2 && status["unpublished"] == 0;
     for site in [BETA, GAMMA] {
         net.until(site, "published to both peers", is_settled).await;
         let has_stored = async || net[site].log(0).contains("stored the directory's peers count=2");
@@ -100,17 +109,24 @@ async fn address_guard_bootstrap_and_deny_apply_without_a_restart() {
     assert_eq!(net.status(BETA).await["peers"], 0);
 
     net.configure(BETA, |settings| settings.bootstrap.push(ALPHA));
-    net.until(ALPHA, "connected to beta", |status| status["peers"] == 1).await;
+    net.until(ALPHA, "connected to beta", |status| status["peers"] == 1)
+        .await;
 
     let (beta, open) = (net.id(BETA), net.dial(net.seed(BETA), ALPHA).await.unwrap());
     lookup(&open, Master(1)).await.unwrap();
     net.configure(ALPHA, |settings| settings.deny.push(beta));
-    eventually("the open link is closed", async || lookup(&open, Master(1)).await.is_err()).await;
-    net.until(ALPHA, "without beta", |status| status["peers"] == 0).await;
+    eventually("the open link is closed", async || {
+        lookup(&open, Master(1)).await.is_err()
+    })
+    .await;
+    net.until(ALPHA, "without beta", |status| status["peers"] == 0)
+        .await;
     if let Ok(new) = net.dial(net.seed(BETA), ALPHA).await {
         lookup(&new, Master(1)).await.unwrap_err();
     }
-    lookup(&net.dial([1; 32], ALPHA).await.unwrap(), Master(1)).await.unwrap();
+    lookup(&net.dial([1; 32], ALPHA).await.unwrap(), Master(1))
+        .await
+        .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -121,14 +137,22 @@ async fn peers_update_only_known_records_and_read_only_those_of_hosts() {
     find(&mut alice.client, &invitation).await.unwrap();
     let (beta, gamma) = (net.id(BETA), net.id(GAMMA));
     let peer = net.dial(net.seed(GAMMA), ALPHA).await.unwrap();
-    assert_eq!(lookup(&peer, Master(1)).await.unwrap(), "", "a third cluster learns no contact");
+    assert_eq!(
+        lookup(&peer, Master(1)).await.unwrap(),
+        "",
+        "a third cluster learns no contact"
+    );
 
     let announce = async |host_records: Vec<Bytes>| {
         let mut client = RecordsClient::new(peer.clone());
         client.announce(AnnounceRequest { host_records }).await
     };
     let newer = Master(1).record(3, &[beta, gamma]);
-    let offered = vec![newer.clone(), Master(1).record(2, &[gamma]), Master(2).record(1, &[gamma])];
+    let offered = vec![
+        newer.clone(),
+        Master(1).record(2, &[gamma]),
+        Master(2).record(1, &[gamma]),
+    ];
     announce(offered).await.unwrap();
     let mut forged = Master(1).record(4, &[gamma]).to_vec();
     forged[0] ^= 1;
@@ -142,7 +166,10 @@ async fn peers_update_only_known_records_and_read_only_those_of_hosts() {
 async fn ports_are_closed_without_the_section() {
     let mut cluster = crate::support::Cluster::prepare(1, &["d0"]);
     let ports = [cluster.nodes[0].border_port, cluster.nodes[0].directory_port];
-    cluster.listeners = format!("border = \"127.0.0.1:{}\"\ndirectory = \"127.0.0.1:{}\"\n", ports[0], ports[1]);
+    cluster.listeners = format!(
+        "border = \"127.0.0.1:{}\"\ndirectory = \"127.0.0.1:{}\"\n",
+        ports[0], ports[1]
+    );
     cluster.run_all().await;
     for port in ports {
         std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();

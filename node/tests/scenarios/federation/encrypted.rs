@@ -78,7 +78,11 @@ impl Device {
         let message = recipient
             .message_where(|message| message.od_type == operation::NORMAL)
             .await;
-        assert!(Protection::of(&message).is_decrypted(), "{:?}", Protection::of(&message));
+        assert!(
+            Protection::of(&message).is_decrypted(),
+            "{:?}",
+            Protection::of(&message)
+        );
         assert_eq!(message.data_string.as_deref(), Some(MARKER));
     }
 }
@@ -92,7 +96,12 @@ async fn content_is_unreadable_on_the_link_and_in_both_databases() {
     assert!(client.find_address(&other.invitation).await.unwrap().is_some());
     client.add_friend(&other.address, MARKER).await.unwrap();
     other.notice(business::ADD_ROSTER).await;
-    other.encryption.client().add_friend(&one.address, MARKER).await.unwrap();
+    other
+        .encryption
+        .client()
+        .add_friend(&one.address, MARKER)
+        .await
+        .unwrap();
     one.notice(business::FRIEND).await;
     one.tell(&mut other).await;
     other.tell(&mut one).await;
@@ -112,7 +121,10 @@ async fn content_is_unreadable_on_the_link_and_in_both_databases() {
         let stored: Vec<u8> = entries.iter().flat_map(|entry| entry.body.to_vec()).collect();
         for (place, bytes) in [("database", stored), ("link", net.traffic(site, peer))] {
             let text = String::from_utf8_lossy(&bytes);
-            assert!(text.contains(ENCRYPTED_PLACEHOLDER) && !text.contains(MARKER), "{place} of {site}");
+            assert!(
+                text.contains(ENCRYPTED_PLACEHOLDER) && !text.contains(MARKER),
+                "{place} of {site}"
+            );
         }
         assert!(!net[site].log(0).contains(MARKER));
     }

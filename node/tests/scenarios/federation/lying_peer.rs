@@ -20,7 +20,9 @@ use tim_proto::border::v1::shipment_result::Status;
 use tim_proto::bounded::FIELDS_MAX;
 use tim_proto::federation::v1::events_client::EventsClient;
 use tim_proto::federation::v1::signals_client::SignalsClient;
-use tim_proto::federation::v1::{ComparisonResult, SendSignalsRequest, ShipRequest, Shipment, comparison_result};
+use tim_proto::federation::v1::{
+    ComparisonResult, SendSignalsRequest, ShipRequest, Shipment, comparison_result,
+};
 use tim_wire::extension::{event, op};
 use tim_wire::structs::business;
 use tim_wire::{Command, TimReq};
@@ -37,7 +39,10 @@ const EVE: Master = Master(4);
 
 #[track_caller]
 fn assert_refused(result: &ShipmentResult, reason: &str) {
-    assert!(result.status() == Status::Refused && result.reason.contains(reason), "{result:?}");
+    assert!(
+        result.status() == Status::Refused && result.reason.contains(reason),
+        "{result:?}"
+    );
 }
 
 async fn block(user: &mut User, account: &str) {
@@ -66,7 +71,9 @@ async fn found_room(honest: &TestPeer, liar: &TestPeer, alice: &mut User, name: 
         ..shipment(&[&creation, &first, &second])
     };
     // Alice consents to the room by adding its founder.
-    honest.store(draft(Scope::Direct(ALICE.address()), &[]).friend_request()).await;
+    honest
+        .store(draft(Scope::Direct(ALICE.address()), &[]).friend_request())
+        .await;
     assert_refused(&honest.ship(invitation.clone()).await, "not known to host");
     alice.client.add_friend(&CAROL.address().to_string()).await;
     alice.notice(business::FRIEND).await;
@@ -79,7 +86,10 @@ async fn found_room(honest: &TestPeer, liar: &TestPeer, alice: &mut User, name: 
 async fn forged_events_in_a_room_have_no_effect() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
-    let (honest, liar) = (TestPeer::connect(&net, ALPHA, 1).await, TestPeer::connect(&net, ALPHA, 2).await);
+    let (honest, liar) = (
+        TestPeer::connect(&net, ALPHA, 1).await,
+        TestPeer::connect(&net, ALPHA, 2).await,
+    );
     let name = RoomName {
         founder: CAROL.address(),
         suffix: [1; 5],
@@ -91,15 +101,21 @@ async fn forged_events_in_a_room_have_no_effect() {
     let mut forged = liar.draft(CAROL, room, &deps).message("forged sender");
     forged.header.record = None;
     liar.store(forged).await;
-    liar.store(liar.draft(CAROL, room, &deps).message("old record")).await;
-    let admission = liar.store(liar.draft(EVE, room, &deps).admission(EVE.address())).await;
-    liar.store(liar.draft(EVE, room, &[admission.id]).message("not a member")).await;
+    liar.store(liar.draft(CAROL, room, &deps).message("old record"))
+        .await;
+    let admission = liar
+        .store(liar.draft(EVE, room, &deps).admission(EVE.address()))
+        .await;
+    liar.store(liar.draft(EVE, room, &[admission.id]).message("not a member"))
+        .await;
 
     let mut genuine = honest.draft(CAROL, room, &deps).message("genuine");
     genuine.header.record = None;
     let genuine = honest.sign(genuine);
     let revoke = Operation::Room(RoomOperation::Revoke(genuine.id.mid));
-    let mut eraser = liar.draft(MALLORY, room, &[genuine.id]).operation(revoke, EntryKind::RoomRevoke);
+    let mut eraser = liar
+        .draft(MALLORY, room, &[genuine.id])
+        .operation(revoke, EntryKind::RoomRevoke);
     eraser.header.target = Some(genuine.id);
     let mut stripped = genuine.clone();
     stripped.transfer.body = Body::Erased(Erasure {
@@ -113,15 +129,24 @@ async fn forged_events_in_a_room_have_no_effect() {
     for peer in [&liar, &honest] {
         assert_eq!(peer.ship(shipment(&[&genuine])).await.status(), Status::Present);
     }
-    liar.store(liar.draft(MALLORY, room, &[genuine.id]).message("last")).await;
+    liar.store(liar.draft(MALLORY, room, &[genuine.id]).message("last"))
+        .await;
     for expected in ["genuine", "last"] {
         assert_eq!(ciphertext(&alice.receive().await), expected);
     }
     let mut history = alice.history(&id).await;
     history.sort();
     assert_eq!(history, ["genuine", "last"]);
-    let members = alice.client.call(in_chat(op::CONVERSATION_KEYS, &id)).await.members.unwrap();
-    assert!(members.len() == 3 && !members.contains(&EVE.address().to_string()), "{members:?}");
+    let members = alice
+        .client
+        .call(in_chat(op::CONVERSATION_KEYS, &id))
+        .await
+        .members
+        .unwrap();
+    assert!(
+        members.len() == 3 && !members.contains(&EVE.address().to_string()),
+        "{members:?}"
+    );
 }
 
 /// The liar holds Carol's first record, and asks about her conversation with Alice and about one that does not exist.
@@ -135,8 +160,13 @@ async fn check_that_a_former_host_learns_nothing(liar: &TestPeer, heads: &[Event
         let records = vec![liar.record(CAROL), liar.record(MALLORY)];
         assert_eq!(liar.compare(conversation, records).await, refusal);
     }
-    let message = liar.draft(CAROL, Scope::Direct(ALICE.address()), heads).message("old record");
-    assert_refused(&liar.ship(shipment(&[&liar.sign(message)])).await, "not known to host");
+    let message = liar
+        .draft(CAROL, Scope::Direct(ALICE.address()), heads)
+        .message("old record");
+    assert_refused(
+        &liar.ship(shipment(&[&liar.sign(message)])).await,
+        "not known to host",
+    );
 }
 
 async fn signal_typing(peer: &TestPeer, sender: Master) {
@@ -147,14 +177,19 @@ async fn signal_typing(peer: &TestPeer, sender: Master) {
     };
     let signals = vec![signal.encode()];
     let mut client = SignalsClient::new(peer.channel.clone());
-    Box::pin(client.send_signals(SendSignalsRequest { signals })).await.unwrap();
+    Box::pin(client.send_signals(SendSignalsRequest { signals }))
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
 async fn former_host_and_blocked_sender_cannot_reach_a_direct_conversation() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
-    let (honest, liar) = (TestPeer::connect(&net, ALPHA, 1).await, TestPeer::connect(&net, ALPHA, 2).await);
+    let (honest, liar) = (
+        TestPeer::connect(&net, ALPHA, 1).await,
+        TestPeer::connect(&net, ALPHA, 2).await,
+    );
     let (to_alice, mallory) = (Scope::Direct(ALICE.address()), MALLORY.address().to_string());
     let heads = liar.befriend(CAROL, &mut alice).await;
     let mut moved = honest.draft(CAROL, to_alice, &heads).message("moved");
@@ -166,7 +201,10 @@ async fn former_host_and_blocked_sender_cannot_reach_a_direct_conversation() {
     let before = liar.befriend(MALLORY, &mut alice).await;
     signal_typing(&liar, CAROL).await;
     signal_typing(&liar, MALLORY).await;
-    assert_eq!(alice.client.event(event::TYPING).await.account.as_ref(), Some(&mallory));
+    assert_eq!(
+        alice.client.event(event::TYPING).await.account.as_ref(),
+        Some(&mallory)
+    );
 
     let conversation = Conversation::Direct(ALICE.address(), MALLORY.address());
     block(&mut alice, &mallory).await;
@@ -178,23 +216,37 @@ async fn former_host_and_blocked_sender_cannot_reach_a_direct_conversation() {
     assert_eq!(alice.history(&mallory).await, [""; 0]);
     signal_typing(&liar, MALLORY).await;
     signal_typing(&honest, CAROL).await;
-    assert_eq!(alice.client.event(event::TYPING).await.account, Some(CAROL.address().to_string()));
+    assert_eq!(
+        alice.client.event(event::TYPING).await.account,
+        Some(CAROL.address().to_string())
+    );
     assert_eq!(alice.history(&CAROL.address().to_string()).await, ["moved"]);
 }
 
 async fn check_sizes(liar: &TestPeer) {
-    let request = liar.sign(liar.draft(EVE, Scope::Direct(ALICE.address()), &[]).friend_request());
+    let request = liar.sign(
+        liar.draft(EVE, Scope::Direct(ALICE.address()), &[])
+            .friend_request(),
+    );
     let oversized = Shipment {
         transfers: vec![vec![0; MAX_EVENT_BYTES + 1].into()],
         ..shipment(&[&request])
     };
     assert_refused(&liar.ship(oversized).await, "exceeds the limit");
-    for (count, code) in [(SHIPMENTS_MAX + 1, Code::InvalidArgument), (FIELDS_MAX + 1, Code::OutOfRange)] {
+    for (count, code) in [
+        (SHIPMENTS_MAX + 1, Code::InvalidArgument),
+        (FIELDS_MAX + 1, Code::OutOfRange),
+    ] {
         let error = liar.request(vec![Shipment::default(); count]).await.unwrap_err();
         assert_eq!(error.code(), code, "{error}");
     }
-    let readable = liar.draft(EVE, Scope::Direct(ALICE.address()), &[]).content("hello", Bytes::from("x"));
-    assert_refused(&liar.ship(shipment(&[&liar.sign(readable)])).await, "not encrypted");
+    let readable = liar
+        .draft(EVE, Scope::Direct(ALICE.address()), &[])
+        .content("hello", Bytes::from("x"));
+    assert_refused(
+        &liar.ship(shipment(&[&liar.sign(readable)])).await,
+        "not encrypted",
+    );
 }
 
 #[tokio::test]
@@ -205,25 +257,36 @@ async fn strangers_are_limited_in_size_and_open_requests() {
     Box::pin(check_sizes(&liar)).await;
 
     // A record that names the cluster does not make it store an address's conversations.
-    let request = liar.sign(liar.draft(MALLORY, Scope::Direct(EVE.address()), &[]).friend_request());
+    let request = liar.sign(
+        liar.draft(MALLORY, Scope::Direct(EVE.address()), &[])
+            .friend_request(),
+    );
     let unowned = Shipment {
         records: vec![EVE.record(1, &[net.id(ALPHA)])],
         ..shipment(&[&request])
     };
     assert_refused(&liar.ship(unowned).await, "not known to host");
-    let found = alice.client.try_call(with_peer(op::FIND_ADDRESS, &EVE.address().to_string())).await;
+    let found = alice
+        .client
+        .try_call(with_peer(op::FIND_ADDRESS, &EVE.address().to_string()))
+        .await;
     assert!(found.error.is_some(), "{found:?}");
 
     let strangers: Vec<Master> = (100..).map(Master).take(MAX_OPEN_REQUESTS + 1).collect();
     let request = |stranger: &Master| {
-        let request = liar.draft(*stranger, Scope::Direct(ALICE.address()), &[]).friend_request();
+        let request = liar
+            .draft(*stranger, Scope::Direct(ALICE.address()), &[])
+            .friend_request();
         shipment(&[&liar.sign(request)])
     };
     let requests: Vec<Shipment> = strangers.iter().map(request).collect();
     let results = liar.request(requests.clone()).await.unwrap();
     let stored = results.iter().filter(|result| result.status() == Status::Present);
     assert_eq!(stored.count(), MAX_OPEN_REQUESTS, "{results:?}");
-    let waiting = results.iter().position(|result| result.status() == Status::Unavailable).unwrap();
+    let waiting = results
+        .iter()
+        .position(|result| result.status() == Status::Unavailable)
+        .unwrap();
     let declined = alice.notice(business::ADD_ROSTER).await.from_tid.unwrap().node;
     block(&mut alice, &declined).await;
     eventually("room for the last request", async || {
@@ -236,7 +299,9 @@ async fn strangers_are_limited_in_size_and_open_requests() {
 async fn flood(net: &Federation, alice: &mut User) -> (Arc<AtomicU64>, AbortOnDropHandle<()>) {
     let liar = TestPeer::connect(net, ALPHA, 2).await;
     let heads = liar.befriend(MALLORY, alice).await;
-    let mut message = liar.draft(MALLORY, Scope::Direct(ALICE.address()), &heads).message("flood");
+    let mut message = liar
+        .draft(MALLORY, Scope::Direct(ALICE.address()), &heads)
+        .message("flood");
     message.header.record = None;
     let request = ShipRequest {
         id: 0,
@@ -258,7 +323,10 @@ async fn flood(net: &Federation, alice: &mut User) -> (Arc<AtomicU64>, AbortOnDr
 /// Two local friends who are logged in, and the second one's ID.
 async fn local_friends(net: &Federation) -> (Raw, Raw, String) {
     let (_, id) = net[ALPHA].friends("bob", "dave").await;
-    let (mut bob, mut dave) = (net[ALPHA].login(0, "bob").await, net[ALPHA].login(0, "dave").await);
+    let (mut bob, mut dave) = (
+        net[ALPHA].login(0, "bob").await,
+        net[ALPHA].login(0, "dave").await,
+    );
     bob.offline().await;
     dave.offline().await;
     (bob, dave, id)
@@ -276,7 +344,9 @@ async fn deliver((bob, dave, id): &mut (Raw, Raw, String)) -> Duration {
 
 async fn start_with_quota(events_per_second: u64) -> Federation {
     let mut net = Federation::prepare(&[1]);
-    net.configure(ALPHA, |site| site.limits = format!("events_per_second = {events_per_second}"));
+    net.configure(ALPHA, |site| {
+        site.limits = format!("events_per_second = {events_per_second}")
+    });
     net.run_all().await;
     net
 }

@@ -88,14 +88,22 @@ async fn move_while_a_contact_writes_loses_and_duplicates_nothing() {
     let net = Federation::start(&[1, 1, 1]).await;
     let (mut old, mut alice, mut bob, rooms) = acquainted(&net).await;
     let (address, gamma) = (alice.id.clone(), net.id(GAMMA));
-    assert_error(old.client.try_call(leave_request(2, &[gamma])).await.error, "join that cluster first");
+    assert_error(
+        old.client.try_call(leave_request(2, &[gamma])).await.error,
+        "join that cluster first",
+    );
     alice.client.ping().await;
     alice.client.close().await;
 
     let (has_moved, mut sent) = (Cell::new(false), Vec::new());
     let write = async {
         // The history of each conversation must fit one page.
-        for (number, chat) in [&address, &rooms[0], &rooms[1]].into_iter().cycle().take(270).enumerate() {
+        for (number, chat) in [&address, &rooms[0], &rooms[1]]
+            .into_iter()
+            .cycle()
+            .take(270)
+            .enumerate()
+        {
             sent.push(number.to_string());
             bob.send(chat, &sent[number]).await;
             if has_moved.get() {
@@ -108,7 +116,10 @@ async fn move_while_a_contact_writes_loses_and_duplicates_nothing() {
         let mut new = add_standby(&net).await;
         let progress = new.network().await;
         assert_eq!((progress.conversations, progress.copied), (Some(3), Some(3)));
-        assert_error(old.client.try_call(leave_request(1, &[gamma])).await.error, "newer host record");
+        assert_error(
+            old.client.try_call(leave_request(1, &[gamma])).await.error,
+            "newer host record",
+        );
         old.client.call(leave_request(3, &[gamma])).await;
         old.until_state(None).await;
         old.client.call(leave_request(3, &[gamma])).await;
@@ -133,8 +144,17 @@ async fn move_while_a_contact_writes_loses_and_duplicates_nothing() {
         assert!(history.contains(&"early question".to_owned()));
         assert_eq!(history, bob.history(room.unwrap_or(&address)).await);
     }
-    assert!(alice.inbox.iter().all(|message| message.od_type != NORMAL), "{:?}", alice.inbox);
-    assert!(alice.business(business::KICK_ROOM, &rooms[0], Some(&bob.id)).await.ok);
+    assert!(
+        alice.inbox.iter().all(|message| message.od_type != NORMAL),
+        "{:?}",
+        alice.inbox
+    );
+    assert!(
+        alice
+            .business(business::KICK_ROOM, &rooms[0], Some(&bob.id))
+            .await
+            .ok
+    );
     bob.notice(business::KICK_ROOM).await;
     for table in ["tim_signed_event", "tim_room"] {
         assert_eq!(rows(&net, ALPHA, table), 0, "{table}");
@@ -149,9 +169,15 @@ async fn standby_takes_over_and_a_restored_host_gives_the_address_up() {
     let mut standby = add_standby(&net).await;
     let mut alice = standby.open("laptop").await;
     at_first.put_keys("from alpha", false).await;
-    eventually("keys reach the standby", async || own_record(&mut alice).await.unwrap() == "from alpha").await;
+    eventually("keys reach the standby", async || {
+        own_record(&mut alice).await.unwrap() == "from alpha"
+    })
+    .await;
     alice.put_keys("from gamma", false).await;
-    eventually("keys reach the first host", async || own_record(&mut at_first).await.unwrap() == "from gamma").await;
+    eventually("keys reach the first host", async || {
+        own_record(&mut at_first).await.unwrap() == "from gamma"
+    })
+    .await;
 
     net.kill(ALPHA);
     for room in [None, Some(&rooms[0]), Some(&rooms[1])] {
@@ -174,7 +200,14 @@ async fn standby_takes_over_and_a_restored_host_gives_the_address_up() {
         net.run(ALPHA).await;
         let mut owner = Owner::log_in(&net, ALPHA, ("alice", &first.id)).await;
         owner.until_state(None).await;
-        assert!(owner.client.try_call(request(op::ADDRESS_TOKEN)).await.error.is_some());
+        assert!(
+            owner
+                .client
+                .try_call(request(op::ADDRESS_TOKEN))
+                .await
+                .error
+                .is_some()
+        );
     }
     exchange(&mut alice, &mut bob, Some(&rooms[0]), "last").await;
 }
@@ -184,7 +217,8 @@ async fn forced_move_recovers_history_and_deletion_withdraws_it() {
     let mut net = Federation::start(&[1, 1, 1]).await;
     let (_, alice, mut bob, rooms) = acquainted(&net).await;
     let mut owner = Owner::register(&net, GAMMA, "alice").await;
-    net.until(GAMMA, "knows beta", |status| status["peers"] == 2).await;
+    net.until(GAMMA, "knows beta", |status| status["peers"] == 2)
+        .await;
     net.kill(ALPHA);
 
     let lost = Master(3).address().to_string();
@@ -227,20 +261,29 @@ async fn forced_move_recovers_history_and_deletion_withdraws_it() {
         })
         .await;
     }
-    eventually("gamma erases its copies", async || rows(&net, GAMMA, "tim_signed_event") == 0).await;
+    eventually("gamma erases its copies", async || {
+        rows(&net, GAMMA, "tim_signed_event") == 0
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn contacts_host_restates_after_a_move_and_shares_no_account() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
-    let (old, new) = (TestPeer::connect(&net, ALPHA, 1).await, TestPeer::connect(&net, ALPHA, 2).await);
+    let (old, new) = (
+        TestPeer::connect(&net, ALPHA, 1).await,
+        TestPeer::connect(&net, ALPHA, 2).await,
+    );
     let heads = old.befriend(BOB, &mut alice).await;
     let mut draft = new.draft(BOB, Scope::Direct(ALICE.address()), &heads);
     draft.header.record = Some(BOB.record(2, &[new.id]));
     let moved = new.store(draft).await;
     let restated = new.heads_after(moved.conversation, &[moved.id]).await;
-    assert!(restated.len() == 1 && restated[0].mid > moved.id.mid, "{restated:?}");
+    assert!(
+        restated.len() == 1 && restated[0].mid > moved.id.mid,
+        "{restated:?}"
+    );
     alice.send(&BOB.address().to_string(), "still friends").await;
 
     // A contact's host gets nothing. A former host learns only the current record.

@@ -10,7 +10,10 @@ use std::process::Command;
 fn age_owed_rows(net: &Federation, site: usize) {
     let script = "import sqlite3, sys; c = sqlite3.connect(sys.argv[1]); \
                   c.execute('UPDATE tim_owed SET since_ns = since_ns - 31 * 86400 * 1000000000'); c.commit()";
-    let file = net[site].directory.path().join(format!("data/{}.db", net[site].databases[0]));
+    let file = net[site]
+        .directory
+        .path()
+        .join(format!("data/{}.db", net[site].databases[0]));
     let status = Command::new("python3").args(["-c", script]).arg(file).status();
     assert!(status.unwrap().success());
 }
@@ -31,7 +34,8 @@ async fn events_survive_a_restart_a_restore_and_the_expiry_of_their_rows() {
     net.kill(BETA);
     let backup = net.backup(BETA);
     alice.send(&bob.id, "owed").await;
-    net.until(ALPHA, "a row is owed", |status| status["owed"] != 0).await;
+    net.until(ALPHA, "a row is owed", |status| status["owed"] != 0)
+        .await;
     net.restart(ALPHA).await;
     net.run(BETA).await;
     bob = reopen(&net, BETA, bob_login).await;
@@ -46,13 +50,20 @@ async fn events_survive_a_restart_a_restore_and_the_expiry_of_their_rows() {
     alice.send(&bob.id, "expired").await;
     let history = alice.history(&bob.id).await;
     assert_eq!(history.len(), 3);
-    net.until(ALPHA, "a row is owed", |status| status["owed"] != 0).await;
+    net.until(ALPHA, "a row is owed", |status| status["owed"] != 0)
+        .await;
     net.kill(ALPHA);
     age_owed_rows(&net, ALPHA);
     net.run(ALPHA).await;
-    let is_counted = |_, body: &str| body.lines().any(|line| line.starts_with("tim_federation_expired"));
-    net[ALPHA].until(0, "/metrics", "rows have expired", is_counted).await;
-    net.until(ALPHA, "nothing is owed", |status| status["owed"] == 0).await;
+    let is_counted = |_, body: &str| {
+        body.lines()
+            .any(|line| line.starts_with("tim_federation_expired"))
+    };
+    net[ALPHA]
+        .until(0, "/metrics", "rows have expired", is_counted)
+        .await;
+    net.until(ALPHA, "nothing is owed", |status| status["owed"] == 0)
+        .await;
     net.restore(BETA, &backup);
     net.run(BETA).await;
     bob = reopen(&net, BETA, bob_login).await;

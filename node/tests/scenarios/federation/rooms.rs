@@ -9,7 +9,9 @@ use tim_wire::structs::business;
 
 fn was_sent(net: &Federation, [one, other]: [usize; 2], text: &str) -> bool {
     let traffic = [net.traffic(one, other), net.traffic(other, one)].concat();
-    traffic.windows(text.len()).any(|window| window == text.as_bytes())
+    traffic
+        .windows(text.len())
+        .any(|window| window == text.as_bytes())
 }
 
 async fn expect(user: &mut User, texts: &[&str]) {
@@ -48,7 +50,10 @@ async fn room_stays_in_order_around_a_cut_link_and_follows_its_members() {
     };
     carol.client.call(read).await;
     let receipt = bob.client.event(event::READ).await;
-    assert_eq!((receipt.account.as_ref(), receipt.mid), (Some(&carol.id), Some(answer)));
+    assert_eq!(
+        (receipt.account.as_ref(), receipt.mid),
+        (Some(&carol.id), Some(answer))
+    );
 
     net.heal(ALPHA, GAMMA);
     let history = alice.history(&room).await;
@@ -68,7 +73,12 @@ async fn room_stays_in_order_around_a_cut_link_and_follows_its_members() {
 
 /// The removed member's host gets the removal and nothing after it.
 async fn remove_member(net: &Federation, room: &str, [alice, bob, carol]: [&mut User; 3]) {
-    assert!(alice.business(business::KICK_ROOM, room, Some(&carol.id)).await.ok);
+    assert!(
+        alice
+            .business(business::KICK_ROOM, room, Some(&carol.id))
+            .await
+            .ok
+    );
     alice.send(room, "without-carol").await;
     carol.notice(business::KICK_ROOM).await;
     expect(bob, &["without-carol"]).await;

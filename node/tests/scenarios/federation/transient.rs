@@ -25,9 +25,18 @@ async fn check_attachment(net: &Federation, alice: &mut User, bob: &mut User) {
         ..in_chat(op::UPLOAD, &bob.id)
     };
     let upload = alice.client.call(reservation).await.attachment.unwrap();
-    assert_eq!(http::request(alpha, "PUT", &upload.path, &content).await.unwrap().0, 201);
+    assert_eq!(
+        http::request(alpha, "PUT", &upload.path, &content)
+            .await
+            .unwrap()
+            .0,
+        201
+    );
     let mut message = alice.encrypt(&bob.id, "file key").await;
-    message.extend.get_or_insert_default().insert(ATTACHMENT.to_owned(), upload.id);
+    message
+        .extend
+        .get_or_insert_default()
+        .insert(ATTACHMENT.to_owned(), upload.id);
     let mid = Some(alice.submit(&message).await.unwrap());
     assert_eq!(bob.receive().await.extend.unwrap()[ATTACHMENT_NAME], "encrypted");
 
@@ -35,8 +44,20 @@ async fn check_attachment(net: &Federation, alice: &mut User, bob: &mut User) {
         mid,
         ..in_chat(op::DOWNLOAD, chat)
     };
-    let own = alice.client.call(download(&bob.id)).await.attachment.unwrap().path;
-    let foreign = bob.client.call(download(&alice.id)).await.attachment.unwrap().path;
+    let own = alice
+        .client
+        .call(download(&bob.id))
+        .await
+        .attachment
+        .unwrap()
+        .path;
+    let foreign = bob
+        .client
+        .call(download(&alice.id))
+        .await
+        .attachment
+        .unwrap()
+        .path;
     for (port, path) in [(alpha, &own), (beta, &foreign)] {
         assert!(http::request(port, "GET", path, &[]).await.unwrap() == (200, content.clone()));
     }
@@ -45,7 +66,10 @@ async fn check_attachment(net: &Federation, alice: &mut User, bob: &mut User) {
         ..TimMessage::direct(bob.id.as_str(), REVOKE)
     };
     alice.client.send_struct(Command::Message, &revoke).await;
-    eventually("the file is deleted", async || net[ALPHA].attachment_files().is_empty()).await;
+    eventually("the file is deleted", async || {
+        net[ALPHA].attachment_files().is_empty()
+    })
+    .await;
     assert_eq!(http::request(beta, "GET", &foreign, &[]).await.unwrap().0, 404);
 }
 
@@ -61,22 +85,34 @@ async fn typing_presence_and_attachments_reach_a_friend_on_another_cluster() {
     Box::pin(check_attachment(&net, &mut alice, &mut bob)).await;
 
     alice.client.call(in_chat(op::TYPING, &bob.id)).await;
-    assert_eq!(bob.client.event(event::TYPING).await.peer.as_ref(), Some(&alice.id));
+    assert_eq!(
+        bob.client.event(event::TYPING).await.peer.as_ref(),
+        Some(&alice.id)
+    );
     let room = alice.create_room().await;
     alice.pull(&room, &mut bob).await;
     bob.client.call(in_chat(op::TYPING, &room)).await;
     let typing = alice.client.event(event::TYPING).await;
-    assert_eq!((typing.room, typing.account.as_ref()), (Some(room), Some(&bob.id)));
+    assert_eq!(
+        (typing.room, typing.account.as_ref()),
+        (Some(room), Some(&bob.id))
+    );
 
     let online = TimPresence {
         show: Some(3),
         status: Some("readable status".to_owned()),
         ..TimPresence::default()
     };
-    alice.client.send_struct(Command::BroadcastPresence, &online).await;
+    alice
+        .client
+        .send_struct(Command::BroadcastPresence, &online)
+        .await;
     let seen = presence(&mut bob).await;
     assert_eq!((seen.show, seen.status, seen.offline), (Some(3), None, None));
     alice.client.close().await;
     let seen = presence(&mut bob).await;
-    assert_eq!((seen.from_tid.unwrap().node, seen.offline), (alice.id, Some(true)));
+    assert_eq!(
+        (seen.from_tid.unwrap().node, seen.offline),
+        (alice.id, Some(true))
+    );
 }

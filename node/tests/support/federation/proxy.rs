@@ -58,7 +58,12 @@ impl Proxy {
             while let Ok((client, _)) = listener.accept().await {
                 while connections.try_join_next().is_some() {}
                 targets.rotate_left(1);
-                connections.spawn(connection(client, Arc::clone(&callee), targets.clone(), Arc::clone(&links)));
+                connections.spawn(connection(
+                    client,
+                    Arc::clone(&callee),
+                    targets.clone(),
+                    Arc::clone(&links),
+                ));
             }
         });
         Self { port, task }
@@ -75,7 +80,12 @@ impl Drop for Proxy {
     }
 }
 
-async fn connection(client: TcpStream, callee: Arc<Identity>, targets: Vec<u16>, links: Arc<Links>) -> io::Result<()> {
+async fn connection(
+    client: TcpStream,
+    callee: Arc<Identity>,
+    targets: Vec<u16>,
+    links: Arc<Links>,
+) -> io::Result<()> {
     client.set_nodelay(true)?;
     let (caller, client) = callee.accept(client).await?;
     let link = links.between(caller, callee.id());
@@ -84,10 +94,13 @@ async fn connection(client: TcpStream, callee: Arc<Identity>, targets: Vec<u16>,
     let (modes, mut cut) = (link.mode.subscribe(), link.mode.subscribe());
     let forward = async {
         let server = caller.connect(callee.id(), connect(targets).await?).await?;
-        let ((from_client, to_client), (from_server, to_server)) = (tokio::io::split(client), tokio::io::split(server));
+        let ((from_client, to_client), (from_server, to_server)) =
+            (tokio::io::split(client), tokio::io::split(server));
         tokio::join!(
-            pump(from_client, to_server, &modes, |bytes| link.traffic.lock()[0].extend_from_slice(bytes)),
-            pump(from_server, to_client, &modes, |bytes| link.traffic.lock()[1].extend_from_slice(bytes)),
+            pump(from_client, to_server, &modes, |bytes| link.traffic.lock()[0]
+                .extend_from_slice(bytes)),
+            pump(from_server, to_client, &modes, |bytes| link.traffic.lock()[1]
+                .extend_from_slice(bytes)),
         );
         Ok(())
     };

@@ -167,7 +167,9 @@ impl TestPeer {
             header: draft.header.sign(SCHEME, &self.key),
             body: Body::Present(draft.body),
         };
-        let event = Rules::new(SCHEME, |_, _| true).verify(&transfer.encode()).unwrap();
+        let event = Rules::new(SCHEME, |_, _| true)
+            .verify(&transfer.encode())
+            .unwrap();
         SignedEvent {
             id: event.id(),
             conversation: draft.header.conversation(),

@@ -190,7 +190,11 @@ fn is_room(chat: &str) -> bool {
 
 /// Returns a request for the conversation with an address, or for a room.
 pub fn in_chat(op: &str, chat: &str) -> TimRequest {
-    if is_room(chat) { in_room(op, chat) } else { with_peer(op, chat) }
+    if is_room(chat) {
+        in_room(op, chat)
+    } else {
+        with_peer(op, chat)
+    }
 }
 
 impl User {
@@ -236,7 +240,8 @@ impl User {
             ack.error.filter(|_| fits)
         };
         loop {
-            let fits = |frame: &ServerFrame| frame.command() == Some(Command::Message) || refusal(frame).is_some();
+            let fits =
+                |frame: &ServerFrame| frame.command() == Some(Command::Message) || refusal(frame).is_some();
             let frame = self.client.frame_where(fits).await;
             if let Some(error) = refusal(&frame) {
                 return Err(error);
@@ -260,7 +265,10 @@ impl User {
             match self.submit(&message).await {
                 Ok(mid) => return mid,
                 Err(error) => {
-                    let is_stale = error.info.as_ref().is_some_and(|info| info.starts_with("TIM-P118"));
+                    let is_stale = error
+                        .info
+                        .as_ref()
+                        .is_some_and(|info| info.starts_with("TIM-P118"));
                     assert!(is_stale && Instant::now() < deadline, "{error:?}");
                 }
             }

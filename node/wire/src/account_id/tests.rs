@@ -144,7 +144,14 @@ fn addresses_are_reserved_only_in_a_network() {
     assert!(federated.is_address(&address) && !federated.is_valid(&address));
     assert!(federated.is_network_room(&room) && !federated.is_valid(&room) && !federated.is_address(&room));
     // Padding bits, case and length: each key has one spelling.
-    for name in [address.replace('q', "b"), address.to_uppercase(), address.replacen('b', "", 1)] {
-        assert!(federated.is_valid(&name) && !federated.is_address(&name), "{name}");
+    for name in [
+        address.replace('q', "b"),
+        address.to_uppercase(),
+        address.replacen('b', "", 1),
+    ] {
+        assert!(
+            federated.is_valid(&name) && !federated.is_address(&name),
+            "{name}"
+        );
     }
 }

@@ -88,7 +88,10 @@ pub(super) enum KeysLine {
 pub(super) enum NameLine {
     List,
     /// Without an account it applies to the peer. An empty name removes the current one.
-    Set { account: Option<String>, name: String },
+    Set {
+        account: Option<String>,
+        name: String,
+    },
 }
 
 /// What of rooms a line asks for.
@@ -223,7 +226,10 @@ mod tests {
         assert_eq!(read("/history 5000"), Line::History(100));
         assert_eq!(read("/status at lunch"), Line::Status("at lunch".into()));
         let (account, name) = (Some("bob".into()), "Bob B".into());
-        assert_eq!(read("/name bob  Bob B"), Line::Name(NameLine::Set { account, name }));
+        assert_eq!(
+            read("/name bob  Bob B"),
+            Line::Name(NameLine::Set { account, name })
+        );
         let (account, name) = (None, String::new());
         assert_eq!(read("/name -"), Line::Name(NameLine::Set { account, name }));
         assert_eq!(read("/quit"), Line::Quit);

@@ -113,7 +113,9 @@ impl KeyFiles {
             _ => "the account already uses encryption on another device",
         };
         let key = require_key(terminal, stored, cause).await.map_err(|failure| {
-            failure.remedy(format!("{KEY_REMEDY}; if the key is lost, use tim chat --encrypt --reset-identity"))
+            failure.remedy(format!(
+                "{KEY_REMEDY}; if the key is lost, use tim chat --encrypt --reset-identity"
+            ))
         })?;
         let mut device = encryption.device().await;
         let added = Box::pin(device.add_device(&key, DEVICE_NAME)).await;

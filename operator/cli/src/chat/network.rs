@@ -81,14 +81,19 @@ pub(super) async fn look_up(client: &Client, text: &str) -> Outcome<Network> {
 }
 
 async fn find(terminal: &Terminal, global: &Global, arguments: &FindArguments) -> Outcome {
-    if arguments.address.as_deref().is_some_and(|text| parse_address(text).is_none()) {
+    if arguments
+        .address
+        .as_deref()
+        .is_some_and(|text| parse_address(text).is_none())
+    {
         return Err(failure(Error::MalformedAddress));
     }
     let mut login = arguments.login();
     if arguments.account.is_none() {
         let mut known = Membership::all(global);
         known.retain(|membership| membership.is_at(&login));
-        let is_ambiguous = arguments.address.is_none() && known.iter().any(|other| other.address != known[0].address);
+        let is_ambiguous =
+            arguments.address.is_none() && known.iter().any(|other| other.address != known[0].address);
         let Some(membership) = known.first().filter(|_| !is_ambiguous) else {
             return Err(Failure::usage("name the account to log in with: --as NAME"));
         };
@@ -122,7 +127,10 @@ async fn leave(terminal: &Terminal, global: &Global, login: &LoginArguments) -> 
     owner.client.close().await;
     Membership::forget_other_hosts(global, &remaining)?;
     let document = NetworkDocument::of(global, &remaining);
-    let text = format!("Hosts: {}. Your address and contacts are unchanged.", document.host_names());
+    let text = format!(
+        "Hosts: {}. Your address and contacts are unchanged.",
+        document.host_names()
+    );
     document.print(terminal, global.output, &text)
 }
 
@@ -136,7 +144,11 @@ async fn await_transfer(
     let (started, limit) = (Instant::now(), global.timeout.unwrap_or(TRANSFER_MAX));
     let (mut shown_at, mut shown) = (started, String::new());
     while owner.network.state != wanted {
-        let progress = match (owner.network.state, owner.network.copied, owner.network.conversations) {
+        let progress = match (
+            owner.network.state,
+            owner.network.copied,
+            owner.network.conversations,
+        ) {
             (Some(Hosting::Copying | Hosting::Leaving), Some(copied), Some(total)) => {
                 format!("{copied} of {total} conversations transferred")
             }

@@ -31,7 +31,10 @@ pub(super) fn row(observation: &Observation) -> Option<FederationRow> {
     let reports: Vec<&FederationStatus> = replies.filter_map(|reply| reply.federation.as_ref()).collect();
     let directory = reports.iter().find(|report| report.serves_directory);
     // Each node counts only the databases that it ships from.
-    let owed = reports.iter().map(|report| report.owed).fold(0, u64::saturating_add);
+    let owed = reports
+        .iter()
+        .map(|report| report.owed)
+        .fold(0, u64::saturating_add);
     let oldest = reports.iter().map(|report| report.oldest_owed_seconds).max();
     Some(FederationRow {
         id: reports.first()?.id.clone(),

@@ -51,7 +51,11 @@ fn join(place: &Place) -> (String, String) {
     for (arguments, code, cause) in [
         (mistyped.as_str(), 2, "incomplete or mistyped"),
         (misnamed.as_str(), 1, "does not exist"),
-        ("network join --cluster gamma --as alice", 1, "another cluster hosts"),
+        (
+            "network join --cluster gamma --as alice",
+            1,
+            "another cluster hosts",
+        ),
         ("network leave --cluster alpha --as alice", 1, "only host"),
     ] {
         let errors = run(place, arguments, code);
@@ -86,7 +90,11 @@ fn address_keeps_contacts_and_history_through_failover_and_moves() {
     ensure_node_program();
     let place = Place::empty();
     let port = tim_test_support::free_port().unwrap();
-    run(&place, &format!("up {EXAMPLE} --detach --timeout=2m --port {port}"), 0);
+    run(
+        &place,
+        &format!("up {EXAMPLE} --detach --timeout=2m --port {port}"),
+        0,
+    );
     let (alice_address, bob_address) = join(&place);
     let mut bob = chat(&place, &format!("--cluster beta --as bob {alice_address}"));
     bob.type_line("/name Alice");
@@ -110,7 +118,11 @@ fn address_keeps_contacts_and_history_through_failover_and_moves() {
     run(&place, "up --detach --timeout=2m", 0);
     let left = run(&place, &format!("network leave --cluster alpha {KEY}"), 0);
     assert_eq!(left, "Hosts: gamma. Your address and contacts are unchanged.\n");
-    run(&place, "export --cluster gamma --as alice --network alice.jsonl", 0);
+    run(
+        &place,
+        "export --cluster gamma --as alice --network alice.jsonl",
+        0,
+    );
 
     // The only host and the only device are lost.
     run(&place, "down gamma", 0);
@@ -118,14 +130,30 @@ fn address_keeps_contacts_and_history_through_failover_and_moves() {
     assert!(run(&place, &forced, 1).contains("--from-export"));
     let joined = run(&place, &format!("{forced} --from-export alice.jsonl"), 0);
     assert_eq!(joined, "Hosts: alpha. Copied 2 of 2 conversations.\n");
-    let mut alice = chat(&place, "--cluster alpha --as alice --device-file new.json --network Bob");
-    for line in ["/history", &format!("/room join {room}"), "/history", "after the move"] {
+    let mut alice = chat(
+        &place,
+        "--cluster alpha --as alice --device-file new.json --network Bob",
+    );
+    for line in [
+        "/history",
+        &format!("/room join {room}"),
+        "/history",
+        "after the move",
+    ] {
         alice.type_line(line);
     }
     bob.await_output("Alice: after the move");
     let history = alice.await_output("you: after the move");
-    for text in ["alice: hello from alpha", "Bob: alpha is down", "alice: in the room"] {
-        assert_eq!(history.matches(&format!("{text}   (history)")).count(), 1, "{history}");
+    for text in [
+        "alice: hello from alpha",
+        "Bob: alpha is down",
+        "alice: in the room",
+    ] {
+        assert_eq!(
+            history.matches(&format!("{text}   (history)")).count(),
+            1,
+            "{history}"
+        );
     }
     bob.type_line("welcome back");
     alice.await_output("Bob: welcome back");

@@ -81,7 +81,9 @@ impl Supervisor {
     /// changes when nodes must restart to use them.
     fn follow_other_clusters(&mut self, cluster: &mut TimCluster) -> Result<Resolved, SupervisorError> {
         let directory = &self.settings.directory;
-        if !cluster.spec.has_listener(ListenerName::Border) && !reservations::exists(directory, &self.settings.cluster) {
+        if !cluster.spec.has_listener(ListenerName::Border)
+            && !reservations::exists(directory, &self.settings.cluster)
+        {
             return Ok(Resolved::default());
         }
         let placement = reservations::reserve(directory, cluster, self.settings.client_port)?;

@@ -10,8 +10,7 @@ use tim_config::BootstrapPeer;
 use tim_crds::cluster::FederationStatus;
 
 use crate::{
-    action::SecretKind, condition::Judgement, names, observed::Observed,
-    trust::FEDERATION_KEY_FILE,
+    action::SecretKind, condition::Judgement, names, observed::Observed, trust::FEDERATION_KEY_FILE,
 };
 
 const CONNECTED: &str = "FederationConnected";
@@ -41,16 +40,23 @@ pub(super) fn key_problem(observed: &Observed) -> Option<Report> {
     };
     let cluster = observed.cluster.metadata.name.as_deref().unwrap_or_default();
     let name = names::secret(cluster, SecretKind::Federation);
-    Some(Report::new(&FEDERATION_KEY_UNUSABLE, format!("Secret {name} {reason}")))
+    Some(Report::new(
+        &FEDERATION_KEY_UNUSABLE,
+        format!("Secret {name} {reason}"),
+    ))
 }
 
 pub(super) fn status(observed: &Observed) -> Option<FederationStatus> {
     observed.cluster.spec.federation.as_ref()?;
     let id = published_id(observed).or(observed.secrets.federation_id.as_ref())?;
-    let peer = observed.federation.directory.clone().map(|address| BootstrapPeer {
-        address,
-        cluster: id.clone(),
-    });
+    let peer = observed
+        .federation
+        .directory
+        .clone()
+        .map(|address| BootstrapPeer {
+            address,
+            cluster: id.clone(),
+        });
     Some(FederationStatus {
         id: id.clone(),
         bootstrap_address: peer.map(|peer| peer.to_string()),
@@ -73,8 +79,12 @@ pub(super) fn connected(observed: &Observed) -> Option<Judgement> {
             let message = "the node that serves the directory has not reported";
             return Some(Judgement::unknown(CONNECTED, "NotReported", message));
         }
-        (Some(0), None) if spec.bootstrap.is_empty() => "bootstrap is empty, and no other cluster has connected",
-        (Some(0), None) => reported.map_or("no bootstrap peer has responded yet", |(_, detail)| detail.as_str()),
+        (Some(0), None) if spec.bootstrap.is_empty() => {
+            "bootstrap is empty, and no other cluster has connected"
+        }
+        (Some(0), None) => reported.map_or("no bootstrap peer has responded yet", |(_, detail)| {
+            detail.as_str()
+        }),
     };
     let report = Report::new(&FEDERATION_NOT_CONNECTED, reason);
     Some(Judgement::because(CONNECTED, "False", &report))

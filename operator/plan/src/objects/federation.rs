@@ -21,7 +21,10 @@ const VOLUME: &str = "tim-federation";
 
 /// Returns the default advertised addresses. `load_balancers` has the host of each Service's load balancer, by the
 /// Service's name. An address is absent while its load balancer is pending.
-pub(super) fn default_addresses(cluster: &TimCluster, load_balancers: &BTreeMap<String, String>) -> Advertise {
+pub(super) fn default_addresses(
+    cluster: &TimCluster,
+    load_balancers: &BTreeMap<String, String>,
+) -> Advertise {
     let name = cluster.metadata.name.as_deref().unwrap_or_default();
     let namespace = cluster.metadata.namespace.as_deref().unwrap_or("default");
     let type_of = |listener| cluster.spec.listener(listener).service.type_;

@@ -87,7 +87,11 @@ fn between_clusters(source: &Source<'_>, name: &str, listener: ListenerName) -> 
         return None;
     }
     // "tls" tells service meshes and load balancers to pass the connection through. libp2p negotiates before TLS starts.
-    let protocol = if listener == ListenerName::Border { "tls" } else { "tcp" };
+    let protocol = if listener == ListenerName::Border {
+        "tls"
+    } else {
+        "tcp"
+    };
     let mut service = of_listener(source, name, listener, listener.as_str(), protocol);
     if spec.federation.is_some() && spec.listener(listener).service.type_ != ServiceType::ClusterIP {
         // Preserves source addresses, which the quotas per subnet need.

@@ -27,10 +27,16 @@ fn cluster(name: &str, spec: Value) -> anyhow::Result<TimCluster> {
     Ok(cluster)
 }
 
-fn objects(spec: Value, balancers: &[(&str, &str)], neighbours: &[TimCluster]) -> anyhow::Result<(Desired, Resolved)> {
+fn objects(
+    spec: Value,
+    balancers: &[(&str, &str)],
+    neighbours: &[TimCluster],
+) -> anyhow::Result<(Desired, Resolved)> {
     let cluster = cluster("chat", spec)?;
     let mut made = desired(&cluster, "tim:1", &BTreeMap::new());
-    let balancers = balancers.iter().map(|(name, host)| ((*name).into(), (*host).into()));
+    let balancers = balancers
+        .iter()
+        .map(|(name, host)| ((*name).into(), (*host).into()));
     let resolved = made.add_federation(&cluster, &balancers.collect(), neighbours);
     Ok((made, resolved))
 }
@@ -38,7 +44,9 @@ fn objects(spec: Value, balancers: &[(&str, &str)], neighbours: &[TimCluster]) -
 /// Parses the configuration file of that name in the desired Secrets.
 fn file(made: &Desired, name: &str) -> anyhow::Result<NodeConfig> {
     let encoded = made.ids().find_map(|id| made.get(id)?["data"][name].as_str());
-    Ok(toml::from_slice(&STANDARD.decode(encoded.context("no such file")?)?)?)
+    Ok(toml::from_slice(
+        &STANDARD.decode(encoded.context("no such file")?)?,
+    )?)
 }
 
 fn spec_of(made: &Desired, kind: &str, name: &str) -> Value {
@@ -119,11 +127,18 @@ fn nodes_get_the_key_the_ports_and_their_neighbours_addresses() -> anyhow::Resul
     ] {
         assert!(pod.contains(part), "{part} is missing in {pod}");
     }
-    let selected = |service| spec_of(&made, "Service", service)["selector"]["statefulset.kubernetes.io/pod-name"].take();
-    assert_eq!(["chat-directory", "chat-border"].map(selected), [json!("chat-0"), Value::Null]);
+    let selected =
+        |service| spec_of(&made, "Service", service)["selector"]["statefulset.kubernetes.io/pod-name"].take();
+    assert_eq!(
+        ["chat-directory", "chat-border"].map(selected),
+        [json!("chat-0"), Value::Null]
+    );
     let ingress = spec_of(&made, "NetworkPolicy", "chat-node")["ingress"].take();
     for (index, port) in [(4, 5084), (5, 5085)] {
-        assert_eq!(ingress[index], json!({"ports": [{"port": port, "protocol": "TCP"}]}));
+        assert_eq!(
+            ingress[index],
+            json!({"ports": [{"port": port, "protocol": "TCP"}]})
+        );
     }
     Ok(())
 }
@@ -142,7 +157,10 @@ fn load_balancers_are_advertised_once_they_have_an_address() -> anyhow::Result<(
         json!({"border": "lb.example:443", "directory": "[2001:db8::1]:5085", "client_url": ""})
     );
     for (service, _) in balancers {
-        assert_eq!(spec_of(&made, "Service", service)["externalTrafficPolicy"], "Local");
+        assert_eq!(
+            spec_of(&made, "Service", service)["externalTrafficPolicy"],
+            "Local"
+        );
     }
     Ok(())
 }
@@ -166,7 +184,10 @@ fn reloaded_settings_leave_pods_alone_and_invalid_ones_never_reach_them() -> any
 
     let invalid = of(json!({"network": "example", "privateNetworks": ["10.0.0.0"]}))?;
     let problem = invalid.problem().context("accepted")?.observed();
-    assert!(problem.starts_with("spec.federation.privateNetworks[0]"), "{problem}");
+    assert!(
+        problem.starts_with("spec.federation.privateNetworks[0]"),
+        "{problem}"
+    );
     assert!(file(&invalid, "federation.toml").is_err());
 
     let (without, _) = objects(json!({"networkPolicy": {"enabled": true}}), &[], &[])?;
@@ -183,7 +204,9 @@ fn key_is_created_once_and_a_lost_or_replaced_one_blocks_rollouts() -> anyhow::R
         actions.contains(&Action::CreateSecret(SecretKind::Federation))
     };
     assert!(!creates_key(&Model::chat().observed()));
-    assert!(creates_key(&Model::new(json!({"federation": {"network": "n"}})).observed()));
+    assert!(creates_key(
+        &Model::new(json!({"federation": {"network": "n"}})).observed()
+    ));
 
     for (is_present, id, reason) in [
         (false, None, "is missing"),
@@ -193,13 +216,19 @@ fn key_is_created_once_and_a_lost_or_replaced_one_blocks_rollouts() -> anyhow::R
         let mut observed = running(json!({"network": "n"}));
         observed.cluster.spec.image = Some("tim:2".into());
         observed.desired_workload = Intent::of(&observed).revision;
-        observed.secrets.present.retain(|kind| is_present || *kind != SecretKind::Federation);
+        observed
+            .secrets
+            .present
+            .retain(|kind| is_present || *kind != SecretKind::Federation);
         observed.secrets.federation_id = id.map(Into::into);
         let planned = plan(&observed);
         assert_eq!(planned.actions, []);
         assert_eq!(planned.status.federation.context("status")?.id, ID);
         let stalled = planned_condition(&observed, "Stalled");
-        assert!(stalled.starts_with("True TIM-K118") && stalled.contains(reason), "{stalled}");
+        assert!(
+            stalled.starts_with("True TIM-K118") && stalled.contains(reason),
+            "{stalled}"
+        );
     }
     Ok(())
 }
@@ -212,24 +241,43 @@ fn key_is_deleted_only_with_the_data() {
         observed.cluster.metadata.deletion_timestamp = Some(tim_crds::Time(observed.now));
         (observed.workload, observed.nodes) = (None, Vec::new());
         let actions = plan(&observed).actions;
-        assert_eq!(actions.contains(&Action::DeleteSecret(SecretKind::Federation)), is_deleted);
+        assert_eq!(
+            actions.contains(&Action::DeleteSecret(SecretKind::Federation)),
+            is_deleted
+        );
     }
 }
 
 #[test]
 fn condition_follows_the_directory_and_leaves_readiness_alone() -> anyhow::Result<()> {
     let mut observed = running(json!({"network": "n", "bootstrap": [{"cluster": "alpha"}]}));
-    let address = plan(&observed).status.federation.context("status")?.bootstrap_address;
+    let address = plan(&observed)
+        .status
+        .federation
+        .context("status")?
+        .bootstrap_address;
     assert_eq!(address, Some(format!("/ip6/2001:db8::1/tcp/5085/p2p/{ID}")));
-    let cause = (DIRECTORY_WITHOUT_PEERS.code.into(), "the name does not resolve".into());
-    observed.nodes[0].report.as_mut().context("report")?.causes.push(cause);
+    let cause = (
+        DIRECTORY_WITHOUT_PEERS.code.into(),
+        "the name does not resolve".into(),
+    );
+    observed.nodes[0]
+        .report
+        .as_mut()
+        .context("report")?
+        .causes
+        .push(cause);
     for (peers, unresolved, expected) in [
         (None, None, "Unknown"),
         (Some(0), None, "False TIM-K119 the name does not resolve"),
         (Some(0), Some("alpha is gone"), "False TIM-K119 alpha is gone"),
         (Some(1), Some("alpha is gone"), "True"),
     ] {
-        observed.nodes[0].report.as_mut().context("report")?.directory_peers = peers;
+        observed.nodes[0]
+            .report
+            .as_mut()
+            .context("report")?
+            .directory_peers = peers;
         observed.federation.unresolved = unresolved.into_iter().map(Into::into).collect();
         let connected = planned_condition(&observed, "FederationConnected");
         assert!(connected.starts_with(expected), "{connected}");

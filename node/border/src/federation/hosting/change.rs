@@ -3,9 +3,9 @@
 use super::{Attempt, Followers, Retry};
 use std::collections::BTreeSet;
 use tim_federation::{Address, ClusterId, Conversation, Scope};
+use tim_store::Host;
 use tim_store::HostingState::{Active, Copying};
 use tim_store::hosting_task::Work;
-use tim_store::Host;
 
 /// Conversations whose participants are read at a time.
 const HOLDERS_PER_READ: usize = 64;
@@ -16,14 +16,19 @@ impl Attempt<'_> {
     pub(super) async fn spread_change(self, former: &[ClusterId]) -> Followers {
         let (service, network) = (&self.federation.service, &self.federation.network);
         let databases = &self.federation.runtime.databases;
-        let Some(host) = databases.host(&self.address).await?.filter(|host| host.hosting.is_some()) else {
+        let Some(host) = databases
+            .host(&self.address)
+            .await?
+            .filter(|host| host.hosting.is_some())
+        else {
             return Ok(Vec::new());
         };
         network.publish(&host.record);
         let scopes = service.scopes_of(&self.address).await?;
         let mut clusters: BTreeSet<ClusterId> = former.iter().chain(&host.record.hosts).copied().collect();
         for chunk in scopes.chunks(HOLDERS_PER_READ) {
-            let conversations: Vec<Conversation> = chunk.iter().map(|scope| self.conversation(*scope)).collect();
+            let conversations: Vec<Conversation> =
+                chunk.iter().map(|scope| self.conversation(*scope)).collect();
             for holders in databases.holders(&conversations).await? {
                 clusters.extend(holders.clusters());
             }

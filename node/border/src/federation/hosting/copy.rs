@@ -83,7 +83,9 @@ impl Attempt<'_> {
         if let Some(other) = service.other_host(&host) {
             self.admit_sources(scope, &[]).await?;
             match self.fetch(other, scope).await {
-                Source::Copied => request_states(federation, other, &self.address, self.conversation(scope)).await?,
+                Source::Copied => {
+                    request_states(federation, other, &self.address, self.conversation(scope)).await?
+                }
                 Source::Empty | Source::Refused => {}
                 source => return Err(format!("the other host's copy is {source:?}").into()),
             }
@@ -103,7 +105,11 @@ impl Attempt<'_> {
         if let Scope::Room(room) = scope {
             let members = members.to_vec();
             let accept = Work::Accept { room, members }.of(self.address);
-            self.federation.runtime.databases.queue_hosting_task(&accept).await?;
+            self.federation
+                .runtime
+                .databases
+                .queue_hosting_task(&accept)
+                .await?;
         }
         Ok(())
     }
@@ -121,7 +127,14 @@ impl Attempt<'_> {
     pub(super) async fn accept(self, room: RoomName) -> Followers {
         let (scope, members) = (Scope::Room(room), Vec::new());
         let copy = [Work::Copy { scope, members }.of(self.address)];
-        match self.federation.runtime.databases.find_hosting_tasks(&copy).await?.is_empty() {
+        match self
+            .federation
+            .runtime
+            .databases
+            .find_hosting_tasks(&copy)
+            .await?
+            .is_empty()
+        {
             true => Ok(Vec::new()),
             false => Err("the room is being copied".into()),
         }
@@ -130,7 +143,9 @@ impl Attempt<'_> {
     pub(super) async fn activate(self) -> Followers {
         self.after(&[Kind::Join, Kind::Copy]).await?;
         let service = &self.federation.service;
-        service.change_hosting_state(&self.address, Copying, Active).await?;
+        service
+            .change_hosting_state(&self.address, Copying, Active)
+            .await?;
         Ok(Vec::new())
     }
 
@@ -162,7 +177,10 @@ impl Attempt<'_> {
                 }
             }
             sources.extend(self.fetch_all(not_yet(&mut asked, clusters), scope).await);
-            if sources.iter().any(|source| matches!(source, Source::Copied | Source::Arriving)) {
+            if sources
+                .iter()
+                .any(|source| matches!(source, Source::Copied | Source::Arriving))
+            {
                 break;
             }
         }
@@ -190,7 +208,10 @@ impl Attempt<'_> {
         let holders = databases.holders(&[self.conversation(scope)]).await?;
         let clusters = holders.iter().flat_map(tim_federation::Holders::clusters);
         let own = self.federation.network.id();
-        Ok(clusters.filter(|cluster| *cluster != own).take(SOURCES_MAX).collect())
+        Ok(clusters
+            .filter(|cluster| *cluster != own)
+            .take(SOURCES_MAX)
+            .collect())
     }
 
     async fn fetch_all(self, clusters: Vec<ClusterId>, scope: Scope) -> Vec<Source> {
@@ -208,15 +229,22 @@ impl Attempt<'_> {
     async fn try_fetch(self, cluster: ClusterId, scope: Scope) -> Result<Source, Retry> {
         let (federation, conversation) = (self.federation, self.conversation(scope));
         if cluster == federation.network.id() {
-            let log = federation.runtime.databases.signed_logs(&[conversation.id()]).await?.pop();
+            let log = federation
+                .runtime
+                .databases
+                .signed_logs(&[conversation.id()])
+                .await?
+                .pop();
             return Ok(log.flatten().map_or(Source::Empty, |_| Source::Copied));
         }
-        Ok(match compare(federation, cluster, &[conversation], true).await?.pop() {
-            Some(Compared::Done { heads, .. }) if heads.is_empty() => Source::Empty,
-            Some(Compared::Done { heads, .. }) => self.await_heads(scope, heads).await?,
-            Some(Compared::Refused) => Source::Refused,
-            Some(Compared::Unavailable) | None => Source::Unreachable,
-        })
+        Ok(
+            match compare(federation, cluster, &[conversation], true).await?.pop() {
+                Some(Compared::Done { heads, .. }) if heads.is_empty() => Source::Empty,
+                Some(Compared::Done { heads, .. }) => self.await_heads(scope, heads).await?,
+                Some(Compared::Refused) => Source::Refused,
+                Some(Compared::Unavailable) | None => Source::Unreachable,
+            },
+        )
     }
 
     /// The heads are fixed, so that the copy also completes while contacts keep writing.

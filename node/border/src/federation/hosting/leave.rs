@@ -12,9 +12,9 @@ use tim_peer::shipments::{encode_heads, encode_name};
 use tim_proto::federation::v1::events_client::EventsClient;
 use tim_proto::federation::v1::sync_account_response::State;
 use tim_proto::federation::v1::{CompareRequest, Comparison};
+use tim_store::Host;
 use tim_store::HostingState::Leaving;
 use tim_store::hosting_task::{Kind, Work};
-use tim_store::Host;
 
 /// The time for operations that were accepted just before the state became `leaving` to commit, in milliseconds.
 const SETTLE_MS: i64 = 2_000;
@@ -43,7 +43,11 @@ impl Attempt<'_> {
         }
         if !is_planned {
             let (record, is_planned) = (record.clone(), true);
-            let handovers = service.scopes_of(&self.address).await?.into_iter().map(Work::Handover);
+            let handovers = service
+                .scopes_of(&self.address)
+                .await?
+                .into_iter()
+                .map(Work::Handover);
             return Ok(handovers.chain([Work::Leave { record, is_planned }]).collect());
         }
         network.announce(other, std::slice::from_ref(&signed)).await?;
@@ -54,9 +58,14 @@ impl Attempt<'_> {
     /// Cancels a move that a newer record has overtaken, unless the owner is being deleted.
     async fn stay(self) -> Followers {
         let service = &self.federation.service;
-        if !service.has_task(self.address, &[Kind::Close, Kind::Withdraw, Kind::Erase]).await? {
+        if !service
+            .has_task(self.address, &[Kind::Close, Kind::Withdraw, Kind::Erase])
+            .await?
+        {
             let active = tim_store::HostingState::Active;
-            service.change_hosting_state(&self.address, Leaving, active).await?;
+            service
+                .change_hosting_state(&self.address, Leaving, active)
+                .await?;
         }
         Ok(Vec::new())
     }
@@ -78,7 +87,9 @@ impl Attempt<'_> {
                 let holders = databases.holders(&[conversation]).await?;
                 let mut members = holders.iter().flat_map(tim_federation::Holders::members);
                 // No cluster accepts a room for an address that has left it.
-                if matches!(refused, Some(Compared::Refused)) && !members.any(|one| one.address == self.address) {
+                if matches!(refused, Some(Compared::Refused))
+                    && !members.any(|one| one.address == self.address)
+                {
                     return Ok(Vec::new());
                 }
                 databases.offer(&[conversation.id()], Some(other)).await?;
@@ -148,7 +159,11 @@ impl Attempt<'_> {
         };
         self.federation.service.withdraw(&host, scope, sent).await?;
         let databases = &self.federation.runtime.databases;
-        match databases.owed_peers(&self.conversation(scope).id()).await?.is_empty() {
+        match databases
+            .owed_peers(&self.conversation(scope).id())
+            .await?
+            .is_empty()
+        {
             true => Ok(Vec::new()),
             false => Err("events are owed".into()),
         }

@@ -25,7 +25,9 @@ pub(super) struct Synced {
 impl Attempt<'_> {
     pub(super) async fn sync(self) -> Followers {
         let host = self.host_in(&[Copying, Active, Leaving]).await?;
-        let other = host.as_ref().and_then(|host| self.federation.service.other_host(host));
+        let other = host
+            .as_ref()
+            .and_then(|host| self.federation.service.other_host(host));
         let Some((host, other)) = host.zip(other) else {
             return Ok(Vec::new());
         };
@@ -47,7 +49,11 @@ impl Attempt<'_> {
             account: account.ok_or("the address has no account")?.encode().into(),
             wants_conversations,
         };
-        let response = client(self.federation, other).await?.sync_account(request).await?.into_inner();
+        let response = client(self.federation, other)
+            .await?
+            .sync_account(request)
+            .await?
+            .into_inner();
         if !response.record.is_empty() {
             let record = network.verify(&response.record)?;
             if record.address == self.address && network.learn(&record).await? {

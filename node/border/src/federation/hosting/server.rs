@@ -64,11 +64,14 @@ impl Hosting for Handler {
     ) -> Result<Response<RequestStatesResponse>, Status> {
         let (peer, request) = (caller(&request)?, request.into_inner());
         let named = decode_address(&request.address).zip(decode_name(request.conversation.as_ref()));
-        let (address, conversation) = named.ok_or_else(|| invalid("expected an address and a conversation"))?;
+        let (address, conversation) =
+            named.ok_or_else(|| invalid("expected an address and a conversation"))?;
         let host = self.0.service.current_host(&address).await;
         let host = host.map_err(|report| status(&report))?;
         if !host.is_some_and(|host| host.record.hosts.contains(&peer)) {
-            return Err(Status::permission_denied("the two clusters do not host the address together"));
+            return Err(Status::permission_denied(
+                "the two clusters do not host the address together",
+            ));
         }
         let is_complete = Box::pin(states::push(&self.0, peer, &address, &conversation.id())).await?;
         Ok(Response::new(RequestStatesResponse { is_complete }))
@@ -94,7 +97,11 @@ impl Handler {
         };
         response.set_state(state);
         service.merge_shared_account(&address, theirs.clone()).await?;
-        if let Some(ours) = service.shared_account(&address).await?.filter(|ours| *ours != theirs) {
+        if let Some(ours) = service
+            .shared_account(&address)
+            .await?
+            .filter(|ours| *ours != theirs)
+        {
             response.account = ours.encode().into();
         }
         if wants_conversations {
@@ -105,8 +112,14 @@ impl Handler {
 
     async fn copied_conversations(&self, address: Address) -> Result<Vec<ConversationName>, Report> {
         let service = &self.0.service;
-        let pending = service.tasks_of(address, &[Kind::Copy], Service::TRANSFERS_MAX).await?;
-        let pending: BTreeSet<_> = pending.iter().filter_map(Task::conversation).map(|one| one.id()).collect();
+        let pending = service
+            .tasks_of(address, &[Kind::Copy], Service::TRANSFERS_MAX)
+            .await?;
+        let pending: BTreeSet<_> = pending
+            .iter()
+            .filter_map(Task::conversation)
+            .map(|one| one.id())
+            .collect();
         let scopes = service.scopes_of(&address).await?.into_iter();
         let conversations = scopes.map(|scope| scope.conversation(address));
         let copied = conversations.filter(|one| !pending.contains(&one.id()));

@@ -27,7 +27,9 @@ pub(super) async fn all(
     federation.network.charge(peer, events.saturating_sub(1), 0).await;
 
     let compare = |comparison| Box::pin(one(federation, peer, comparison));
-    let mut compared = futures::stream::iter(comparisons).map(compare).buffered(CONCURRENCY);
+    let mut compared = futures::stream::iter(comparisons)
+        .map(compare)
+        .buffered(CONCURRENCY);
     let (mut results, mut records_left) = (Vec::new(), RECORDS_MAX);
     while let Some(result) = compared.next().await {
         let mut result = result.unwrap_or_else(|answer| {
@@ -48,14 +50,23 @@ pub(super) async fn all(
     Ok(results)
 }
 
-async fn one(federation: &Federation, peer: ClusterId, (wants_records, claim): (bool, Claim)) -> Result<ComparisonResult, Answer> {
+async fn one(
+    federation: &Federation,
+    peer: ClusterId,
+    (wants_records, claim): (bool, Claim),
+) -> Result<ComparisonResult, Answer> {
     let evidence = Evidence {
         records: &claim.records,
         ..Evidence::default()
     };
     let access = Box::pin(Access::check(federation, peer, claim.conversation, evidence)).await?;
     let (databases, id) = (&federation.runtime.databases, claim.conversation.id());
-    let log = databases.signed_logs(&[id]).await.map_err(unavailable)?.pop().flatten();
+    let log = databases
+        .signed_logs(&[id])
+        .await
+        .map_err(unavailable)?
+        .pop()
+        .flatten();
     let heads = log.map(|log| log.heads).unwrap_or_default();
     if !heads.is_empty() {
         access.store_new_records(federation).await?;
@@ -68,7 +79,11 @@ async fn one(federation: &Federation, peer: ClusterId, (wants_records, claim): (
         offered.map_err(unavailable)?;
     }
     let has_heads = claim.heads.iter().all(|head| heads.contains(head))
-        || databases.has_events(&[(id, claim.heads)]).await.map_err(unavailable)? == [true];
+        || databases
+            .has_events(&[(id, claim.heads)])
+            .await
+            .map_err(unavailable)?
+            == [true];
     let records = access.records().filter(|_| wants_records);
     Ok(ComparisonResult {
         status: Outcome::Compared.into(),

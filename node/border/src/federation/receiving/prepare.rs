@@ -36,7 +36,9 @@ pub(super) async fn shipment(shared: &Shared, peer: ClusterId, mut claim: Claim)
     if answer != Answer::Present {
         tracing::debug!(%peer, ?answer, "a shipment is not stored in full");
     }
-    claim.heads.retain(|head| events.iter().all(|event| event.id() != *head));
+    claim
+        .heads
+        .retain(|head| events.iter().all(|event| event.id() != *head));
     Prepared {
         skipped: claim.transfers.len() - submissions.len(),
         submissions,
@@ -49,7 +51,11 @@ pub(super) async fn shipment(shared: &Shared, peer: ClusterId, mut claim: Claim)
 }
 
 /// Returns the events before the first invalid one, and the answer that applies if all of them are stored.
-async fn verify(federation: &Federation, conversation: Conversation, transfers: &[Bytes]) -> (Vec<Event>, Answer) {
+async fn verify(
+    federation: &Federation,
+    conversation: Conversation,
+    transfers: &[Bytes],
+) -> (Vec<Event>, Answer) {
     let (mut events, id) = (Vec::with_capacity(transfers.len()), conversation.id());
     for transfer in transfers {
         let verified = Rules::new(federation.network.scheme(), is_ciphertext).verify(transfer);
@@ -64,7 +70,12 @@ async fn verify(federation: &Federation, conversation: Conversation, transfers: 
     (events, Answer::Present)
 }
 
-async fn admit(shared: &Shared, peer: ClusterId, claim: &Claim, events: &[Event]) -> Result<Vec<Submission>, Answer> {
+async fn admit(
+    shared: &Shared,
+    peer: ClusterId,
+    claim: &Claim,
+    events: &[Event],
+) -> Result<Vec<Submission>, Answer> {
     let (federation, conversation) = (&shared.federation, claim.conversation);
     let admitted = match conversation {
         Conversation::Direct(..) => Vec::new(),
@@ -92,14 +103,20 @@ async fn admit(shared: &Shared, peer: ClusterId, claim: &Claim, events: &[Event]
     let is_request = |event: &Event| event.header().operation == Operation::AddFriend;
     let entries = match conversation {
         Conversation::Direct(one, other) if is_new || events.iter().any(is_request) => {
-            vec![(one, Listed::Direct(other.account())), (other, Listed::Direct(one.account()))]
+            vec![
+                (one, Listed::Direct(other.account())),
+                (other, Listed::Direct(one.account())),
+            ]
         }
         Conversation::Direct(..) => Vec::new(),
         Conversation::Room(name) => room_entries(federation, &access, name, admitted).await?,
     };
     Box::pin(list(federation, conversation.id(), entries)).await?;
     let arrival = access.arrival(peer, open_requests);
-    Ok(events.iter().map(|event| receive(event, arrival.clone())).collect())
+    Ok(events
+        .iter()
+        .map(|event| receive(event, arrival.clone()))
+        .collect())
 }
 
 /// Checks that an event can begin a log. Otherwise its shipment would leave accounts and list entries without a conversation.
@@ -111,7 +128,9 @@ fn check_first(event: &Event) -> Result<(), Answer> {
     let is_creation = |write: &Write| matches!(write, Write::Creation(_));
     match header.conversation() {
         _ if event.record().is_none() => Err(refused("the first event must carry its sender's host record")),
-        Conversation::Room(name) if name.founder != header.sender || !header.writes.iter().any(is_creation) => {
+        Conversation::Room(name)
+            if name.founder != header.sender || !header.writes.iter().any(is_creation) =>
+        {
             Err(refused(Error::NoRoom))
         }
         _ => Ok(()),
@@ -127,7 +146,9 @@ async fn count_requests(
 ) -> Result<Vec<(Address, usize)>, Answer> {
     let (federation, mut counts) = (&shared.federation, Vec::new());
     for (recipient, requester) in [(one, other), (other, one)] {
-        let host = access.host(&recipient).filter(|host| !host.record.hosts.contains(&peer));
+        let host = access
+            .host(&recipient)
+            .filter(|host| !host.record.hosts.contains(&peer));
         if is_hosted_here(federation, host) {
             let databases = &federation.runtime.databases;
             let count = shared.open_requests.add(databases, recipient, requester).await;
@@ -144,7 +165,9 @@ async fn count_requests(
 /// Returns the addresses that the founder's events make members, each once.
 fn admitted_by(events: &[Event], name: RoomName) -> Vec<Address> {
     let headers = events.iter().map(Event::header);
-    let writes = headers.filter(|header| header.sender == name.founder).flat_map(|header| &header.writes);
+    let writes = headers
+        .filter(|header| header.sender == name.founder)
+        .flat_map(|header| &header.writes);
     let member = |write: &Write| match write {
         Write::Creation(_) => Some(name.founder),
         Write::Part(account, Part::Member) => Address::of(account),
@@ -186,8 +209,12 @@ async fn list(
     }
     let databases = &federation.runtime.databases;
     let addresses: Vec<Address> = entries.iter().map(|(address, _)| *address).collect();
-    databases.create_address_accounts(&addresses).await.map_err(unavailable)?;
-    let entry = |(address, what): (Address, Listed)| (address.account(), ListedConversation { conversation, what });
+    databases
+        .create_address_accounts(&addresses)
+        .await
+        .map_err(unavailable)?;
+    let entry =
+        |(address, what): (Address, Listed)| (address.account(), ListedConversation { conversation, what });
     let entries: Vec<_> = entries.into_iter().map(entry).collect();
     databases.list_all(&entries).await.map(drop).map_err(unavailable)
 }
@@ -198,8 +225,15 @@ async fn is_repeated(federation: &Federation, peer: ClusterId, claim: &Claim) ->
     if claim.heads.is_empty() || matches!(claim.conversation, Conversation::Direct(..)) {
         return false;
     }
-    let (databases, wanted) = (&federation.runtime.databases, [(claim.conversation.id(), claim.heads.clone())]);
-    if !databases.has_events(&wanted).await.is_ok_and(|found| found == [true]) {
+    let (databases, wanted) = (
+        &federation.runtime.databases,
+        [(claim.conversation.id(), claim.heads.clone())],
+    );
+    if !databases
+        .has_events(&wanted)
+        .await
+        .is_ok_and(|found| found == [true])
+    {
         return false;
     }
     let holders = databases.holders(&[claim.conversation]).await.unwrap_or_default();

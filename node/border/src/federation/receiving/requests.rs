@@ -35,7 +35,10 @@ impl Default for OpenRequests {
                 .max_capacity(ADDRESSES_MAX)
                 .time_to_idle(Duration::from_millis(RECENT_FOR_MS))
                 .build(),
-            full: Cache::builder().max_capacity(ADDRESSES_MAX).time_to_live(FULL_FOR).build(),
+            full: Cache::builder()
+                .max_capacity(ADDRESSES_MAX)
+                .time_to_live(FULL_FOR)
+                .build(),
         }
     }
 }
@@ -60,7 +63,13 @@ impl OpenRequests {
             }
         }
         let recent = self.recent.get_with(recipient, Arc::default);
-        let count = add(&mut recent.lock(), waiting, &answered, requester.account(), clock::now());
+        let count = add(
+            &mut recent.lock(),
+            waiting,
+            &answered,
+            requester.account(),
+            clock::now(),
+        );
         if count >= MAX_OPEN_REQUESTS {
             self.full.insert(recipient, ());
         }
@@ -95,7 +104,13 @@ mod tests {
         let mut add = |answered: &[u8], requester: u8, now_ms: u64| {
             let answered = answered.iter().copied().map(account).collect();
             let waiting = BTreeSet::from([account(0)]);
-            add(&mut recent, waiting, &answered, account(requester), Moment(now_ms))
+            add(
+                &mut recent,
+                waiting,
+                &answered,
+                account(requester),
+                Moment(now_ms),
+            )
         };
         assert!((1..20).all(|requester| add(&[], requester, 0) == usize::from(requester)));
         assert_eq!([add(&[], 20, 1), add(&[], 21, 1)], [20, 20]);

@@ -44,7 +44,11 @@ impl Connections {
     }
 
     pub(super) fn count(&self) -> usize {
-        self.open.lock().iter().filter(|connection| !connection.closed.is_cancelled()).count()
+        self.open
+            .lock()
+            .iter()
+            .filter(|connection| !connection.closed.is_cancelled())
+            .count()
     }
 
     /// Registers a connection. At a limit it evicts the least recently used one.
@@ -53,9 +57,16 @@ impl Connections {
         open.retain(|connection| !connection.closed.is_cancelled());
         let mut rivals = self.sharing(&open, cluster);
         if rivals.len() < self.per_quota {
-            rivals = open.iter().filter(|_| open.len() >= CONNECTIONS_MAX).cloned().collect();
+            rivals = open
+                .iter()
+                .filter(|_| open.len() >= CONNECTIONS_MAX)
+                .cloned()
+                .collect();
         }
-        if let Some(idlest) = rivals.iter().min_by_key(|connection| connection.used.load(Relaxed)) {
+        if let Some(idlest) = rivals
+            .iter()
+            .min_by_key(|connection| connection.used.load(Relaxed))
+        {
             tracing::debug!(cluster = %idlest.cluster, "evicting a cluster's connection at the connection limit");
             idlest.closed.cancel();
         }
@@ -72,9 +83,14 @@ impl Connections {
     /// Evicts the connection that holds the most, if those of a quota together hold too much.
     fn limit_memory(&self, cluster: ClusterId) {
         let rivals = self.sharing(&self.open.lock(), cluster);
-        let total: usize = rivals.iter().map(|connection| connection.held_bytes.load(Relaxed)).sum();
+        let total: usize = rivals
+            .iter()
+            .map(|connection| connection.held_bytes.load(Relaxed))
+            .sum();
         if total > HELD_BYTES_MAX
-            && let Some(largest) = rivals.iter().max_by_key(|connection| connection.held_bytes.load(Relaxed))
+            && let Some(largest) = rivals
+                .iter()
+                .max_by_key(|connection| connection.held_bytes.load(Relaxed))
         {
             tracing::debug!(cluster = %largest.cluster, "evicting a cluster's connection at the memory limit");
             largest.closed.cancel();
@@ -88,7 +104,10 @@ impl Connections {
             Peer::Known(_) => other.cluster == cluster,
             Peer::Unknown => (self.quota_of)(other.cluster) == quota,
         };
-        open.iter().filter(|other| is_charged(other) && !other.closed.is_cancelled()).cloned().collect()
+        open.iter()
+            .filter(|other| is_charged(other) && !other.closed.is_cancelled())
+            .cloned()
+            .collect()
     }
 }
 
@@ -109,7 +128,9 @@ impl Call {
     }
 
     pub(super) fn receive(&self, bytes: usize) {
-        self.connection.used.store(self.connections.clock.fetch_add(1, Relaxed), Relaxed);
+        self.connection
+            .used
+            .store(self.connections.clock.fetch_add(1, Relaxed), Relaxed);
         let added = bytes.min(MESSAGE_BYTES_MAX - self.held_bytes.load(Relaxed));
         self.held_bytes.fetch_add(added, Relaxed);
         let held = self.connection.held_bytes.fetch_add(added, Relaxed) + added;
@@ -121,7 +142,9 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        self.connection.held_bytes.fetch_sub(*self.held_bytes.get_mut(), Relaxed);
+        self.connection
+            .held_bytes
+            .fetch_sub(*self.held_bytes.get_mut(), Relaxed);
     }
 }
 
@@ -131,7 +154,13 @@ mod tests {
 
     /// Admits cluster 0, which is known, and the unknown clusters 1 and 2.
     fn three_connections() -> (Arc<Connections>, [Arc<Connection>; 3]) {
-        let quota_of = |cluster: ClusterId| if cluster.0[0] == 0 { Peer::Known(cluster) } else { Peer::Unknown };
+        let quota_of = |cluster: ClusterId| {
+            if cluster.0[0] == 0 {
+                Peer::Known(cluster)
+            } else {
+                Peer::Unknown
+            }
+        };
         let connections = Arc::new(Connections::new(2, Box::new(quota_of)));
         let open = [0, 1, 2].map(|byte| connections.admit(ClusterId([byte; 32])));
         (connections, open)
@@ -159,7 +188,9 @@ mod tests {
     #[test]
     fn connection_that_holds_the_most_is_evicted_at_the_memory_limit() {
         let (connections, open) = three_connections();
-        let hold = |index: usize, count| Vec::from_iter((0..count).map(|_| call(&connections, &open[index], usize::MAX)));
+        let hold = |index: usize, count| {
+            Vec::from_iter((0..count).map(|_| call(&connections, &open[index], usize::MAX)))
+        };
         drop(hold(2, 16));
         let _held = (hold(0, 16), hold(1, 15), hold(2, 1));
         assert_eq!(closed(&open), [false; 3]);

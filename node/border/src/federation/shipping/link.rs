@@ -55,7 +55,12 @@ impl ClusterLink {
 
 impl Link for ClusterLink {
     fn is_open(&self, idle: Duration) -> bool {
-        idle < LINGER && !self.gateway.federation.network.is_unreachable(self.worker.cluster)
+        idle < LINGER
+            && !self
+                .gateway
+                .federation
+                .network
+                .is_unreachable(self.worker.cluster)
     }
 
     async fn next(&mut self) -> Event {
@@ -157,7 +162,10 @@ impl Connection {
                 sent.push(one);
             }
             if encoded.is_empty() {
-                drop(self.events.send(Event::Answered(id, vec![Answer::Present; sent.len()])));
+                drop(
+                    self.events
+                        .send(Event::Answered(id, vec![Answer::Present; sent.len()])),
+                );
                 continue;
             }
             self.pending.lock().insert(id.0, sent);
@@ -171,7 +179,10 @@ impl Connection {
     async fn read(&self, requests: mpsc::UnboundedReceiver<proto::ShipRequest>) -> Result<(), Status> {
         let channel = self.gateway.federation.network.channel(self.cluster).await?;
         let mut client = EventsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        let mut responses = client.ship(UnboundedReceiverStream::new(requests)).await?.into_inner();
+        let mut responses = client
+            .ship(UnboundedReceiverStream::new(requests))
+            .await?
+            .into_inner();
         while let Some(ShipResponse { id, results }) = responses.message().await? {
             let sent = self.pending.lock().remove(&id);
             let sent = sent.ok_or_else(|| Status::invalid_argument("a response to no request"))?;
@@ -180,7 +191,10 @@ impl Connection {
                 Some(sent) => self.interpret(sent, results.next().unwrap_or(Answer::Unavailable)),
                 None => Answer::Present,
             });
-            drop(self.events.send(Event::Answered(RequestId(id), answers.collect())));
+            drop(
+                self.events
+                    .send(Event::Answered(RequestId(id), answers.collect())),
+            );
         }
         Ok(())
     }
@@ -193,9 +207,15 @@ impl Connection {
         };
         let own = holders.hosted_by(local).chain(guests(holders, local)).next();
         addresses.extend(own.map(|one| one.address));
-        let admissions = shipment.events.iter().filter(|event| event.operation == Operation::Room(RoomOperation::Pull));
+        let admissions = shipment
+            .events
+            .iter()
+            .filter(|event| event.operation == Operation::Room(RoomOperation::Pull));
         addresses.extend(admissions.filter_map(|event| Address::of(&event.peer)));
-        let mut records: Vec<_> = addresses.iter().filter_map(|address| holders.record_of(address)).collect();
+        let mut records: Vec<_> = addresses
+            .iter()
+            .filter_map(|address| holders.record_of(address))
+            .collect();
         let acknowledged = self.acknowledged.lock();
         records.retain(|record| !acknowledged.contains(&(record.address, record.version)));
         self.sent.add(shipment.events.len() as u64, &[]);
@@ -208,7 +228,10 @@ impl Connection {
         };
         let sent = Sent {
             holders: Arc::clone(holders),
-            records: records.iter().map(|record| (record.address, record.version)).collect(),
+            records: records
+                .iter()
+                .map(|record| (record.address, record.version))
+                .collect(),
         };
         (encoded, sent)
     }
@@ -219,7 +242,9 @@ impl Connection {
         match &answer {
             Answer::Present if acknowledged.len() < RECORDS_MAX => acknowledged.extend(records),
             // The last member of one of the two clusters has left, so there is nothing to retry.
-            Answer::Refused(_) if !holders.includes(self.cluster) || !holders.includes(federation.network.id()) => {
+            Answer::Refused(_)
+                if !holders.includes(self.cluster) || !holders.includes(federation.network.id()) =>
+            {
                 return Answer::Present;
             }
             Answer::Refused(_) => {
@@ -234,7 +259,10 @@ impl Connection {
 
 /// Returns the present and former participants that a cluster hosts.
 fn guests(holders: &Holders, cluster: ClusterId) -> impl Iterator<Item = &Participant> {
-    holders.participants.iter().filter(move |one| one.hosts().contains(&cluster))
+    holders
+        .participants
+        .iter()
+        .filter(move |one| one.hosts().contains(&cluster))
 }
 
 /// Returns the peer's newest members for whom it may accept a room from this cluster.
@@ -246,5 +274,9 @@ fn invitees(holders: &Holders, local: ClusterId, peer: ClusterId) -> Vec<Bytes> 
     let invited = guests(holders, peer).filter(|one| is_founder || one.hosts().contains(&local));
     let mut invited: Vec<&Participant> = invited.collect();
     invited.sort_by_key(|one| (one.left.is_some(), std::cmp::Reverse(one.joined)));
-    invited.iter().take(INVITEES_MAX).map(|one| encode_address(&one.address)).collect()
+    invited
+        .iter()
+        .take(INVITEES_MAX)
+        .map(|one| encode_address(&one.address))
+        .collect()
 }

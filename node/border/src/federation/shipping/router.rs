@@ -62,8 +62,15 @@ async fn pass(gateway: &Gateway, kind: OwedKind) -> Result<(), Report> {
         after = rows.last().map(Owed::position);
         let routed = Box::pin(route_each(gateway, &rows)).await?;
         queue.databases.route_owed(&queue.database, &routed).await?;
-        let job = if kind == OwedKind::Conversation { Job::Events } else { Job::States };
-        let clusters = routed.iter().flat_map(|one| &one.to).map(|(cluster, ..)| *cluster);
+        let job = if kind == OwedKind::Conversation {
+            Job::Events
+        } else {
+            Job::States
+        };
+        let clusters = routed
+            .iter()
+            .flat_map(|one| &one.to)
+            .map(|(cluster, ..)| *cluster);
         for cluster in clusters.collect::<BTreeSet<_>>() {
             gateway.wake(cluster, job);
         }
@@ -124,7 +131,9 @@ async fn targets(gateway: &Gateway, row: &Owed, route: &Route) -> Result<Targets
     let neighbours = || holders.neighbours(local, |cluster| gateway.is_reachable(*cluster));
     let own_hosts = |account| {
         let record = Address::of(account).and_then(|address| holders.record_of(&address));
-        record.map(|record| record.hosts.clone()).filter(|hosts| hosts.contains(&local))
+        record
+            .map(|record| record.hosts.clone())
+            .filter(|hosts| hosts.contains(&local))
     };
     let clusters = match &row.subject {
         Subject::Conversation(_) | Subject::Offer(_, None) => neighbours(),
@@ -139,7 +148,10 @@ async fn targets(gateway: &Gateway, row: &Owed, route: &Route) -> Result<Targets
         }
         Subject::Account { .. } => Vec::new(),
     };
-    let mut targets: Targets = clusters.iter().map(|cluster| (*cluster, row.first, row.last)).collect();
+    let mut targets: Targets = clusters
+        .iter()
+        .map(|cluster| (*cluster, row.first, row.last))
+        .collect();
     if let Subject::Conversation(_) = row.subject {
         if route.state.room.is_some() || route.state.relations.are_friends() {
             clusters.iter().for_each(|cluster| network.mark_known(*cluster));

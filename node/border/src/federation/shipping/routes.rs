@@ -50,8 +50,13 @@ impl Routes {
 
     /// Returns routes that are at least as new as the last result of [`Self::current`]. Conversations that are not stored are
     /// left out.
-    pub(in crate::federation) async fn cached(&self, mut conversations: BTreeSet<ConversationId>) -> Result<Found, Report> {
-        let hits = conversations.iter().filter_map(|id| Some((*id, self.cache.get(id)?)));
+    pub(in crate::federation) async fn cached(
+        &self,
+        mut conversations: BTreeSet<ConversationId>,
+    ) -> Result<Found, Report> {
+        let hits = conversations
+            .iter()
+            .filter_map(|id| Some((*id, self.cache.get(id)?)));
         let mut found: Found = hits.collect();
         conversations.retain(|id| !found.contains_key(id));
         found.extend(Box::pin(self.current(conversations)).await?);
@@ -71,7 +76,10 @@ impl Routes {
                 None => outdated.push((*id, state, name)),
             }
         }
-        let unnamed = outdated.iter().filter(|(.., name)| name.is_none()).map(|(id, ..)| *id);
+        let unnamed = outdated
+            .iter()
+            .filter(|(.., name)| name.is_none())
+            .map(|(id, ..)| *id);
         let unnamed: Vec<ConversationId> = unnamed.collect();
         let mut logs = databases.signed_logs(&unnamed).await?.into_iter();
         let with_name = |(id, state, name): (_, _, Option<Conversation>)| {

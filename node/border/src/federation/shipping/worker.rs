@@ -136,7 +136,9 @@ impl Worker {
     async fn avoid(&self, gateway: &Gateway, was_down: bool) -> Result<(), Report> {
         let queue = gateway.queue(OwedPeer::Cluster(self.cluster));
         let order = OwedOrder::Newest;
-        let rows = queue.list(OwedKind::Conversation, order, MAX_OWED_LISTED as usize).await?;
+        let rows = queue
+            .list(OwedKind::Conversation, order, MAX_OWED_LISTED as usize)
+            .await?;
         let conversations = rows.into_iter().filter_map(|row| match row.subject {
             Subject::Conversation(conversation) => Some(conversation),
             _ => None,

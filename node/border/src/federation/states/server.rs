@@ -34,10 +34,15 @@ enum Verdict {
 
 #[tonic::async_trait]
 impl States for Server {
-    async fn merge_cursors(&self, request: Request<DeviceCursors>) -> Result<Response<MergeCursorsResponse>, Status> {
+    async fn merge_cursors(
+        &self,
+        request: Request<DeviceCursors>,
+    ) -> Result<Response<MergeCursorsResponse>, Status> {
         let (peer, items) = (caller(&request)?, request.into_inner().cursors);
         self.charge(peer, items.len()).await?;
-        let items = items.into_iter().map(|item| Some((cursors::decode(&item.cursor?)?, item.device)));
+        let items = items
+            .into_iter()
+            .map(|item| Some((cursors::decode(&item.cursor?)?, item.device)));
         let items: Option<Vec<_>> = items.collect();
         let items = items.ok_or_else(|| Status::invalid_argument("a cursor is malformed"))?;
         let merged = Box::pin(self.cursors(peer, items)).await;
@@ -62,18 +67,29 @@ impl States for Server {
 impl Server {
     async fn charge(&self, peer: ClusterId, items: usize) -> Result<(), Status> {
         if items > ITEMS_MAX {
-            return Err(Status::invalid_argument(format!("more than {ITEMS_MAX} items; split the request")));
+            return Err(Status::invalid_argument(format!(
+                "more than {ITEMS_MAX} items; split the request"
+            )));
         }
         self.0.network.charge(peer, items.saturating_sub(1), 0).await;
         Ok(())
     }
 
-    async fn cursors(&self, peer: ClusterId, items: Vec<(ForeignCursor, String)>) -> Result<Vec<bool>, Report> {
+    async fn cursors(
+        &self,
+        peer: ClusterId,
+        items: Vec<(ForeignCursor, String)>,
+    ) -> Result<Vec<bool>, Report> {
         let databases = &self.0.runtime.databases;
-        let subjects = items.iter().map(|(cursor, _)| (cursor.id.conversation, cursor.id.account.clone()));
+        let subjects = items
+            .iter()
+            .map(|(cursor, _)| (cursor.id.conversation, cursor.id.account.clone()));
         let (conversations, accounts): (Vec<_>, Vec<_>) = subjects.unzip();
         let verdicts = Box::pin(self.authorise(peer, &conversations, &accounts)).await?;
-        let mut merged: Vec<bool> = verdicts.iter().map(|one| !matches!(one, Verdict::Retry)).collect();
+        let mut merged: Vec<bool> = verdicts
+            .iter()
+            .map(|one| !matches!(one, Verdict::Retry))
+            .collect();
         let devices = databases.device_lists(&accounts).await?;
         let (mut indexes, mut accepted) = (Vec::new(), Vec::new());
         for (index, (mut cursor, device)) in items.into_iter().enumerate() {
@@ -92,11 +108,18 @@ impl Server {
         Ok(merged)
     }
 
-    async fn member_states(&self, peer: ClusterId, items: Vec<(MemberStateId, MemberState)>) -> Result<Vec<bool>, Report> {
+    async fn member_states(
+        &self,
+        peer: ClusterId,
+        items: Vec<(MemberStateId, MemberState)>,
+    ) -> Result<Vec<bool>, Report> {
         let subjects = items.iter().map(|(id, _)| (id.conversation, id.account.clone()));
         let (conversations, accounts): (Vec<_>, Vec<_>) = subjects.unzip();
         let verdicts = Box::pin(self.authorise(peer, &conversations, &accounts)).await?;
-        let merged = verdicts.iter().map(|one| !matches!(one, Verdict::Retry)).collect();
+        let merged = verdicts
+            .iter()
+            .map(|one| !matches!(one, Verdict::Retry))
+            .collect();
         let (mut chats, mut accepted) = (Vec::new(), Vec::new());
         for ((id, state), verdict) in items.into_iter().zip(verdicts) {
             if let Verdict::Merge(role, chat) = verdict
@@ -106,7 +129,12 @@ impl Server {
                 accepted.push((id, state));
             }
         }
-        let outcomes = self.0.runtime.databases.merge_member_states(peer.number(), &accepted).await?;
+        let outcomes = self
+            .0
+            .runtime
+            .databases
+            .merge_member_states(peer.number(), &accepted)
+            .await?;
         for (((id, _), chat), outcome) in accepted.iter().zip(chats).zip(outcomes) {
             let MemberStateOutcome::Applied { before, after } = outcome else {
                 continue;
@@ -132,11 +160,21 @@ impl Server {
         let Some(addresses) = accounts.iter().map(Address::of).collect::<Option<Vec<_>>>() else {
             return Ok(accounts.iter().map(|_| Verdict::Discard).collect());
         };
-        let (hosts, logs) = (databases.hosts(&addresses).await?, databases.signed_logs(conversations).await?);
+        let (hosts, logs) = (
+            databases.hosts(&addresses).await?,
+            databases.signed_logs(conversations).await?,
+        );
         let mut verdicts = Vec::new();
         for (index, (host, log)) in hosts.into_iter().zip(logs).enumerate() {
-            let (address, hosts) = (addresses[index], host.map(|host| host.record.hosts.clone()).unwrap_or_default());
-            let role = if hosts.contains(&local) { Role::OtherHost } else { Role::Holder };
+            let (address, hosts) = (
+                addresses[index],
+                host.map(|host| host.record.hosts.clone()).unwrap_or_default(),
+            );
+            let role = if hosts.contains(&local) {
+                Role::OtherHost
+            } else {
+                Role::Holder
+            };
             let chat = match log.map(|log| log.name) {
                 _ if !hosts.contains(&peer) => {
                     verdicts.push(Verdict::Discard);

@@ -157,6 +157,8 @@ fn other_host_of_an_address_changes_only_profile_and_devices() {
         theirs = changed(&theirs, change, at(2, 100));
     }
     theirs.state = AccountState::Live(theirs.live().unwrap().clone().shared_between_hosts(5));
-    let expected = changes[3..].iter().fold(ours.clone(), |record, change| changed(&record, change, at(2, 100)));
+    let expected = changes[3..].iter().fold(ours.clone(), |record, change| {
+        changed(&record, change, at(2, 100))
+    });
     assert_eq!(ours.merge(&theirs), expected);
 }

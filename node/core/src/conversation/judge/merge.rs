@@ -78,7 +78,12 @@ impl Judge<'_> {
         }
     }
 
-    pub(super) fn writes_of(&self, registers: &Registers, submission: &Submission, allowed: &Allowed) -> Vec<Write> {
+    pub(super) fn writes_of(
+        &self,
+        registers: &Registers,
+        submission: &Submission,
+        allowed: &Allowed,
+    ) -> Vec<Write> {
         let before = self.state.room.as_deref();
         match (submission.operation, &allowed.step) {
             (Operation::AddFriend | Operation::RemoveFriend | Operation::BlockAccount, _) => {

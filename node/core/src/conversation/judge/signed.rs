@@ -50,7 +50,9 @@ impl Judge<'_> {
     /// Returns a silent event that follows the log and writes nothing.
     #[must_use]
     pub fn propose_silent(&self) -> Proposal {
-        let origin = self.replication.map_or(DataCenterNumber(0), |own| own.data_center);
+        let origin = self
+            .replication
+            .map_or(DataCenterNumber(0), |own| own.data_center);
         let replica = self.state.replica.as_deref();
         Proposal {
             header: EventHeader {

@@ -2,8 +2,8 @@
 
 use super::Judge;
 use crate::conversation::{
-    Annotations, Entry, EntryKind, EventRef, KnownEntry, KnownEvent, MAX_EDITS, MAX_REACTIONS, Operation, Refusal,
-    RoomOperation, Submission,
+    Annotations, Entry, EntryKind, EventRef, KnownEntry, KnownEvent, MAX_EDITS, MAX_REACTIONS, Operation,
+    Refusal, RoomOperation, Submission,
 };
 use crate::id::{AccountId, Mid, Seq};
 

@@ -62,7 +62,10 @@ fn check(connection: &Connection, request: &TimReq, number: i32) -> Result<Check
     let operation = match number {
         rtype::GRANT | rtype::WITHDRAW => {
             let account = account(connection, request)?;
-            connection.edge.service.refuse_address(&account, "a virtual room")?;
+            connection
+                .edge
+                .service
+                .refuse_address(&account, "a virtual room")?;
             account.as_str().clone_into(&mut names);
             if number == rtype::GRANT {
                 Operation::Grant { by, to: account }

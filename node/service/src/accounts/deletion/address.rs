@@ -22,7 +22,9 @@ pub(super) async fn close_address_of(runtime: &Runtime, deletion: &Deletion) -> 
         hosting.state = HostingState::Leaving;
         vec![Work::Close(deletion.sent)]
     };
-    databases.change_host_queuing(&host.record.address, &close).await?;
+    databases
+        .change_host_queuing(&host.record.address, &close)
+        .await?;
     // An external user system may give the ID to another person, who must not get the address.
     databases.release_address(owner, &host.record.address).await
 }

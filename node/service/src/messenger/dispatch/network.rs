@@ -53,7 +53,10 @@ impl Service {
 fn sources<T>(texts: Option<&[String]>, field: &str, parse: fn(&str) -> Option<T>) -> Result<Vec<T>, Error> {
     let texts = texts.unwrap_or_default();
     if texts.len() > SOURCES_MAX {
-        let problem = format!("{} items; at most {SOURCES_MAX}, so repeat the request for the rest", texts.len());
+        let problem = format!(
+            "{} items; at most {SOURCES_MAX}, so repeat the request for the rest",
+            texts.len()
+        );
         return Err(invalid(field, &problem));
     }
     let parsed: Option<Vec<T>> = texts.iter().map(|text| parse(text)).collect();

@@ -32,7 +32,9 @@ impl Service {
             // A new host's first copy changes no keys, so the conversations keep their key epochs.
             (None, Some(keys)) => {
                 Box::pin(databases.merge_account(&merged, OTHER_HOST)).await?;
-                databases.finish_rekey(&merged.id, keys.version.generation()).await
+                databases
+                    .finish_rekey(&merged.id, keys.version.generation())
+                    .await
             }
             _ => Box::pin(self.accounts.merge(&merged, OTHER_HOST)).await,
         }

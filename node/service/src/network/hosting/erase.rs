@@ -14,7 +14,9 @@ const PAUSE: Duration = Duration::from_millis(5);
 impl Service {
     /// Closes an address's sessions and revokes its login tokens.
     pub async fn log_out_address(&self, address: &Address) -> Result<(), Report> {
-        Box::pin(revocation::log_out(&self.accounts, &address.account())).await.map(drop)
+        Box::pin(revocation::log_out(&self.accounts, &address.account()))
+            .await
+            .map(drop)
     }
 
     /// Erases the address's vault, devices and unshared conversations, and ends its hosting. Returns `false` if a repartition
@@ -43,14 +45,23 @@ impl Service {
         Ok(true)
     }
 
-    async fn erase_unless_shared(&self, address: Address, conversation: Conversation) -> Result<bool, Report> {
+    async fn erase_unless_shared(
+        &self,
+        address: Address,
+        conversation: Conversation,
+    ) -> Result<bool, Report> {
         let (databases, id) = (&self.runtime.databases, conversation.id());
         let holders = databases.holders(&[conversation]).await?;
         let participants = holders.iter().flat_map(|holders| &holders.participants);
-        let others: Vec<Address> = participants.map(|one| one.address).filter(|one| *one != address).collect();
+        let others: Vec<Address> = participants
+            .map(|one| one.address)
+            .filter(|one| *one != address)
+            .collect();
         for host in databases.hosts(&others).await?.into_iter().flatten() {
             // Two addresses that leave at once must not keep the conversation for each other.
-            if self.hosting_state(&host).is_some() && !self.has_task(host.record.address, &[Kind::Erase]).await? {
+            if self.hosting_state(&host).is_some()
+                && !self.has_task(host.record.address, &[Kind::Erase]).await?
+            {
                 return Ok(true);
             }
         }

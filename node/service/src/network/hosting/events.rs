@@ -21,7 +21,8 @@ const PAGE_MESSAGES: u32 = 200;
 impl Service {
     /// Adds the address's newest record to a conversation's log, unless the log has it or is empty.
     pub async fn log_record(&self, host: &Host, scope: Scope) -> Result<(), Error> {
-        self.submit_all(vec![restated(host, scope, Restate::Record)]).await
+        self.submit_all(vec![restated(host, scope, Restate::Record)])
+            .await
     }
 
     /// Writes the registers that the address owns again. A room's founder also owns those of `members`.
@@ -49,7 +50,11 @@ impl Service {
         if let Scope::Direct(peer) = scope {
             // A block has ended the friendship already, and the removal would be stored again at every attempt.
             let (account, databases) = (host.record.address.account(), &self.runtime.databases);
-            if !databases.blockers_of(&account, &[peer.account()]).await?.is_empty() {
+            if !databases
+                .blockers_of(&account, &[peer.account()])
+                .await?
+                .is_empty()
+            {
                 return Ok(());
             }
         }
@@ -62,7 +67,9 @@ impl Service {
         let (account, conversation) = (address.account(), scope.conversation(address).id());
         let mut up_to = None;
         loop {
-            let page = databases.history(&conversation, up_to, None, PAGE_MESSAGES).await?;
+            let page = databases
+                .history(&conversation, up_to, None, PAGE_MESSAGES)
+                .await?;
             let Some(oldest) = page.last() else {
                 return Ok(());
             };
@@ -88,7 +95,9 @@ impl Service {
             }
         };
         let submissions = futures::stream::iter(submissions).map(Ok);
-        submissions.try_for_each_concurrent(SUBMISSIONS_AT_ONCE, submit).await
+        submissions
+            .try_for_each_concurrent(SUBMISSIONS_AT_ONCE, submit)
+            .await
     }
 }
 
@@ -98,7 +107,11 @@ fn restated(host: &Host, scope: Scope, what: Restate) -> Submission {
 }
 
 /// Returns an operation without content.
-fn notice(host: &Host, scope: Scope, (direct, in_room): (Operation, RoomOperation)) -> Result<Submission, Error> {
+fn notice(
+    host: &Host,
+    scope: Scope,
+    (direct, in_room): (Operation, RoomOperation),
+) -> Result<Submission, Error> {
     let (address, empty) = (host.record.address, (Bytes::new(), ContentHash::default()));
     let from = Principal::administered(address.account(), None);
     let (mut draft, room) = match scope {

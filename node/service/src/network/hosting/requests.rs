@@ -21,7 +21,10 @@ impl Service {
     ) -> Result<(), Error> {
         let (address, databases) = (record.address, &self.runtime.databases);
         let ending = || moving("this cluster is still erasing the address's earlier data; retry later");
-        if self.has_task(address, &[Kind::Close, Kind::Withdraw, Kind::Erase]).await? {
+        if self
+            .has_task(address, &[Kind::Close, Kind::Withdraw, Kind::Erase])
+            .await?
+        {
             return Err(ending());
         }
         let copies = Box::pin(self.named_copies(address, contacts, rooms)).await?;
@@ -39,7 +42,11 @@ impl Service {
             work.extend((state.is_none() && record.hosts.len() > 1).then_some(Work::Join));
             let is_copying = !work.is_empty() || state == Some(HostingState::Copying);
             work.extend(is_copying.then_some(Work::Activate));
-            let state = if is_copying { HostingState::Copying } else { HostingState::Active };
+            let state = if is_copying {
+                HostingState::Copying
+            } else {
+                HostingState::Active
+            };
             let (record, owner) = (record.clone(), owner.clone());
             let hosting = Some(Hosting { owner, state });
             *host = Some(Host { record, hosting });
@@ -75,7 +82,9 @@ impl Service {
         }
         let pending = self.tasks_of(address, &[Kind::Copy], Self::TRANSFERS_MAX).await?;
         if pending.len() + scopes.len() > Self::TRANSFERS_MAX {
-            return Err(moving("too many conversations are waiting to be copied; retry later"));
+            return Err(moving(
+                "too many conversations are waiting to be copied; retry later",
+            ));
         }
         if self.current_host(&address).await?.is_some() {
             let id = |scope: &Scope| scope.conversation(address).id();
@@ -114,7 +123,9 @@ impl Service {
             return Err(NetworkError::OutdatedRecord.into());
         }
         if self.other_host(&host).is_none_or(|other| record.hosts != [other]) {
-            return Err(invalid("expected only the address's other host; join that cluster first"));
+            return Err(invalid(
+                "expected only the address's other host; join that cluster first",
+            ));
         }
         let leave = |stored: &mut Option<Host>| {
             let unchanged = stored.as_mut().filter(|stored| stored.record == host.record);
@@ -127,11 +138,16 @@ impl Service {
             vec![Work::Leave { record, is_planned }]
         };
         let changed = Box::pin(databases.change_host_queuing(&record.address, &leave)).await?;
-        match changed.after.and_then(|after| Some((after.hosting?.state, after.record))) {
+        match changed
+            .after
+            .and_then(|after| Some((after.hosting?.state, after.record)))
+        {
             Some((HostingState::Copying, _)) => Err(moving(
                 "this cluster is still copying the address; retry later, or drop it by joining the other host alone",
             )),
-            Some((_, stored)) if stored != host.record && stored != record => Err(NetworkError::OutdatedRecord.into()),
+            Some((_, stored)) if stored != host.record && stored != record => {
+                Err(NetworkError::OutdatedRecord.into())
+            }
             _ => Ok(()),
         }
     }

@@ -43,7 +43,11 @@ impl Database {
     ///
     /// # Errors
     /// Any of the database. Safe to repeat.
-    pub async fn settle_owed(&self, peer: impl Into<OwedPeer>, settled: &[Settled]) -> Result<(), StoreError> {
+    pub async fn settle_owed(
+        &self,
+        peer: impl Into<OwedPeer>,
+        settled: &[Settled],
+    ) -> Result<(), StoreError> {
         let peer = self.peer_key(peer);
         let key = |settled: &Settled| OwedKey {
             slot: placement::slot(&settled.conversation.0),
@@ -143,7 +147,11 @@ impl Database {
 }
 
 impl Transaction {
-    pub(super) async fn change_owed(&mut self, keys: &[OwedKey], change: &Change<'_>) -> Result<(), StoreError> {
+    pub(super) async fn change_owed(
+        &mut self,
+        keys: &[OwedKey],
+        change: &Change<'_>,
+    ) -> Result<(), StoreError> {
         let slots: Vec<Slot> = keys.iter().map(|key| key.slot).collect();
         self.take(&slots).await?;
         let is_writable = |key: &OwedKey| self.writable_fence(key.slot).is_some();

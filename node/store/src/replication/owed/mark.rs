@@ -66,7 +66,9 @@ impl Marks {
             let peer = database.peer_key(recipient);
             let sealed = match recipient {
                 // The key does not reveal the cluster.
-                OwedPeer::Cluster(cluster) => database.encrypt(place(&OWED, &[&key, &peer]), &(subject, cluster))?,
+                OwedPeer::Cluster(cluster) => {
+                    database.encrypt(place(&OWED, &[&key, &peer]), &(subject, cluster))?
+                }
                 _ => database.encrypt(place(&OWED, &[&key, &peer]), subject)?,
             };
             let row = vec![
@@ -151,8 +153,8 @@ impl Transaction {
     async fn owe_to_router(&mut self, subjects: &[Subject], is_local: bool) -> Result<(), StoreError> {
         let mut marks = Marks::default();
         for subject in subjects.iter().filter(|_| is_local) {
-            if let Subject::Cursor(CursorId { account, .. }) | Subject::MemberState(MemberStateId { account, .. }) =
-                subject
+            if let Subject::Cursor(CursorId { account, .. })
+            | Subject::MemberState(MemberStateId { account, .. }) = subject
                 && Address::of(account).is_some()
             {
                 marks.add(&self.database, subject, [(OwedPeer::Router, Seq(0), Seq(0))])?;

@@ -73,7 +73,9 @@ impl Database {
                     Box::pin(async move {
                         transaction.order_by_index().await?;
                         let values = vec![after.to_vec().into()];
-                        let rows = transaction.rows(summary("SELECT", OWED.name), text, values).await?;
+                        let rows = transaction
+                            .rows(summary("SELECT", OWED.name), text, values)
+                            .await?;
                         Ok((transaction, rows))
                     })
                 })
@@ -85,7 +87,11 @@ impl Database {
             match self.recipient(row) {
                 Ok(OwedPeer::Cluster(cluster)) => clusters.push(cluster),
                 Ok(_) => {}
-                Err(error) => tracing::warn!(code = error.cause().code, "skipping an owed row: {}", error.report()),
+                Err(error) => tracing::warn!(
+                    code = error.cause().code,
+                    "skipping an owed row: {}",
+                    error.report()
+                ),
             }
         }
     }
@@ -94,15 +100,28 @@ impl Database {
     ///
     /// # Errors
     /// [`StoreError::FenceRefused`], or any of the database.
-    pub async fn owed_peers(&self, conversation: &ConversationId, epoch: Epoch) -> Result<Vec<OwedPeer>, StoreError> {
-        let text = &format!("SELECT subject, peer, sealed FROM tim_owed WHERE slot = ? AND subject = ? AND kind <> {CLEARED}");
-        let (slot, key) = (placement::slot(&conversation.0), self.keys().conversation(conversation));
+    pub async fn owed_peers(
+        &self,
+        conversation: &ConversationId,
+        epoch: Epoch,
+    ) -> Result<Vec<OwedPeer>, StoreError> {
+        let text = &format!(
+            "SELECT subject, peer, sealed FROM tim_owed WHERE slot = ? AND subject = ? AND kind <> {CLEARED}"
+        );
+        let (slot, key) = (
+            placement::slot(&conversation.0),
+            self.keys().conversation(conversation),
+        );
         let rows = self
             .transact(Access::Read, &move |mut transaction| {
                 Box::pin(async move {
-                    transaction.admit_one(&conversation.0, epoch, Access::Read).await?;
+                    transaction
+                        .admit_one(&conversation.0, epoch, Access::Read)
+                        .await?;
                     let values = vec![(slot.0 as i32).into(), key.to_vec().into()];
-                    let rows = transaction.rows(summary("SELECT", OWED.name), text, values).await?;
+                    let rows = transaction
+                        .rows(summary("SELECT", OWED.name), text, values)
+                        .await?;
                     Ok((transaction, rows))
                 })
             })
@@ -124,7 +143,9 @@ impl Database {
                          WHERE kind <> {CLEARED}{} LIMIT {COUNTED_MAX}) AS counted",
                         transaction.and_served(&mut values).await?
                     );
-                    let rows = transaction.rows(summary("SELECT", OWED.name), &text, values).await?;
+                    let rows = transaction
+                        .rows(summary("SELECT", OWED.name), &text, values)
+                        .await?;
                     Ok((transaction, rows))
                 })
             })
@@ -165,7 +186,11 @@ impl Database {
             })
             .await?;
         let decode = |row: &QueryResult| self.replica_at(&read::key(row, 0).ok()?, row, 1).ok();
-        Ok(rows.iter().filter_map(decode).map(|stored| stored.conversation).collect())
+        Ok(rows
+            .iter()
+            .filter_map(decode)
+            .map(|stored| stored.conversation)
+            .collect())
     }
 
     /// Decodes the columns `subject`, `peer` and `sealed` of a row of the router or a cluster.

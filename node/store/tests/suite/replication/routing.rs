@@ -63,6 +63,9 @@ async fn routing_replaces_only_what_was_listed(engine: Engine) {
     let peers = database.owed_peers(&pair.id, EPOCH).await.unwrap();
     assert_eq!(peers, [OwedPeer::Cluster(other)]);
     for (after, expected) in [(None, vec![pair.id]), (Some(pair.id), Vec::new())] {
-        assert_eq!(database.replicated_conversations(after, 10).await.unwrap(), expected);
+        assert_eq!(
+            database.replicated_conversations(after, 10).await.unwrap(),
+            expected
+        );
     }
 }

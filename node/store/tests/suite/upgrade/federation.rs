@@ -41,7 +41,10 @@ fn peer() -> Peer {
 
 pub(super) async fn fill(fresh: &Fresh) {
     let empty = Fresh::new(Engine::Sqlite).await;
-    let (own, other) = (Cluster::open(fresh, OWN).await, Cluster::open(&empty, OTHER).await);
+    let (own, other) = (
+        Cluster::open(fresh, OWN).await,
+        Cluster::open(&empty, OTHER).await,
+    );
     let (alice, bob) = users();
     own.befriend(&alice, &other, &bob).await;
     let request = Request::direct(&alice, bob.address);
@@ -50,13 +53,19 @@ pub(super) async fn fill(fresh: &Fresh) {
     own.send(&request, Operation::Revoke(mid), b"").await;
     let database = &own.site.database;
     let hosted = |row: &mut Option<Host>| *row = Some(host());
-    database.change_host(EPOCH, &alice.address, &hosted).await.unwrap();
+    database
+        .change_host(EPOCH, &alice.address, &hosted)
+        .await
+        .unwrap();
     database.merge_peer(EPOCH, &other.id, &peer()).await.unwrap();
 }
 
 pub(super) async fn is_as_filled(fresh: &Fresh) {
     let empty = Fresh::new(Engine::Sqlite).await;
-    let (own, other) = (Cluster::open(fresh, OWN).await, Cluster::open(&empty, OTHER).await);
+    let (own, other) = (
+        Cluster::open(fresh, OWN).await,
+        Cluster::open(&empty, OTHER).await,
+    );
     let (alice, bob) = users();
     let chat = Conversation::Direct(alice.address, bob.address);
     own.send(&Request::direct(&alice, bob.address), Operation::Message, b"new")

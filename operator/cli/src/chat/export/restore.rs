@@ -103,7 +103,9 @@ pub async fn import(terminal: &Terminal, global: &Global, arguments: &ImportArgu
 /// Returns the identity in a complete export.
 pub(in crate::chat) fn exported_identity(path: &Path) -> Outcome<String> {
     let identity = scan(path)?.1.identity;
-    Ok(identity.ok_or_else(|| file::invalid(path, "it holds no keys"))?.exported)
+    Ok(identity
+        .ok_or_else(|| file::invalid(path, "it holds no keys"))?
+        .exported)
 }
 
 /// Checks the whole file.

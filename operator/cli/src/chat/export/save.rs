@@ -89,7 +89,11 @@ pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArgu
 }
 
 /// Logs in as the account or its address.
-async fn log_in(terminal: &Terminal, global: &Global, arguments: &ExportArguments) -> Outcome<(Login, KeyFiles)> {
+async fn log_in(
+    terminal: &Terminal,
+    global: &Global,
+    arguments: &ExportArguments,
+) -> Outcome<(Login, KeyFiles)> {
     let login = &arguments.login;
     if !arguments.network {
         let place = place(global, login).await?;

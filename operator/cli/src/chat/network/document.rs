@@ -64,14 +64,23 @@ impl NetworkDocument {
     }
 
     pub(super) fn host_names(&self) -> String {
-        let names = self.hosts.iter().map(|host| host.name.as_deref().unwrap_or(&host.id));
+        let names = self
+            .hosts
+            .iter()
+            .map(|host| host.name.as_deref().unwrap_or(&host.id));
         names.collect::<Vec<_>>().join(", ")
     }
 
     pub(super) fn summary(&self) -> String {
-        let invitation = self.invitation.as_ref().map(|text| format!(" Invitation: {text}"));
+        let invitation = self
+            .invitation
+            .as_ref()
+            .map(|text| format!(" Invitation: {text}"));
         let (address, hosts) = (&self.address, self.host_names());
-        format!("Address {address}, hosted by {hosts}.{}", invitation.unwrap_or_default())
+        format!(
+            "Address {address}, hosted by {hosts}.{}",
+            invitation.unwrap_or_default()
+        )
     }
 
     /// Prints the document, the address alone or `text`, as the format requires.

@@ -16,7 +16,11 @@ use tim_client::wire::extension::{TimRequest, op};
 
 pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinArguments) -> Outcome {
     let login = &arguments.login;
-    let exported = arguments.from_export.as_deref().map(exported_identity).transpose()?;
+    let exported = arguments
+        .from_export
+        .as_deref()
+        .map(exported_identity)
+        .transpose()?;
     let mut owner = Box::pin(Owner::log_in(terminal, global, login, Purpose::Join)).await?;
     let (key, mode) = Box::pin(choose_key(terminal, &owner, arguments)).await?;
     let address = key.address();
@@ -35,7 +39,10 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
     }
 
     let source = (mode == JoinMode::Only).then(|| store.state());
-    let joined = owner.client.join_network(&key, Join { mode, known, source }).await;
+    let joined = owner
+        .client
+        .join_network(&key, Join { mode, known, source })
+        .await;
     owner.network = joined.map_err(|error| match mode {
         JoinMode::Add if error.is_transient() => {
             failed(error).remedy("retry later; if the address has no other host, add --only")
@@ -45,18 +52,40 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
     owner.remember()?;
     let has_standby = owner.network.hosts.len() > 1;
     if has_standby {
-        Box::pin(await_transfer(terminal, global, &mut owner, Some(Hosting::Active))).await?;
+        Box::pin(await_transfer(
+            terminal,
+            global,
+            &mut owner,
+            Some(Hosting::Active),
+        ))
+        .await?;
     }
     let (encryption, _) = Box::pin(owner.log_in_as_address(store, None, Confirm::ByApplication)).await?;
-    Box::pin(set_up_device(terminal, &files, (&encryption, is_shared), Some(key))).await?;
-    Box::pin(await_transfer(terminal, global, &mut owner, Some(Hosting::Active))).await?;
+    Box::pin(set_up_device(
+        terminal,
+        &files,
+        (&encryption, is_shared),
+        Some(key),
+    ))
+    .await?;
+    Box::pin(await_transfer(
+        terminal,
+        global,
+        &mut owner,
+        Some(Hosting::Active),
+    ))
+    .await?;
     Membership::forget_other_hosts(global, &owner.network)?;
 
     let document = NetworkDocument::of(global, &owner.network);
     let mut text = document.summary();
     if has_standby || mode == JoinMode::Only {
         let mut list = ConversationList::default();
-        encryption.client().sync_conversations(&mut list).await.map_err(failed)?;
+        encryption
+            .client()
+            .sync_conversations(&mut list)
+            .await
+            .map_err(failed)?;
         // An active host has copied all that it lists.
         let (hosts, count) = (document.host_names(), list.items().len());
         text = format!("Hosts: {hosts}. Copied {count} of {count} conversations.");
@@ -74,7 +103,11 @@ async fn choose_key(
 ) -> Outcome<(RecoveryKey, JoinMode)> {
     let files = KeyFiles::of(&owner.place, &arguments.login);
     let (stored, path) = (files.recovery_key()?, files.recovery.display());
-    let mode = if arguments.only { JoinMode::Only } else { JoinMode::Add };
+    let mode = if arguments.only {
+        JoinMode::Only
+    } else {
+        JoinMode::Add
+    };
     let cause = match (stored, &owner.network.address) {
         (Some(_), _) if arguments.new => {
             return Err(failed(format!("--new would overwrite {path}"))
@@ -91,8 +124,12 @@ async fn choose_key(
                 .remedy("check the name, or add --new to create an address"));
         }
         (None, Some(_)) => Some("this account already has an address"),
-        (None, None) if arguments.only || arguments.invitation.is_some() => Some("your address changes hosts"),
-        (None, None) => has_identity(owner).await?.then_some("this account already uses encryption"),
+        (None, None) if arguments.only || arguments.invitation.is_some() => {
+            Some("your address changes hosts")
+        }
+        (None, None) => has_identity(owner)
+            .await?
+            .then_some("this account already uses encryption"),
     };
     match cause {
         Some(cause) => Ok((keys::require_key(terminal, None, cause).await?, mode)),

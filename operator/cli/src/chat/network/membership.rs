@@ -56,14 +56,19 @@ impl Membership {
     /// Returns those of the local clusters and of other servers. Skips unreadable files, which the next login replaces.
     pub(super) fn all(global: &Global) -> Vec<Self> {
         let local = LocalDirectory::of(&parent_directory(global));
-        let clusters = children(local.root()).into_iter().map(|cluster| cluster.join(ACCOUNTS));
+        let clusters = children(local.root())
+            .into_iter()
+            .map(|cluster| cluster.join(ACCOUNTS));
         let servers = clusters.chain(children(&data_directory().join(ACCOUNTS)));
         let read = |account: PathBuf| {
             let path = account.join(FILE);
             let membership = serde_json::from_slice(&std::fs::read(&path).ok()?).ok()?;
             Some(Self { path, ..membership })
         };
-        servers.flat_map(|server| children(&server)).filter_map(read).collect()
+        servers
+            .flat_map(|server| children(&server))
+            .filter_map(read)
+            .collect()
     }
 
     pub(super) fn of(global: &Global, address: &str) -> Vec<Self> {
@@ -103,7 +108,10 @@ impl Membership {
 
     /// The local cluster's name, or the first URL.
     pub(super) fn host_name(&self) -> &str {
-        self.cluster.as_ref().or(self.urls.first()).unwrap_or(&self.cluster_id)
+        self.cluster
+            .as_ref()
+            .or(self.urls.first())
+            .unwrap_or(&self.cluster_id)
     }
 }
 

@@ -60,14 +60,20 @@ impl Owner {
             outcome => return outcome,
         };
         let all = Membership::all(global);
-        let named = all.iter().find(|known| known.account == login.account && known.is_at(login));
+        let named = all
+            .iter()
+            .find(|known| known.account == login.account && known.is_at(login));
         let other = named.and_then(|named| {
             (all.iter()).find(|other| other.address == named.address && other.cluster_id != named.cluster_id)
         });
         let (Some(named), Some(other)) = (named, other) else {
             return Err(unreachable);
         };
-        terminal.message(format!("{} is unreachable; using {}", named.host_name(), other.host_name()));
+        terminal.message(format!(
+            "{} is unreachable; using {}",
+            named.host_name(),
+            other.host_name()
+        ));
         let login = other.login();
         // A password that was given belongs to the first host.
         let place = Place {
@@ -101,7 +107,10 @@ impl Owner {
     }
 
     pub(in crate::chat) fn address(&self) -> Outcome<&str> {
-        self.network.address.as_deref().ok_or_else(|| failure(Error::NotJoined))
+        self.network
+            .address
+            .as_deref()
+            .ok_or_else(|| failure(Error::NotJoined))
     }
 
     pub(in crate::chat) fn host_name(&self) -> String {
@@ -110,7 +119,12 @@ impl Owner {
     }
 
     /// Returns the key files of an address. Its device file serves both hosts, and outlives them.
-    pub(in crate::chat) fn key_files(&self, global: &Global, login: &LoginArguments, address: &str) -> KeyFiles {
+    pub(in crate::chat) fn key_files(
+        &self,
+        global: &Global,
+        login: &LoginArguments,
+        address: &str,
+    ) -> KeyFiles {
         let local = LocalDirectory::of(&parent_directory(global)).root().to_owned();
         let [local, elsewhere] =
             [local, data_directory()].map(|root| root.join("addresses.d").join(address).join("device.json"));
@@ -123,13 +137,24 @@ impl Owner {
     }
 
     /// Returns the address's other host if this machine can log in there, and otherwise reports why not.
-    pub(in crate::chat) async fn standby(&self, terminal: &Terminal, global: &Global) -> Outcome<Option<Standby>> {
-        let Some(host) = self.network.hosts.iter().find(|host| host.id != self.network.cluster.id) else {
+    pub(in crate::chat) async fn standby(
+        &self,
+        terminal: &Terminal,
+        global: &Global,
+    ) -> Outcome<Option<Standby>> {
+        let Some(host) = self
+            .network
+            .hosts
+            .iter()
+            .find(|host| host.id != self.network.cluster.id)
+        else {
             return Ok(None);
         };
         let known = Membership::of(global, self.address()?);
         let Some(known) = known.iter().find(|known| known.cluster_id == host.id) else {
-            terminal.message("No failover: run tim network find --as NAME once for your other host on this machine.");
+            terminal.message(
+                "No failover: run tim network find --as NAME once for your other host on this machine.",
+            );
             return Ok(None);
         };
         let (name, account) = (known.host_name().to_owned(), &known.account);
@@ -138,13 +163,23 @@ impl Owner {
             return Ok(None);
         };
         let (file, server) = place.accounts_file();
-        let generated = Accounts::open(&file, &server)?.get(account).map(|own| own.password().to_owned());
+        let generated = Accounts::open(&file, &server)?
+            .get(account)
+            .map(|own| own.password().to_owned());
         let password = match generated {
             Some(password) => Some(password),
-            None => password::prompt(terminal, &format!("Password for {account} at {name} (empty to skip):")).await?,
+            None => {
+                password::prompt(
+                    terminal,
+                    &format!("Password for {account} at {name} (empty to skip):"),
+                )
+                .await?
+            }
         };
         let Some(password) = password.filter(|password| !password.is_empty()) else {
-            terminal.message(format!("No failover: there is no password for {account} at {name}."));
+            terminal.message(format!(
+                "No failover: there is no password for {account} at {name}."
+            ));
             return Ok(None);
         };
         Ok(Some(Standby {
@@ -238,5 +273,7 @@ pub(in crate::chat) async fn set_up_device(
     };
     let key = keys::require_key(terminal, stored, cause).await?;
     let mut device = encryption.device().await;
-    Box::pin(device.set_up_address(&key, DEVICE_NAME)).await.map_err(failure)
+    Box::pin(device.set_up_address(&key, DEVICE_NAME))
+        .await
+        .map_err(failure)
 }

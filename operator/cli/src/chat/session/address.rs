@@ -28,8 +28,10 @@ pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments
         return Err(network::failure(e2ee::Error::MalformedAddress));
     }
     if arguments.reset_identity {
-        return Err(Failure::usage("an address is its key, so --reset-identity does not apply")
-            .remedy("create a new address with another account"));
+        return Err(
+            Failure::usage("an address is its key, so --reset-identity does not apply")
+                .remedy("create a new address with another account"),
+        );
     }
     let owner = Box::pin(Owner::at_any_host(terminal, global, login)).await?;
     owner.require_keys()?;
@@ -41,7 +43,13 @@ pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments
     let is_shared = store.is_shared();
     let (encryption, session) = Box::pin(owner.log_in_as_address(store, standby, Confirm::OnReceipt)).await?;
     let place = owner.close().await;
-    Box::pin(network::set_up_device(terminal, &key_files, (&encryption, is_shared), None)).await?;
+    Box::pin(network::set_up_device(
+        terminal,
+        &key_files,
+        (&encryption, is_shared),
+        None,
+    ))
+    .await?;
 
     let target = target(&encryption, text).await?;
     let peer_node = parse_address(&target).unwrap_or_default().to_owned();
@@ -77,15 +85,19 @@ async fn target(encryption: &Encryption, text: &str) -> Outcome<String> {
     names.retain(|account, name| *name == text && is_address(account));
     match names.into_keys().collect::<Vec<_>>()[..] {
         [address] => Ok(address.to_owned()),
-        _ => Err(network::failed(format!("\"{text}\" is not the name of exactly one address"))
-            .remedy("chat with the address, and name it there with /name NAME")),
+        _ => Err(
+            network::failed(format!("\"{text}\" is not the name of exactly one address"))
+                .remedy("chat with the address, and name it there with /name NAME"),
+        ),
     }
 }
 
 /// Keeps 60 bits of an address.
 fn abbreviate(address: &str) -> String {
     let (start, end) = (address.get(..12), address.get(52..));
-    start.zip(end).map_or_else(|| address.to_owned(), |(start, end)| format!("{start}…{end}"))
+    start
+        .zip(end)
+        .map_or_else(|| address.to_owned(), |(start, end)| format!("{start}…{end}"))
 }
 
 impl Session<'_> {
@@ -119,7 +131,9 @@ impl Session<'_> {
         };
         // The ID of an address's room starts with its founder's address.
         if self.address.is_some() && !id.get(..56).is_some_and(is_address) {
-            return self.note(&format!("{id} is not an address or a room; use /name [ACCOUNT] NAME"));
+            return self.note(&format!(
+                "{id} is not an address or a room; use /name [ACCOUNT] NAME"
+            ));
         }
         let result = Box::pin(encryption.device().await.set_name(&id, &name)).await;
         self.load_names().await;
@@ -137,7 +151,9 @@ impl Session<'_> {
                 self.note(&format!("now chatting in room {}", self.accounts.of(room)));
                 self.room = Some(room.to_owned());
             }
-            Err(error) => self.note(&format!("cannot enter the room; ask its founder to add you ({error})")),
+            Err(error) => self.note(&format!(
+                "cannot enter the room; ask its founder to add you ({error})"
+            )),
         }
     }
 

@@ -35,7 +35,10 @@ impl Session<'_> {
             Event::Connected { .. } => {
                 if let Some(lost) = self.lost.take() {
                     let standby = usize::from(self.client.is_on_standby());
-                    let host = self.address.as_ref().map(|address| address.hosts[standby].as_str());
+                    let host = self
+                        .address
+                        .as_ref()
+                        .map(|address| address.hosts[standby].as_str());
                     let place = host
                         .or(self.client.data_center())
                         .map(|name| format!(" to {}", of_others(name)));
@@ -82,7 +85,9 @@ impl Session<'_> {
         if message.od_type == operation::BUSINESS {
             if let (Some(_), Some(room)) = (&self.address, message.room_node()) {
                 // The first message from the room pins it if this fails.
-                tokio::time::timeout(MARK_READ_MAX, Box::pin(self.pin_room(room))).await.ok();
+                tokio::time::timeout(MARK_READ_MAX, Box::pin(self.pin_room(room)))
+                    .await
+                    .ok();
             }
             return match message.room_node() {
                 Some(room) => self.room_notice(message.bn_type.unwrap_or_default(), room, &from),
@@ -239,7 +244,10 @@ impl Session<'_> {
             return;
         }
         let error = ack.error.clone().unwrap_or_default();
-        let is_temporary = error.code.and_then(ErrorCode::from_number).is_some_and(ErrorCode::is_temporary);
+        let is_temporary = error
+            .code
+            .and_then(ErrorCode::from_number)
+            .is_some_and(ErrorCode::is_temporary);
         if operation == Some(business::ADD_ROSTER) && is_temporary {
             self.set_asked(false);
         }

@@ -32,7 +32,8 @@ impl Session<'_> {
             Line::Keys(line) => return Box::pin(self.keys_command(line)).await,
             Line::Name(line) => return Box::pin(self.name_command(line)).await,
             Line::Password | Line::DeleteAccount if self.address.is_some() => {
-                return self.note("this applies to your local account; use it in a chat with a local account");
+                return self
+                    .note("this applies to your local account; use it in a chat with a local account");
             }
             Line::Password => return self.ask_new_password(),
             Line::DeleteAccount => return self.ask_deletion(),

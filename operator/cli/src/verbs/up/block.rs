@@ -51,7 +51,8 @@ pub(super) fn summary(seen: &[ClusterView], started: &[&str], context: &Context)
             Some(_) => (&other, "reply from another data centre"),
             None => (&one, "reply from a second terminal"),
         };
-        let mut tries = if first.cluster.spec.federation.is_some() && second.cluster.spec.federation.is_some() {
+        let mut tries = if first.cluster.spec.federation.is_some() && second.cluster.spec.federation.is_some()
+        {
             across_the_network(command, &one, &other)
         } else {
             vec![

@@ -217,7 +217,8 @@ impl Group<'_> {
             if !is_overdue {
                 return Ok(false);
             }
-            let message = format!("{name} has no directory peer yet; see tim status --cluster {name} --verbose");
+            let message =
+                format!("{name} has no directory peer yet; see tim status --cluster {name} --verbose");
             self.start.terminal.message(message);
         }
         let started: Vec<&str> = self.members.iter().map(|member| member.name.as_str()).collect();
