@@ -410,6 +410,102 @@ spec:
                     minimum: 1
                     type: integer
                 type: object
+              federation:
+                description: Membership in a network of independent clusters. Cannot
+                  be combined with `dataCenter`.
+                properties:
+                  advertise:
+                    description: The addresses at which other clusters and clients
+                      reach this cluster.
+                    properties:
+                      border:
+                        description: HOST:PORT of the border listener.
+                        maxLength: 261
+                        pattern: ^([-A-Za-z0-9._]+|\[[0-9A-Fa-f:.]+\]):[1-9][0-9]{0,4}$
+                        type: string
+                      clientUrl:
+                        description: |-
+                          The `ws://` or `wss://` URL to which users fail over from their other host. It has no default if the border
+                          listener is exposed and the client listener has no load balancer.
+                        maxLength: 256
+                        pattern: ^wss?://[^ ]+$
+                        type: string
+                      directory:
+                        description: HOST:PORT of the directory listener.
+                        maxLength: 261
+                        pattern: ^([-A-Za-z0-9._]+|\[[0-9A-Fa-f:.]+\]):[1-9][0-9]{0,4}$
+                        type: string
+                    type: object
+                  allow:
+                    description: IDs of the only clusters to connect with. If empty,
+                      all are allowed.
+                    items:
+                      maxLength: 64
+                      pattern: ^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$
+                      type: string
+                    maxItems: 1000
+                    type: array
+                  bootstrap:
+                    description: Clusters through which this one first joins the directory.
+                      None is built in; an empty list starts a network.
+                    items:
+                      description: A cluster that is already in the network. Set one
+                        of the two fields.
+                      properties:
+                        address:
+                          description: Its `status.federation.bootstrapAddress`, such
+                            as `/ip4/192.0.2.7/tcp/5085/p2p/CLUSTER_ID`.
+                          maxLength: 400
+                          pattern: ^/(ip4|ip6|dns)/[^/ ]+/tcp/[1-9][0-9]{0,4}/p2p/12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$
+                          type: string
+                        cluster:
+                          description: Name of a TimCluster in the same namespace
+                            or `.tim` directory.
+                          maxLength: 40
+                          minLength: 1
+                          pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                      type: object
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-type: atomic
+                    x-kubernetes-validations:
+                    - message: 'TIM-C102 federation.bootstrap: each entry needs either
+                        address or cluster'
+                      rule: self.all(peer, has(peer.address) != has(peer.cluster))
+                  deny:
+                    description: IDs of clusters to refuse, even if `allow` lists
+                      them.
+                    items:
+                      maxLength: 64
+                      pattern: ^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$
+                      type: string
+                    maxItems: 1000
+                    type: array
+                  network:
+                    description: Name of the network. Only clusters with the same
+                      name connect. Immutable.
+                    maxLength: 63
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  privateNetworks:
+                    description: |-
+                      Non-public IP ranges that nodes may dial, in CIDR notation. Other clusters choose the addresses that are
+                      dialled, so list only what the network needs.
+                    items:
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                    maxItems: 32
+                    type: array
+                required:
+                - network
+                type: object
+                x-kubernetes-validations:
+                - message: 'TIM-C104 federation.network cannot be changed: addresses
+                    and messages are signed for it. try: a new TimCluster'
+                  rule: self.network == oldSelf.network
               image:
                 description: |-
                   Node container image. Defaults to the operator's default image at cluster creation; upgrading the operator
@@ -429,8 +525,8 @@ spec:
                   service:
                     type: ClusterIP
                   tls: false
-                description: Client, admin and border listeners. One that is left
-                  out has its default port.
+                description: Client, admin, border and directory listeners. One that
+                  is left out has its default port.
                 items:
                   description: A listener on every node.
                   properties:
@@ -453,6 +549,7 @@ spec:
                       - client
                       - admin
                       - border
+                      - directory
                       type: string
                     port:
                       description: TCP port.
@@ -490,7 +587,7 @@ spec:
                   - name
                   - port
                   type: object
-                maxItems: 3
+                maxItems: 4
                 type: array
                 x-kubernetes-list-map-keys:
                 - name
@@ -501,9 +598,10 @@ spec:
                   rule: self.all(l, l.port != 5083)
                 - message: 'TIM-C102 listeners: two listeners cannot share a port'
                   rule: self.all(l, self.exists_one(other, other.port == l.port))
-                - message: 'TIM-C102 listeners: border always uses mutual TLS derived
-                    from link.key; remove tls and certificateSecretRef'
-                  rule: self.all(l, l.name != 'border' || !l.tls)
+                - message: 'TIM-C102 listeners: border and directory always use their
+                    own mutual TLS; remove tls and certificateSecretRef'
+                  rule: self.all(l, l.name != 'border' && l.name != 'directory' ||
+                    !l.tls)
                 - message: 'TIM-C102 listeners: certificateSecretRef requires tls:
                     true'
                   rule: self.all(l, !has(l.certificateSecretRef) || l.tls)
@@ -833,8 +931,15 @@ spec:
               rule: '!has(self.partitioning) || !has(self.partitioning.layout) ||
                 self.partitioning.layout.all(r, has(self.databases) && self.databases.exists(d,
                 d.name == r.database))'
-            - message: 'TIM-C102 listeners: border has no effect without dataCenter'
-              rule: has(self.dataCenter) || self.listeners.all(l, l.name != 'border')
+            - message: 'TIM-C102 listeners: border has no effect without dataCenter
+                or federation'
+              rule: has(self.dataCenter) || has(self.federation) || self.listeners.all(l,
+                l.name != 'border')
+            - message: 'TIM-C102 listeners: directory has no effect without federation'
+              rule: has(self.federation) || self.listeners.all(l, l.name != 'directory')
+            - message: 'TIM-C102 federation cannot be combined with dataCenter. try:
+                separate TimClusters, with a standby host for each user'
+              rule: '!has(self.federation) || !has(self.dataCenter)'
             - messageExpression: '''TIM-C109 drain.timeoutSeconds + 30 must be at
                 most pod.terminationGracePeriodSeconds (%d + 30 > %d), or Kubernetes
                 may kill a draining node''.format([self.drain.timeoutSeconds, self.pod.terminationGracePeriodSeconds])'
@@ -956,6 +1061,23 @@ spec:
                   default when the cluster was created.'
                 maxLength: 512
                 type: string
+              federation:
+                description: The cluster's identity in its network. Set only with
+                  `spec.federation`.
+                properties:
+                  bootstrapAddress:
+                    description: The value for `bootstrap[].address` of other clusters.
+                      Absent until the directory's load balancer has an address.
+                    maxLength: 400
+                    type: string
+                  id:
+                    description: The cluster's ID, derived from the key in Secret
+                      NAME-federation. Other clusters list it in `allow` or `deny`.
+                    maxLength: 64
+                    type: string
+                required:
+                - id
+                type: object
               layoutPlan:
                 description: Remaining steps towards `spec.partitioning.layout`. Set
                   only in Declarative mode.
