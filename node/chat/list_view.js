@@ -36,7 +36,7 @@ export function listView(chat) {
     drawConversations(others.slice(0, rows));
     byId("requests-title").hidden = requests.length === 0;
     byId("more-conversations").hidden = Math.max(requests.length, others.length) <= rows;
-    byId("no-conversations").hidden = !chat.synced || all.length > 1;
+    byId("no-conversations").hidden = !chat.synced || all.length > (chat.isAddress ? 0 : 1);
     setText(byId("list-error"), chat.syncError);
   };
 }

@@ -3,7 +3,7 @@
 import { showForm } from "./dialogs.js";
 import { button, element, toast } from "./dom.js";
 import { createIdentity, RECOVERY_FIELD } from "./encryption_forms.js";
-import { attempt, describe } from "./errors.js";
+import { attempt } from "./errors.js";
 import { createChat } from "./login.js";
 import { hasPush, subscribe } from "./push.js";
 
@@ -67,7 +67,7 @@ export class AddressSession {
       this.chat = undefined;
       if (local.client.state === "closed") return;
       this.#ended();
-      if (error) toast(`Your network chats are disconnected. ${describe(error)}`);
+      if (error) toast("Your network chats are disconnected. This server may no longer host your address.");
     });
     this.chat = chat;
     if (hasPush(local.client)) attempt(subscribe(chat.client));

@@ -4,15 +4,17 @@ import { LOGIN, openDetails, pick, press, receives, register, reload, requestFri
 
 test.use({ clusterOptions: { federation: true } });
 
-/** Joins with a new recovery key in the open dialog. */
-async function join(tab: Tab): Promise<void> {
+/** Joins with a new recovery key in the open dialog, and returns the key. */
+async function join(tab: Tab): Promise<string> {
   await pick(tab, "I have no recovery key yet");
+  const key = await tab.text(".recovery");
   await tab.page.getByLabel("I have saved it").check();
   await pick(tab, "Set up");
   await tab.shows("#chats-title", "Network chats");
+  return key;
 }
 
-test("users with one name on two clusters chat by address", async ({ open, cluster }) => {
+test("users with one name on two clusters chat by address, and one moves", async ({ open, cluster }) => {
   const [alice, other] = [await open(LOGIN), await open(LOGIN, { base: cluster.peerUrl ?? "" })];
   for (const tab of [alice, other]) await register(tab, "alice");
 
@@ -28,7 +30,7 @@ test("users with one name on two clusters chat by address", async ({ open, clust
 
   // An invitation in the local account's form leads to joining.
   await requestFriend(alice, invitation);
-  await join(alice);
+  const key = await join(alice);
   await pick(alice, "Send request");
   await press(other, "Network chats (1)");
   await other.click("#requests button", "Accept");
@@ -47,4 +49,17 @@ test("users with one name on two clusters chat by address", async ({ open, clust
   await receives(other, "after a reload");
   expect(await alice.accessibilityViolations()).toEqual([]);
   await alice.page.screenshot({ path: test.info().outputPath("network.png") });
+
+  const moved = await open(LOGIN, { base: cluster.peerUrl ?? "" });
+  await register(moved, "newcomer");
+  await press(moved, "Network chats");
+  await submit(moved, key);
+  await moved.click("#conversations a", "Alice abroad");
+  await receives(moved, "hello from the other cluster");
+  await press(alice, "Account and settings");
+  await pick(alice, "Leave this host…");
+  await submit(alice, key);
+  await alice.shows("#other-chats", "Network chats");
+  await say(other, "after the move");
+  await receives(moved, "after the move");
 });
