@@ -11,7 +11,7 @@ use tim_core::id::{ConversationId, Seq};
 use tim_federation::{Address, ClusterId, Conversation, Error, Event, MAX_OPEN_REQUESTS, RoomName, Rules};
 use tim_peer::federation::{is_ciphertext, receive};
 use tim_peer::shipments::Claim;
-use tim_store::{Listed, ListedConversation};
+use tim_store::{HostingState, Listed, ListedConversation};
 
 /// A shipment on its way to the conversation's home.
 pub(super) struct Prepared {
@@ -99,6 +99,9 @@ async fn admit(
         }
     }
     access.store_new_records(federation).await?;
+    if is_new {
+        Box::pin(copy_if_moved_here(federation, &access, events)).await?;
+    }
     // A friend request writes the lists again, so that a resend refills a database that has lost commits.
     let is_request = |event: &Event| event.header().operation == Operation::AddFriend;
     let entries = match conversation {
@@ -117,6 +120,19 @@ async fn admit(
         .iter()
         .map(|event| receive(event, arrival.clone()))
         .collect())
+}
+
+/// A new log with events of a local user's former host must arrive in full before this cluster adds to it for that user.
+async fn copy_if_moved_here(federation: &Federation, access: &Access, events: &[Event]) -> Result<(), Answer> {
+    for event in events {
+        let header = event.header();
+        let is_former = event.record().is_some_and(|record| !record.hosts.contains(&federation.network.id()));
+        if is_former && is_hosted_here(federation, access.host(&header.sender)) {
+            let queued = federation.service.copy_before_acting(header.sender, header.scope);
+            queued.await.map_err(unavailable)?;
+        }
+    }
+    Ok(())
 }
 
 /// Checks that an event can begin a log. Otherwise its shipment would leave accounts and list entries without a conversation.
@@ -151,6 +167,15 @@ async fn count_requests(
             .filter(|host| !host.record.hosts.contains(&peer));
         if is_hosted_here(federation, host) {
             let databases = &federation.runtime.databases;
+            // Otherwise strangers could stall a move by filling the open requests at the new host.
+            let hosting = host.and_then(|host| host.hosting.as_ref());
+            if hosting.is_some_and(|hosting| hosting.state == HostingState::Copying) {
+                let listed = databases.listed(&recipient.account()).await;
+                let id = Conversation::Direct(one, other).id();
+                if listed.map_err(unavailable)?.iter().any(|entry| entry.conversation == id) {
+                    continue;
+                }
+            }
             let count = shared.open_requests.add(databases, recipient, requester).await;
             let count = count.map_err(unavailable)?;
             if count >= MAX_OPEN_REQUESTS {
