@@ -62,7 +62,11 @@ pub(crate) fn line_at(text: &[u8], offset: usize) -> usize {
     text.iter().take(offset).filter(|byte| **byte == b'\n').count() + 1
 }
 
-fn decode(bytes: Vec<u8>) -> Result<String, String> {
+/// Decodes the content of a text file, without its byte order mark.
+///
+/// # Errors
+/// It is neither UTF-8 nor UTF-16.
+pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
     let utf16 = |unit: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes.as_chunks::<2>();
         let units: Vec<u16> = pairs.iter().copied().map(unit).collect();

@@ -46,7 +46,7 @@ impl Identity {
     /// Reads the seed from a key file.
     pub fn load(network: &str, file: &Path) -> Result<Self, Report> {
         let load = || {
-            let seed = decode_seed(&Zeroizing::new(std::fs::read_to_string(file)?))?;
+            let seed = decode_seed(&Zeroizing::new(tim_config::text::read(file)?))?;
             Self::new(network, &seed)
         };
         load().map_err(|error: io::Error| {

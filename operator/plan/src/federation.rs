@@ -7,6 +7,7 @@ use tim_crds::{
     cluster::{Advertise, Federation, ListenerName},
 };
 use tim_federation::{ClusterId, Ed25519Key, Signer as _};
+use zeroize::Zeroizing;
 
 use crate::trust::decode_keys;
 
@@ -26,7 +27,9 @@ pub struct Resolved {
 
 /// Returns the ID for the text of a key file, or `None` if it is malformed.
 pub fn cluster_id(key_file: &[u8]) -> Option<String> {
-    let keys = decode_keys(key_file).filter(|keys| keys.len() == 1)?;
+    // A backup that PowerShell has written is UTF-16.
+    let text = Zeroizing::new(tim_config::text::decode(key_file.to_vec()).ok()?);
+    let keys = decode_keys(text.as_bytes()).filter(|keys| keys.len() == 1)?;
     let key = Ed25519Key::from_seed(keys.first()?.as_slice().try_into().ok()?);
     Some(ClusterId(key.public_key()).to_string())
 }

@@ -54,9 +54,10 @@ fn spec_of(made: &Desired, kind: &str, name: &str) -> Value {
     object.map_or(Value::Null, |object| object["spec"].clone())
 }
 
-/// Returns a settled one-node cluster whose status has published [`ID`].
+/// Returns a settled cluster whose status has published [`ID`].
 fn running(federation: Value) -> Observed {
-    let mut model = Model::new(json!({"federation": federation}));
+    let mut model = Model::chat();
+    model.edit(|spec| spec.federation = serde_json::from_value(federation).ok());
     model.secrets.federation_id = Some(ID.into());
     model.secrets.present.insert(SecretKind::Federation);
     model.settle();
@@ -69,6 +70,9 @@ fn running(federation: Value) -> Observed {
 fn id_is_the_libp2p_peer_id_of_the_seed() {
     let zeros = format!(" {}\r\n", STANDARD.encode([0; 32]));
     assert_eq!(cluster_id(zeros.as_bytes()).as_deref(), Some(ID));
+    let utf16 = format!("\u{feff}{zeros}");
+    let utf16: Vec<u8> = utf16.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    assert_eq!(cluster_id(&utf16).as_deref(), Some(ID));
     for malformed in [String::new(), "c2hvcnQ=".into(), zeros.repeat(2)] {
         assert_eq!(cluster_id(malformed.as_bytes()), None, "{malformed}");
     }
@@ -237,6 +241,8 @@ fn key_is_created_once_and_a_lost_or_replaced_one_blocks_rollouts() -> anyhow::R
 fn key_is_deleted_only_with_the_data() {
     for (policy, is_deleted) in [(RetainPolicy::Retain, false), (RetainPolicy::Delete, true)] {
         let mut observed = running(json!({"network": "n"}));
+        observed.databases.clear();
+        observed.cluster.spec.databases.clear();
         observed.cluster.spec.storage.retain.when_deleted = policy;
         observed.cluster.metadata.deletion_timestamp = Some(tim_crds::Time(observed.now));
         (observed.workload, observed.nodes) = (None, Vec::new());
