@@ -106,6 +106,17 @@ pub(super) async fn change_profile(
     Box::pin(profile(&service, &account)).await
 }
 
+/// Fails for an address of another cluster, on which a block or a login token would have no effect.
+async fn refuse_foreign(service: &Service, account: &AccountId) -> Result<(), Problem> {
+    let Some(address) = service.address_of(account) else {
+        return Ok(());
+    };
+    let host = Box::pin(service.current_host(&address)).await;
+    let observed = "this cluster does not host the address; to refuse its cluster, use federation.deny";
+    let host = host.map_err(Problem::database)?;
+    host.map(drop).ok_or_else(|| Problem::field("account", observed))
+}
+
 /// A login token and when it ends, in Unix milliseconds. Its login is in that domain, or in the one that the client says.
 pub(super) async fn make_token(
     service: Arc<Service>,
@@ -113,6 +124,7 @@ pub(super) async fn make_token(
     domain: Option<String>,
 ) -> Result<(LoginToken, i64), Problem> {
     service.accounts.require(&verified.account).await?;
+    refuse_foreign(&service, &verified.account).await?;
     let owner = Tid {
         domain,
         ..Tid::of(verified.account.as_str())
@@ -149,6 +161,9 @@ pub(super) async fn block(
     account: AccountId,
     until_ms: i64,
 ) -> Result<Vec<NodeName>, Problem> {
+    if until_ms > 0 {
+        refuse_foreign(&service, &account).await?;
+    }
     let told = Box::pin(blocks::block(&service.accounts, &account, until_ms)).await;
     told.map_err(|error| match error {
         BlockError::NoSuchAccount => Problem::no_such_account(),
@@ -211,6 +226,7 @@ pub(super) fn accounts_among(names: &[String]) -> Vec<AccountId> {
 /// Makes a virtual room for an owner.
 pub(super) async fn create_virtual_room(service: Arc<Service>, owner: AccountId) -> Result<String, Problem> {
     service.accounts.require(&owner).await?;
+    service.refuse_address(&owner, "a virtual room")?;
     let id = service.runtime.ids.virtual_room_id(random::bytes());
     connection_free_stream(&service, virtual_room("room", &id)?, Operation::Create { owner }).await?;
     Ok(id)

@@ -10,6 +10,7 @@ use tim_catalogue::{Report, Severity};
 use tim_core::conversation::Standing;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, RoomId};
 use tim_core::placement;
+use tim_federation::Address;
 use tim_node_runtime::Runtime;
 use tim_store::{Event, Happened, MemberStateId};
 
@@ -116,7 +117,7 @@ async fn in_direct(
     recipients: BTreeSet<Recipient>,
 ) -> Result<HashMap<Recipient, Absent>, Report> {
     let accounts: BTreeSet<AccountId> = recipients.iter().map(|(_, account)| account.clone()).collect();
-    let offline = without_session(runtime, accounts.into_iter().collect()).await;
+    let offline = without_session(runtime, accounts.into_iter().collect()).await?;
     let mut recipients = Vec::from_iter(recipients);
     recipients.retain(|(_, account)| offline.contains(account));
     let absent = with_mutes(runtime, recipients.clone()).await?;
@@ -141,7 +142,7 @@ async fn in_room(runtime: &Runtime, room: &RoomId) -> Result<Option<Offline>, Re
         return Ok(None);
     }
     let members = runtime.databases.room_accounts(room, &[Standing::MEMBER]).await?;
-    let offline = without_session(runtime, members).await;
+    let offline = without_session(runtime, members).await?;
     // One more, because a message's sender is left out.
     let (kept, conversation) = (RECIPIENTS_MAX + 1, placement::room_conversation(room));
     let is_truncated = offline.len() > kept;
@@ -154,10 +155,21 @@ async fn in_room(runtime: &Runtime, room: &RoomId) -> Result<Option<Offline>, Re
 }
 
 /// An account whose presence is unknown counts as offline: a needless push notification is better than a missing one.
-async fn without_session(runtime: &Runtime, accounts: Vec<AccountId>) -> BTreeSet<AccountId> {
+/// Addresses that this cluster does not host are omitted, because their sessions are never here.
+async fn without_session(runtime: &Runtime, accounts: Vec<AccountId>) -> Result<BTreeSet<AccountId>, Report> {
     let found = runtime.look_up_all(accounts).await.into_iter();
     let offline = found.filter(|(_, sessions)| sessions.is_empty());
-    offline.map(|(account, _)| account).collect()
+    let mut offline: BTreeSet<AccountId> = offline.map(|(account, _)| account).collect();
+    if runtime.ids.has_addresses() {
+        let addresses: Vec<Address> = offline.iter().filter_map(Address::of).collect();
+        let hosts = Box::pin(runtime.databases.hosts(&addresses)).await?;
+        for (address, host) in addresses.iter().zip(hosts) {
+            if host.is_none_or(|host| host.hosting.is_none()) {
+                offline.remove(&address.account());
+            }
+        }
+    }
+    Ok(offline)
 }
 
 async fn with_mutes(runtime: &Runtime, recipients: Vec<Recipient>) -> Result<Vec<Absent>, Report> {

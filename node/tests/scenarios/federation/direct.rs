@@ -218,9 +218,14 @@ async fn erase(sender: &mut User, recipient: &mut User, (command, od_type): (Com
 
 async fn block(one: &mut User, other: &mut User) {
     assert!(other.business(business::BLOCK_ROSTER, &one.id, None).await.ok);
-    one.notice(business::BLOCK_ROSTER).await;
-    let message = one.encrypt(&other.id, "blocked").await;
-    assert_error(one.submit(&message).await.err(), "TIM-P109");
+    // A friend gets no notice of a block. Its cluster accepts messages until the block arrives, and the other voids them.
+    eventually("the block reaches the sender's cluster", async || {
+        let message = one.encrypt(&other.id, "blocked").await;
+        let refusal = one.submit(&message).await.err();
+        refusal.map(|error| assert_error(Some(error), "TIM-P109")).is_some()
+    })
+    .await;
+    assert_eq!(other.history(&one.id).await, ["edited"]);
     let again = one.business(business::ADD_ROSTER, &other.id, None).await;
     assert_error(again.error, "blocked");
 }
@@ -264,6 +269,8 @@ async fn addresses_are_kept_apart_from_local_accounts_and_end_with_their_owner()
     };
     let password = format!("accounts/{}/password", alice.id);
     assert_eq!(admin("PUT", password, r#"{"password":"chosen"}"#).await, 409);
+    let foreign = format!("accounts/{}/block", Master(9).address());
+    assert_eq!(admin("PUT", foreign, r#"{"seconds":3600}"#).await, 400);
     let unused = owner.token().await;
     let blocked = admin("PUT", "accounts/alice/block".to_owned(), r#"{"seconds":3600}"#).await;
     assert!((200..300).contains(&blocked), "{blocked}");
