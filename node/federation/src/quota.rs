@@ -1,4 +1,4 @@
-//! Per-peer limits on events, bytes and connections, in bounded memory.
+//! Per-peer limits on events and bytes, in bounded memory.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -16,8 +16,6 @@ pub struct Limits {
     pub events_per_second: NonZeroU32,
     /// Bytes per second.
     pub bytes_per_second: NonZeroU32,
-    /// Open connections.
-    pub connections: u32,
 }
 
 /// The account that a peer's usage is charged to.
@@ -38,9 +36,6 @@ pub enum OverQuota {
         /// When the same event would pass.
         wait_ms: u64,
     },
-    /// Too many connections.
-    #[error("the peer has too many connections; reuse or close one")]
-    Connections,
     /// Too many peers are active.
     #[error("too many peers are active; retry later")]
     Peers,
@@ -51,7 +46,6 @@ pub enum OverQuota {
 struct Usage {
     events_full_ns: u128,
     bytes_full_ns: u128,
-    connections: u32,
 }
 
 /// The usage of all peers.
@@ -94,32 +88,9 @@ impl Quotas {
         Ok(())
     }
 
-    /// Counts a new connection until [`Self::disconnect`] is called with the same `peer`.
-    ///
-    /// # Errors
-    /// If a limit is reached.
-    pub fn connect(&mut self, peer: Peer, now: Moment) -> Result<(), OverQuota> {
-        let limit = self.limits.connections;
-        let usage = self.usage(peer, nanoseconds(now))?;
-        if usage.connections >= limit {
-            return Err(OverQuota::Connections);
-        }
-        usage.connections += 1;
-        Ok(())
-    }
-
-    /// Releases a connection. The rates stay charged, so reconnecting gains nothing.
-    pub fn disconnect(&mut self, peer: Peer) {
-        if let Some(usage) = self.usage.get_mut(&peer) {
-            usage.connections = usage.connections.saturating_sub(1);
-        }
-    }
-
     fn usage(&mut self, peer: Peer, now_ns: u128) -> Result<&mut Usage, OverQuota> {
         if self.usage.len() >= self.max_peers && !self.usage.contains_key(&peer) {
-            let is_active = |usage: &Usage| {
-                usage.connections > 0 || usage.events_full_ns.max(usage.bytes_full_ns) > now_ns
-            };
+            let is_active = |usage: &Usage| usage.events_full_ns.max(usage.bytes_full_ns) > now_ns;
             self.usage.retain(|_, usage| is_active(usage));
             if self.usage.len() >= self.max_peers {
                 return Err(OverQuota::Peers);

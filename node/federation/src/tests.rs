@@ -122,7 +122,6 @@ fn quotas_are_per_peer_and_evict_only_idle_peers() {
     let limits = Limits {
         events_per_second: NonZeroU32::new(2).unwrap(),
         bytes_per_second: NonZeroU32::new(1 << 19).unwrap(),
-        connections: 1,
     };
     let mut quotas = Quotas::new(limits, 2);
     let [one, other] = [1, 2].map(|id| Peer::Known(ClusterId([id; 32])));
@@ -134,11 +133,8 @@ fn quotas_are_per_peer_and_evict_only_idle_peers() {
     assert_eq!(quotas.charge(one, 1, Moment(500)), Ok(()));
     let large = [0; 2].map(|_| quotas.charge(Peer::Unknown, MAX_EVENT_BYTES, Moment(500)));
     assert_eq!(large, [Ok(()), wait(2_000)]);
-    assert_eq!(quotas.connect(other, Moment(500)), Err(OverQuota::Peers));
-    let connections = [0; 2].map(|_| quotas.connect(other, Moment(2_000)));
-    assert_eq!(connections, [Ok(()), Err(OverQuota::Connections)]);
-    quotas.disconnect(other);
-    assert_eq!(quotas.connect(other, Moment(2_000)), Ok(()));
+    assert_eq!(quotas.charge(other, 1, Moment(500)), Err(OverQuota::Peers));
+    assert_eq!(quotas.charge(other, 1, Moment(2_000)), Ok(()));
 }
 
 #[test]

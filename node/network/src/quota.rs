@@ -33,7 +33,6 @@ impl Meter {
         let limits = Limits {
             events_per_second: rate(events_per_second),
             bytes_per_second: rate(bytes_per_second),
-            connections: 0,
         };
         Self {
             quotas: Mutex::new(Quotas::new(limits, ACTIVE_PEERS_MAX)),
@@ -54,7 +53,7 @@ impl Meter {
             let wait_ms = match charged {
                 Ok(()) => return,
                 Err(OverQuota::Rate { wait_ms }) => wait_ms,
-                Err(OverQuota::Peers | OverQuota::Connections) => PEERS_BACKOFF_MS,
+                Err(OverQuota::Peers) => PEERS_BACKOFF_MS,
             };
             self.delays.fetch_add(1, Ordering::Relaxed);
             tokio::time::sleep(Duration::from_millis(wait_ms)).await;
