@@ -10,9 +10,9 @@ use tracing_subscriber::{EnvFilter, Layer};
 /// A layer of any subscriber.
 pub(crate) type BoxedLayer<S> = Box<dyn Layer<S> + Send + Sync>;
 
-/// What tells of each unreachable member, several times a second; what matters of it our own lines say once. A filter
-/// that names it brings it back.
-const QUIET: &str = "openraft=off";
+/// Libraries that log every unreachable or misbehaving peer. The node reports what matters once. A filter that names one
+/// of them enables it again.
+const QUIET: &str = "openraft=off,libp2p=off,yamux=off";
 
 /// Builds the filter from `RUST_LOG`, or else from the configuration. A mistake in it never hides warnings.
 pub(crate) fn filter(configured: &str, environment: &Environment) -> EnvFilter {

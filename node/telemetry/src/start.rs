@@ -18,7 +18,7 @@ use tracing_subscriber::{EnvFilter, Layer, Registry};
 
 /// What the exporters themselves do must not be exported, or every batch makes the next one. Spans of libraries have names
 /// that are not ours to promise.
-const EXPORT_FILTER: &str = "info,kube_runtime=off,kube_client=off,h2=off,hyper=off,hyper_util=off,tonic=off,tower=off,opentelemetry=off,opentelemetry_sdk=off,opentelemetry_otlp=off,opentelemetry-otlp=off,openraft=off,tim_store=warn";
+const EXPORT_FILTER: &str = "info,kube_runtime=off,kube_client=off,h2=off,hyper=off,hyper_util=off,tonic=off,tower=off,opentelemetry=off,opentelemetry_sdk=off,opentelemetry_otlp=off,opentelemetry-otlp=off,openraft=off,libp2p=off,yamux=off,tim_store=warn";
 
 /// Telemetry could not be set up; the process can run without it.
 #[derive(Debug, thiserror::Error)]
