@@ -53,9 +53,9 @@ async fn bare_addresses_are_found_after_the_bootstrap_peer_stops_and_the_others_
     let mut net = Federation::start(&[1, 2, 1]).await;
     // Beta's second node forwards its lookups and publications to the first.
     let id = net[BETA].register(1, "bob").await;
+    let request = Owner::log_in(&net, BETA, ("bob", &id)).await.join_request(Master(1), 1, &[net.id(BETA)]);
     let mut bob = Raw::messenger(net[BETA].nodes[1].client_port, "bob", None, Encoding::Thrift).await;
-    let owner = Owner::log_in(&net, BETA, ("bob", &id)).await;
-    bob.call(owner.join_request(Master(1), 1, &[net.id(BETA)])).await;
+    bob.call(request).await;
     host(&net, GAMMA, Master(2)).await;
     let mut carol = Owner::register(&net, GAMMA, "carol").await;
     until_found(&mut carol.client, Master(1), net.id(BETA)).await;
