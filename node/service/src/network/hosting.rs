@@ -6,6 +6,7 @@ mod account;
 mod erase;
 mod events;
 mod requests;
+mod unnamed;
 
 use crate::error::Error;
 use crate::service::Service;

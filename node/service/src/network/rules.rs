@@ -117,6 +117,12 @@ impl Service {
         let host = host.ok_or(NetworkError::NotJoined)?;
         self.acts_for(&host, room.map_or(Scope::Direct(peer), Scope::Room))
             .await?;
+        if matches!(
+            draft.submission.operation,
+            Operation::AddFriend | Operation::BlockAccount
+        ) {
+            Box::pin(self.copy_earlier_log(&host, peer)).await?;
+        }
         tim_peer::federation::originate(&mut draft.submission, &host.record, room)?;
         Ok(draft)
     }

@@ -5,7 +5,7 @@
 use crate::support::federation::test_peer::TestPeer;
 use crate::support::federation::users::{Master, Owner, User, befriend, ciphertext, eventually, join};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
-use crate::support::messenger::request;
+use crate::support::messenger::{request, with_peer};
 use bytes::Bytes;
 use std::cell::Cell;
 use std::time::Duration;
@@ -149,12 +149,8 @@ async fn move_while_a_contact_writes_loses_and_duplicates_nothing() {
         "{:?}",
         alice.inbox
     );
-    assert!(
-        alice
-            .business(business::KICK_ROOM, &rooms[0], Some(&bob.id))
-            .await
-            .ok
-    );
+    let ack = alice.business(business::KICK_ROOM, &rooms[0], Some(&bob.id));
+    assert!(ack.await.ok);
     bob.notice(business::KICK_ROOM).await;
     for table in ["tim_signed_event", "tim_room"] {
         assert_eq!(rows(&net, ALPHA, table), 0, "{table}");
@@ -265,6 +261,32 @@ async fn forced_move_recovers_history_and_deletion_withdraws_it() {
         rows(&net, GAMMA, "tim_signed_event") == 0
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn adding_an_unnamed_contact_after_a_forced_move_keeps_the_history() {
+    let mut net = Federation::start(&[1, 1, 1]).await;
+    let (_, _, mut bob, rooms) = acquainted(&net).await;
+    let mut owner = Owner::register(&net, GAMMA, "alice").await;
+    net.until(GAMMA, "knows beta", |status| status["peers"] == 2).await;
+    net.nothing_owed().await;
+    net.kill(ALPHA);
+    let join = owner.join_request(ALICE, 2, &[net.id(GAMMA)]);
+    owner.client.call(join).await;
+    let mut alice = owner.open("phone").await;
+    alice.client.call(with_peer(op::FIND_ADDRESS, &bob.invitation)).await;
+    alice.client.add_friend(&bob.id).await;
+
+    // Beta learns the record and sends Bob's room by itself. Alice's own room needs a named member.
+    eventually("both are copied", async || {
+        let network = owner.network().await;
+        network.copied == Some(2) && network.state.as_deref() == Some(hosting::ACTIVE)
+    })
+    .await;
+    for room in [None, Some(&rooms[1])] {
+        exchange(&mut alice, &mut bob, room, "late").await;
+        assert_eq!(alice.history(room.unwrap_or(&bob.id)).await.len(), 4);
+    }
 }
 
 #[tokio::test]

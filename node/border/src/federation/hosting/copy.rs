@@ -10,7 +10,7 @@ use std::time::Duration;
 use tim_core::conversation::EventRef;
 use tim_federation::{Address, ClusterId, RoomName, Scope};
 use tim_proto::federation::v1::sync_account_response::State;
-use tim_store::HostingState::{Active, Copying};
+use tim_store::HostingState::{Active, Copying, Leaving};
 use tim_store::hosting_task::{Kind, Work};
 
 /// The most clusters or addresses that are queried at a time for one conversation.
@@ -73,9 +73,12 @@ impl Attempt<'_> {
 
     pub(super) async fn copy(self, scope: Scope, members: &[Address]) -> Followers {
         let (federation, service) = (self.federation, &self.federation.service);
-        let Some(host) = self.host_in(&[Copying, Active]).await? else {
+        let Some(host) = self.host_in(&[Copying, Active, Leaving]).await? else {
             return Ok(Vec::new());
         };
+        if service.hosting_state(&host) == Some(Leaving) {
+            return Err("the address is leaving, but may stay".into());
+        }
         if let Scope::Room(_) = scope {
             service.list_scopes(self.address, &[scope]).await?;
         }
@@ -86,7 +89,7 @@ impl Attempt<'_> {
                 Source::Copied => {
                     request_states(federation, other, &self.address, self.conversation(scope)).await?
                 }
-                Source::Empty | Source::Refused => {}
+                Source::Empty | Source::Refused => self.catch_up(scope).await?,
                 source => return Err(format!("the other host's copy is {source:?}").into()),
             }
         } else {

@@ -13,11 +13,13 @@ use tim_proto::federation::v1::events_client::EventsClient;
 use tim_proto::federation::v1::sync_account_response::State;
 use tim_proto::federation::v1::{CompareRequest, Comparison};
 use tim_store::Host;
-use tim_store::HostingState::Leaving;
+use tim_store::HostingState::{Copying, Leaving};
 use tim_store::hosting_task::{Kind, Work};
 
 /// The time for operations that were accepted just before the state became `leaving` to commit, in milliseconds.
 const SETTLE_MS: i64 = 2_000;
+/// How long a move waits for the other host to finish copying, in milliseconds. That host may be waiting for a third cluster.
+const COPYING_WAIT_MS: i64 = 60_000;
 /// One attempt asks the other host for the events this often, and this many times.
 const ARRIVAL_POLL: Duration = Duration::from_millis(200);
 const ARRIVAL_POLLS: u32 = 10;
@@ -38,8 +40,10 @@ impl Attempt<'_> {
             return Err("accepted operations may still commit".into());
         }
         self.after(&[Kind::Handover]).await?;
-        if self.sync_with(&host, other, false).await?.state != State::Active {
-            return Err("the other host is not active".into());
+        match self.sync_with(&host, other, false).await?.state {
+            State::Active => {}
+            State::Copying if self.age_ms > COPYING_WAIT_MS => {}
+            state => return Err(format!("the other host's state is {state:?}").into()),
         }
         if !is_planned {
             let (record, is_planned) = (record.clone(), true);
@@ -62,12 +66,9 @@ impl Attempt<'_> {
             .has_task(self.address, &[Kind::Close, Kind::Withdraw, Kind::Erase])
             .await?
         {
-            let active = tim_store::HostingState::Active;
-            service
-                .change_hosting_state(&self.address, Leaving, active)
-                .await?;
+            service.change_hosting_state(&self.address, Leaving, Copying).await?;
         }
-        Ok(Vec::new())
+        Ok(vec![Work::Activate])
     }
 
     /// Finishes when the other host has the conversation's events, and the address's cursors and member state in it.

@@ -1,12 +1,11 @@
 //! Serves an address's other host.
 
 use crate::federation::{Federation, caller, states};
-use crate::status;
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
 use tim_core::border::account::AccountRecord;
 use tim_federation::Address;
-use tim_node_network::MESSAGE_BYTES_MAX;
+use tim_node_network::{Error, MESSAGE_BYTES_MAX};
 use tim_node_service::Service;
 use tim_peer::shipments::{decode_address, decode_name, encode_name};
 use tim_proto::federation::v1::hosting_server::{Hosting, HostingServer};
@@ -37,7 +36,7 @@ impl Hosting for Handler {
         let (peer, request) = (caller(&request)?, request.into_inner());
         let record = network.verify(&request.record).map_err(invalid)?;
         let (address, mut response) = (record.address, SyncAccountResponse::default());
-        let stored = |result: Result<Option<Host>, Report>| result.map_err(|report| status(&report));
+        let stored = |result: Result<Option<Host>, Report>| result.map_err(Error::Storage);
         if stored(service.current_host(&address).await)?.is_some() {
             network.learn(&record).await?;
         }
@@ -51,7 +50,7 @@ impl Hosting for Handler {
         if host.record.hosts.contains(&peer) {
             let theirs = AccountRecord::decode(&request.account).map_err(invalid)?;
             let synced = Box::pin(self.sync(&host, theirs, request.wants_conversations, &mut response));
-            synced.await.map_err(|report| status(&report))?;
+            synced.await.map_err(Error::Storage)?;
             let bytes = response.account.len() + response.conversations.len() * NAME_BYTES;
             network.charge(peer, 0, bytes).await;
         }
@@ -67,7 +66,7 @@ impl Hosting for Handler {
         let (address, conversation) =
             named.ok_or_else(|| invalid("expected an address and a conversation"))?;
         let host = self.0.service.current_host(&address).await;
-        let host = host.map_err(|report| status(&report))?;
+        let host = host.map_err(Error::Storage)?;
         if !host.is_some_and(|host| host.record.hosts.contains(&peer)) {
             return Err(Status::permission_denied(
                 "the two clusters do not host the address together",

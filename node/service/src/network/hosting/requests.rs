@@ -40,7 +40,8 @@ impl Service {
             }
             let mut work = copies.clone();
             work.extend((state.is_none() && record.hosts.len() > 1).then_some(Work::Join));
-            let is_copying = !work.is_empty() || state == Some(HostingState::Copying);
+            // A move that is cancelled may have suspended copies.
+            let is_copying = !work.is_empty() || state.is_some_and(|state| state != HostingState::Active);
             work.extend(is_copying.then_some(Work::Activate));
             let state = if is_copying {
                 HostingState::Copying
@@ -127,10 +128,14 @@ impl Service {
                 "expected only the address's other host; join that cluster first",
             ));
         }
+        if self.has_task(record.address, &[Kind::Join]).await? {
+            return Err(moving(
+                "this cluster has not reached the other host yet; retry later, or join that host alone",
+            ));
+        }
         let leave = |stored: &mut Option<Host>| {
             let unchanged = stored.as_mut().filter(|stored| stored.record == host.record);
-            let hosting = unchanged.and_then(|stored| stored.hosting.as_mut());
-            let Some(hosting) = hosting.filter(|hosting| hosting.state != HostingState::Copying) else {
+            let Some(hosting) = unchanged.and_then(|stored| stored.hosting.as_mut()) else {
                 return Vec::new();
             };
             hosting.state = HostingState::Leaving;
@@ -138,14 +143,8 @@ impl Service {
             vec![Work::Leave { record, is_planned }]
         };
         let changed = Box::pin(databases.change_host_queuing(&record.address, &leave)).await?;
-        match changed
-            .after
-            .and_then(|after| Some((after.hosting?.state, after.record)))
-        {
-            Some((HostingState::Copying, _)) => Err(moving(
-                "this cluster is still copying the address; retry later, or drop it by joining the other host alone",
-            )),
-            Some((_, stored)) if stored != host.record && stored != record => {
+        match changed.after {
+            Some(after) if after.record != host.record && after.record != record => {
                 Err(NetworkError::OutdatedRecord.into())
             }
             _ => Ok(()),
