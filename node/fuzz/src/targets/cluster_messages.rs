@@ -1,6 +1,7 @@
-//! Shipments, comparisons and signals from other clusters, chosen by the first byte. Every signature counts as valid.
+//! Shipments, comparisons, signals and accounts from other clusters, chosen by the first byte. Every signature counts as valid.
 
 use prost::Message as _;
+use tim_core::border::account::{AccountRecord, AccountState, LiveAccount};
 use tim_federation::{Arrival, ClusterId, Network, Rules};
 use tim_peer::federation::{is_ciphertext, receive};
 use tim_peer::shipments::{Claim, Signal, encode_heads, encode_name};
@@ -13,7 +14,7 @@ pub(super) fn check(input: &[u8]) {
     let Some((kind, bytes)) = input.split_first().filter(|(_, bytes)| is_bounded(bytes)) else {
         return;
     };
-    match kind % 3 {
+    match kind % 4 {
         0 => shipment(proto::Shipment::decode(bytes).unwrap_or_default()),
         1 => {
             let comparison = proto::Comparison::decode(bytes).unwrap_or_default();
@@ -22,12 +23,31 @@ pub(super) fn check(input: &[u8]) {
                 assert_eq!(encode_heads(&claim.heads), comparison.heads);
             }
         }
+        3 => account(bytes),
         _ => {
             if let Some(signal) = Signal::decode(&proto::Signal::decode(bytes).unwrap_or_default()) {
                 assert_eq!(Signal::decode(&signal.encode()), Some(signal));
             }
         }
     }
+}
+
+/// An address's other host must not be able to change more than profile, devices and keys.
+fn account(bytes: &[u8]) {
+    let Ok(AccountRecord {
+        id,
+        state: AccountState::Live(theirs),
+    }) = AccountRecord::decode(bytes)
+    else {
+        return;
+    };
+    let ours = AccountRecord::new(id.clone(), 1, "hash".to_owned(), Vec::new());
+    let state = AccountState::Live(theirs.shared_between_hosts(1));
+    let merged = ours.merge(&AccountRecord { id, state });
+    let is_harmless = |(after, before): (&LiveAccount, &LiveAccount)| {
+        after.password_hash == before.password_hash && after.blocked_until_ms() == 0 && !after.revokes(before)
+    };
+    assert!(merged.live().zip(ours.live()).is_some_and(is_harmless));
 }
 
 fn shipment(shipment: proto::Shipment) {
