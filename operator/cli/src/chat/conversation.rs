@@ -21,6 +21,8 @@ pub(super) struct Outbox {
     on_its_way: Option<usize>,
     /// Lines to the other side wait: one was refused since the two are not friends yet.
     waits_for_friend: bool,
+    /// The two may have become friends since the line on its way was sent.
+    is_outdated: bool,
     /// That was told.
     is_told: bool,
 }
@@ -38,7 +40,7 @@ impl Outbox {
         }
         let may_go = |line: &Typed| line.conversation.is_some() || !self.waits_for_friend;
         let place = self.lines.iter().position(may_go)?;
-        self.on_its_way = Some(place);
+        (self.on_its_way, self.is_outdated) = (Some(place), false);
         self.lines.get(place).cloned()
     }
 
@@ -58,13 +60,13 @@ impl Outbox {
     /// The line on its way was refused since the two are not friends. Says whether that is news: it is tried again and again.
     pub(super) fn not_friends(&mut self) -> bool {
         self.on_its_way = None;
-        self.waits_for_friend = true;
+        self.waits_for_friend = !self.is_outdated;
         !std::mem::replace(&mut self.is_told, true)
     }
 
     /// The two may be friends now: what waits for that is tried again.
     pub(super) fn try_again(&mut self) {
-        self.waits_for_friend = false;
+        (self.waits_for_friend, self.is_outdated) = (false, true);
     }
 
     /// Whether lines wait for a friendship.
@@ -115,8 +117,9 @@ mod tests {
         assert_eq!(outbox.next(), None);
         outbox.try_again();
         assert_eq!(next(&mut outbox).as_deref(), Some("one"));
-        assert!(!outbox.not_friends(), "told before");
         outbox.try_again();
+        assert!(!outbox.not_friends(), "told before");
+        assert!(!outbox.waits_for_friend(), "the refusal is older than the friendship");
         assert_eq!(outbox.len(), 2);
     }
 

@@ -149,10 +149,10 @@ async fn await_transfer(
             owner.network.copied,
             owner.network.conversations,
         ) {
-            (Some(Hosting::Copying | Hosting::Leaving), Some(copied), Some(total)) => {
+            (Some(Hosting::Copying | Hosting::Leaving), Some(copied), Some(total @ 1..)) => {
                 format!("{copied} of {total} conversations transferred")
             }
-            (Some(Hosting::Copying | Hosting::Leaving), ..) => "waiting for the other host".to_owned(),
+            (Some(Hosting::Copying | Hosting::Leaving), ..) => "waiting for other clusters".to_owned(),
             _ => return Err(failed("another device has changed the address's hosts meanwhile")),
         };
         if started.elapsed() >= limit {
@@ -166,7 +166,7 @@ async fn await_transfer(
             (shown_at, shown) = (Instant::now(), progress);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
-        owner.network = owner.client.network().await.map_err(failure)?;
+        Box::pin(owner.refresh()).await?;
     }
     Ok(())
 }

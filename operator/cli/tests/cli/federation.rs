@@ -116,22 +116,29 @@ fn address_keeps_contacts_and_history_through_failover_and_moves() {
     assert!(alice.finish().success(), "{}", alice.errors());
 
     run(&place, "up --detach --timeout=2m", 0);
+    let mut alice = chat(&place, "--cluster alpha --as alice --network Bob");
+    await_note(&alice, "Found at 1 host.");
     let left = run(&place, &format!("network leave --cluster alpha {KEY}"), 0);
     assert_eq!(left, "Hosts: gamma. Your address and contacts are unchanged.\n");
+    await_note(&alice, "reconnected to gamma");
+    assert!(alice.finish().success(), "{}", alice.errors());
     run(
         &place,
         "export --cluster gamma --as alice --network alice.jsonl",
         0,
     );
+    recover(&place, &mut bob, &room);
+}
 
-    // The only host and the only device are lost.
-    run(&place, "down gamma", 0);
+/// Alice loses her only host and her only device.
+fn recover(place: &Place, bob: &mut Running, room: &str) {
+    run(place, "down gamma", 0);
     let forced = format!("network join --cluster alpha {KEY} --only --device-file new.json");
-    assert!(run(&place, &forced, 1).contains("--from-export"));
-    let joined = run(&place, &format!("{forced} --from-export alice.jsonl"), 0);
+    assert!(run(place, &forced, 1).contains("--from-export"));
+    let joined = run(place, &format!("{forced} --from-export alice.jsonl"), 0);
     assert_eq!(joined, "Hosts: alpha. Copied 2 of 2 conversations.\n");
     let mut alice = chat(
-        &place,
+        place,
         "--cluster alpha --as alice --device-file new.json --network Bob",
     );
     for line in [

@@ -8,11 +8,11 @@ use crate::chat::keys::{self, KeyFiles};
 use crate::chat::opening::Purpose;
 use crate::failure::Outcome;
 use crate::terminal::Terminal;
-use tim_client::Confirm;
 use tim_client::encryption::{DeviceStore, RecoveryKey};
 use tim_client::messenger::ConversationList;
 use tim_client::network::{Hosting, Join, JoinMode};
 use tim_client::wire::extension::{TimRequest, op};
+use tim_client::{Client, Confirm};
 
 pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinArguments) -> Outcome {
     let login = &arguments.login;
@@ -50,15 +50,9 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
         _ => failure(error),
     })?;
     owner.remember()?;
-    let has_standby = owner.network.hosts.len() > 1;
+    let (has_standby, active) = (owner.network.hosts.len() > 1, Some(Hosting::Active));
     if has_standby {
-        Box::pin(await_transfer(
-            terminal,
-            global,
-            &mut owner,
-            Some(Hosting::Active),
-        ))
-        .await?;
+        Box::pin(await_transfer(terminal, global, &mut owner, active)).await?;
     }
     let (encryption, _) = Box::pin(owner.log_in_as_address(store, None, Confirm::ByApplication)).await?;
     Box::pin(set_up_device(
@@ -68,31 +62,28 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
         Some(key),
     ))
     .await?;
-    Box::pin(await_transfer(
-        terminal,
-        global,
-        &mut owner,
-        Some(Hosting::Active),
-    ))
-    .await?;
+    Box::pin(await_transfer(terminal, global, &mut owner, active)).await?;
     Membership::forget_other_hosts(global, &owner.network)?;
 
     let document = NetworkDocument::of(global, &owner.network);
-    let mut text = document.summary();
-    if has_standby || mode == JoinMode::Only {
-        let mut list = ConversationList::default();
-        encryption
-            .client()
-            .sync_conversations(&mut list)
-            .await
-            .map_err(failed)?;
-        // An active host has copied all that it lists.
-        let (hosts, count) = (document.host_names(), list.items().len());
-        text = format!("Hosts: {hosts}. Copied {count} of {count} conversations.");
-    }
+    let text = if has_standby || mode == JoinMode::Only {
+        describe_copy(encryption.client(), &document).await?
+    } else {
+        document.summary()
+    };
     encryption.client().clone().close().await;
     owner.close().await;
     document.print(terminal, global.output, &text)
+}
+
+/// An active host has copied all conversations that it lists.
+async fn describe_copy(client: &Client, document: &NetworkDocument) -> Outcome<String> {
+    let mut list = ConversationList::default();
+    client.sync_conversations(&mut list).await.map_err(failed)?;
+    let (hosts, count) = (document.host_names(), list.items().len());
+    Ok(format!(
+        "Hosts: {hosts}. Copied {count} of {count} conversations."
+    ))
 }
 
 /// Returns the address's recovery key. Generates one only if no option or earlier setup implies that one exists.

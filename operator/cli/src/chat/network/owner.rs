@@ -21,6 +21,8 @@ use tim_local::directory::LocalDirectory;
 
 /// With three unanswered pings, a client that has a standby leaves a silent host within 8 s.
 const STANDBY_PING_INTERVAL: Duration = Duration::from_secs(2);
+const RELOGINS_MAX: usize = 3;
+const RELOGIN_DELAY: Duration = Duration::from_millis(500);
 
 /// The session of a local account on a cluster in a network.
 pub(in crate::chat) struct Owner {
@@ -57,6 +59,9 @@ impl Owner {
     ) -> Outcome<Self> {
         let unreachable = match Box::pin(Self::log_in(terminal, global, login, Purpose::Owner)).await {
             Err(failure) if failure.code() == command_line::SERVER_UNREACHABLE.code => failure,
+            Err(failure) if failure.code() == command_line::ACCOUNT_REFUSED.code => {
+                return Err(failure.detail("an account needs an address first: see tim network join"));
+            }
             outcome => return outcome,
         };
         let all = Membership::all(global);
@@ -100,6 +105,31 @@ impl Owner {
         };
         owner.remember()?;
         Ok(owner)
+    }
+
+    /// Updates `network`. Logs in again if the session was evicted, as by a chat that fails over and requests a token.
+    pub(super) async fn refresh(&mut self) -> Outcome<()> {
+        for _ in 0..RELOGINS_MAX {
+            if let Ok(network) = self.client.network().await {
+                self.network = network;
+                return Ok(());
+            }
+            tokio::time::sleep(RELOGIN_DELAY).await;
+            if !self.client.is_connected()
+                && let Ok((client, _)) = Box::pin(Client::connect(self.options(Confirm::ByApplication))).await
+            {
+                self.client = client;
+            }
+        }
+        self.network = self.client.network().await.map_err(failure)?;
+        Ok(())
+    }
+
+    fn options(&self, confirm: Confirm) -> Options {
+        Options {
+            confirm,
+            ..opening::options(&self.place.server, &self.login.account, &self.password.text)
+        }
     }
 
     pub(super) fn remember(&self) -> Outcome<()> {
@@ -239,11 +269,7 @@ impl Owner {
     async fn address_login(&self, confirm: Confirm) -> Outcome<(Options, AddressLogin)> {
         let address = AddressLogin::new(self.address()?);
         let token = self.client.address_token().await.map_err(failure)?;
-        let options = Options {
-            confirm,
-            ..opening::options(&self.place.server, &self.login.account, &self.password.text)
-        };
-        Ok((options, address.token(token)))
+        Ok((self.options(confirm), address.token(token)))
     }
 
     /// Ends the local account's session.
