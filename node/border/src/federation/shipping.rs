@@ -18,8 +18,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tim_catalogue::Report;
 use tim_core::id::DatabaseName;
-use tim_federation::ClusterId;
+use tim_federation::{Address, ClusterId};
+use tim_node_network::HostChange;
 use tim_node_runtime::clock;
+use tim_node_runtime::coalescing::CoalescingQueue;
 use tim_store::replication::{Backlog, MAX_OWED_LISTED, OwedKind, OwedOrder, OwedPeer};
 use tim_telemetry::{counter, names, observe_f64};
 use tokio::sync::broadcast::error::RecvError;
@@ -32,18 +34,20 @@ const OWNERSHIP_INTERVAL: Duration = Duration::from_millis(200);
 const BACKLOG_INTERVAL: Duration = Duration::from_millis(500);
 /// Counting a large backlog takes at most this fraction of the time.
 const COUNTING_SHARE: u32 = 50;
-/// How often a gateway looks for rows that its router did not write, besides after each change of the partition map.
+/// How often a gateway looks for rows that its router did not write. It looks more often after the partition map or the view
+/// has changed, because another node may still be routing.
 const DISCOVERY_INTERVAL: Duration = Duration::from_mins(1);
 /// Rows are dropped after 30 days. The sweep repairs a cluster that returns later.
 const EXPIRY_NS: i64 = 30 * 24 * 60 * 60 * 1_000_000_000;
-const REROUTE_ATTEMPTS: u32 = 10;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs until the process ends.
 pub(super) async fn run(federation: Federation) {
+    let moved = CoalescingQueue::default();
     tokio::join!(
         Box::pin(serve_databases(&federation)),
-        Box::pin(follow_moves(&federation)),
+        Box::pin(collect_moves(&federation, &moved)),
+        Box::pin(follow_moves(&federation, &moved)),
         Box::pin(sweep::compare_rooms(&federation)),
     );
 }
@@ -88,30 +92,36 @@ async fn serve_databases(federation: &Federation) {
     }
 }
 
-/// Offers an address's conversations to its new hosts. The sweep repairs what is missed here.
-async fn follow_moves(federation: &Federation) {
+/// Queues the addresses whose hosts have changed, each once. The sweep repairs what is missed here.
+async fn collect_moves(federation: &Federation, moved: &CoalescingQueue<Address, ()>) {
     let mut changes = federation.network.changes();
     loop {
-        let change = match changes.recv().await {
-            Ok(change) => change,
-            Err(RecvError::Lagged(count)) => {
-                tracing::debug!(count, "changed host records were not routed");
-                continue;
+        let is_handled = match changes.recv().await {
+            Ok(HostChange { previous, record }) => {
+                previous.is_some_and(|previous| previous.hosts == record.hosts)
+                    || moved.push(record.address, |()| ()).is_some()
             }
+            Err(RecvError::Lagged(_)) => false,
             Err(RecvError::Closed) => return std::future::pending().await,
         };
-        if change
-            .previous
-            .is_some_and(|previous| previous.hosts == change.record.hosts)
-        {
-            continue;
+        if !is_handled {
+            tracing::debug!("too many host records have changed; the sweep will find their conversations");
         }
-        let account = change.record.address.account();
-        for _ in 0..REROUTE_ATTEMPTS {
-            match Box::pin(federation.runtime.databases.reroute(&account)).await {
-                Ok(()) => break,
-                Err(report) => pause_after(&report).await,
+    }
+}
+
+/// Offers the conversations of moved addresses to their new hosts.
+async fn follow_moves(federation: &Federation, moved: &CoalescingQueue<Address, ()>) {
+    loop {
+        let mut failure = None;
+        for address in moved.take().await.into_keys() {
+            if let Err(report) = Box::pin(federation.runtime.databases.reroute(&address.account())).await {
+                moved.push(address, |()| ());
+                failure = Some(report);
             }
+        }
+        if let Some(report) = failure {
+            pause_after(&report).await;
         }
     }
 }
@@ -206,15 +216,23 @@ impl Gateway {
 
     /// Takes over the rows of an earlier gateway and of ranges that have moved here, and drops expired rows.
     async fn discover(&self) {
-        let databases = &self.federation.runtime.databases;
+        let runtime = &self.federation.runtime;
+        let layout = || (runtime.databases.map(), runtime.view.load().hash());
+        let (mut known, mut pause) = (layout(), RETRY_PAUSE);
         loop {
-            let (map, begun) = (databases.map(), Instant::now());
             if let Err(report) = Box::pin(self.discover_once()).await {
                 pause_after(&report).await;
                 continue;
             }
-            while Arc::ptr_eq(&map, &databases.map()) && begun.elapsed() < DISCOVERY_INTERVAL {
+            let due = Instant::now() + pause;
+            pause = DISCOVERY_INTERVAL.min(pause * 2);
+            while Instant::now() < due {
                 tokio::time::sleep(RETRY_PAUSE).await;
+                let current = layout();
+                if !Arc::ptr_eq(&known.0, &current.0) || known.1 != current.1 {
+                    (known, pause) = (current, RETRY_PAUSE);
+                    break;
+                }
             }
         }
     }

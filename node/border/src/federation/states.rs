@@ -179,7 +179,7 @@ async fn roles(
     subjects: &[(ConversationId, Option<Address>)],
 ) -> Result<Vec<Role>, Report> {
     let conversations = subjects.iter().map(|(conversation, _)| *conversation).collect();
-    let routes = gateway.routes.cached(conversations).await?;
+    let routes = gateway.routes.cached(conversations, cluster).await?;
     let role = |(conversation, address): &(ConversationId, Option<Address>)| {
         let holders = &routes.get(conversation)?.holders;
         match holders.record_of(address.as_ref()?)?.hosts.contains(&cluster) {

@@ -11,7 +11,7 @@ use tim_core::conversation::EventRef;
 use tim_core::id::{ConversationId, DatabaseName};
 use tim_federation::{Address, ClusterId, Conversation, Holders, RoomName};
 use tim_node_network::{Error, MESSAGE_BYTES_MAX};
-use tim_peer::shipments::{HEADS_MAX, RECORDS_MAX, decode_heads, encode_heads, encode_name};
+use tim_peer::shipments::{RECORDS_MAX, decode_heads, encode_heads, encode_name};
 use tim_proto::federation::v1::comparison_result::Status as Outcome;
 use tim_proto::federation::v1::events_client::EventsClient;
 use tim_proto::federation::v1::{CompareRequest, Comparison, ComparisonResult};
@@ -234,7 +234,7 @@ async fn evaluate(
     let databases = &federation.runtime.databases;
     let (mut compared, mut behind, mut empty) = (Vec::new(), Vec::new(), Vec::new());
     for (id, result) in ids.iter().zip(results) {
-        let heads = decode_heads(&result.heads).filter(|heads| heads.len() <= HEADS_MAX);
+        let heads = decode_heads(&result.heads).filter(|heads| heads.len() <= tim_federation::MAX_HEADS);
         compared.push(match (result.status(), heads) {
             (Outcome::Refused, _) => Compared::Refused,
             (Outcome::Compared, Some(heads)) => {

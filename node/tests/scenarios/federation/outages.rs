@@ -4,7 +4,10 @@
 
 use crate::support::federation::users::{Master, Owner, User, befriend, ciphertext, eventually, join};
 use crate::support::federation::{ALPHA, BETA, Federation};
+use crate::support::repartition::{self, await_control_group};
+use crate::support::{Cluster, operator};
 use std::process::Command;
+use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
 
 /// Makes a stopped cluster's owed rows 31 days older.
 fn age_owed_rows(net: &Federation, site: usize) {
@@ -42,7 +45,7 @@ async fn events_survive_a_restart_a_restore_and_the_expiry_of_their_rows() {
     assert_eq!(ciphertext(&bob.receive().await), "owed");
     bob.send(&alice.id, "lost with the disk").await;
     alice = reopen(&net, ALPHA, alice_login).await;
-    assert_eq!(ciphertext(&alice.receive().await), "lost with the disk");
+    alice.message_where(|one| ciphertext(one) == "lost with the disk").await;
     net.nothing_owed().await;
 
     // The receiver stays down for 30 days, and returns with its backup.
@@ -71,4 +74,44 @@ async fn events_survive_a_restart_a_restore_and_the_expiry_of_their_rows() {
         bob.history(&alice.id).await == history
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn owed_events_follow_a_split_and_outlast_their_gateway() {
+    let mut net = Federation::default();
+    let mut cluster = Cluster::prepare(2, &["d0", "d3"]).steady();
+    cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
+    net.adopt(cluster);
+    net.add(1);
+    net.run_all().await;
+    let (_alice, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
+    let (_bob, mut bob) = join(&net, BETA, "bob", Master(2)).await;
+    befriend(&mut alice, &mut bob).await;
+
+    net.cut(ALPHA, BETA);
+    alice.send(&bob.id, "before the split").await;
+    bob.send(&alice.id, "from beta").await;
+    await_control_group(&net[ALPHA]).await;
+    let mut control = operator::connect(&net[ALPHA], 0).await;
+    let request = StartRepartitionRequest {
+        operation_id: "split".to_owned(),
+        operation: RepartitionOperation::Split.into(),
+        at: 1,
+        target_database: "d3".to_owned(),
+        write_pause_max_ms: 60_000,
+        ..Default::default()
+    };
+    assert_eq!(repartition::start(&mut control, request).await, None);
+    repartition::until(&mut control, "split", |found| found.phase() == RepartitionPhase::Succeeded).await;
+    net.heal(ALPHA, BETA);
+    assert_eq!(ciphertext(&bob.receive().await), "before the split");
+    assert_eq!(ciphertext(&alice.receive().await), "from beta");
+
+    // Rendezvous hashing makes node 1 the gateway of `d3`.
+    net.cut(ALPHA, BETA);
+    alice.send(&bob.id, "before the drain").await;
+    net[ALPHA].terminate(1).await;
+    net.heal(ALPHA, BETA);
+    assert_eq!(ciphertext(&bob.receive().await), "before the drain");
+    net.nothing_owed().await;
 }

@@ -148,7 +148,7 @@ impl Connection {
         while let Some((id, shipments)) = batches.recv().await {
             let conversations = shipments.iter().map(|shipment| shipment.conversation).collect();
             // `Databases` reports the error.
-            let Ok(routes) = Box::pin(self.gateway.routes.cached(conversations)).await else {
+            let Ok(routes) = Box::pin(self.gateway.routes.cached(conversations, self.cluster)).await else {
                 drop(self.events.send(Event::Failed(id)));
                 continue;
             };

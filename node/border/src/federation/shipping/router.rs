@@ -137,7 +137,8 @@ async fn targets(gateway: &Gateway, row: &Owed, route: &Route) -> Result<Targets
     };
     let clusters = match &row.subject {
         Subject::Conversation(_) | Subject::Offer(_, None) => neighbours(),
-        Subject::Offer(_, Some(cluster)) => vec![*cluster],
+        // A comparison can involve the host of a removed member, which must not get what followed the removal.
+        Subject::Offer(_, Some(cluster)) => Vec::from_iter(holders.includes(*cluster).then_some(*cluster)),
         Subject::Cursor(id) => own_hosts(&id.account).unwrap_or_default(),
         Subject::MemberState(id) => {
             let mut others = holders.clusters();

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::conversation::ConversationState;
 use tim_core::id::{ConversationId, Seq};
-use tim_federation::{Conversation, Holders};
+use tim_federation::{ClusterId, Conversation, Holders};
 
 const PARTICIPANTS_MAX: u64 = 100_000;
 /// Bounds the effect of a changed host record that did not cause an offer.
@@ -48,16 +48,20 @@ impl Routes {
         self.cache.invalidate(conversation);
     }
 
-    /// Returns routes that are at least as new as the last result of [`Self::current`]. Conversations that are not stored are
-    /// left out.
+    /// Returns the routes of stored conversations. A cached one counts only if it includes `recipient`, so that an outdated
+    /// entry never withholds anything.
     pub(in crate::federation) async fn cached(
         &self,
         mut conversations: BTreeSet<ConversationId>,
+        recipient: ClusterId,
     ) -> Result<Found, Report> {
-        let hits = conversations
-            .iter()
-            .filter_map(|id| Some((*id, self.cache.get(id)?)));
-        let mut found: Found = hits.collect();
+        let mut found = Found::new();
+        for id in &conversations {
+            match self.cache.get(id) {
+                Some(route) if route.holders.includes(recipient) => drop(found.insert(*id, route)),
+                _ => self.invalidate(id),
+            }
+        }
         conversations.retain(|id| !found.contains_key(id));
         found.extend(Box::pin(self.current(conversations)).await?);
         Ok(found)

@@ -1,14 +1,15 @@
 //! Merges the cursors and member states of other clusters' users.
 
 use super::{ITEMS_MAX, Role};
+use crate::federation::access::is_hosted_here;
 use crate::federation::{Federation, caller};
 use crate::states::{cursors, member_states};
 use tim_catalogue::Report;
 use tim_core::conversation::MemberState;
 use tim_core::device::DeviceList;
 use tim_core::id::{AccountId, ConversationId, DeviceClass};
-use tim_federation::{Address, ClusterId, Conversation};
-use tim_node_network::MESSAGE_BYTES_MAX;
+use tim_federation::{Address, ClusterId, Conversation, MAX_HEADS};
+use tim_node_network::{Error, MESSAGE_BYTES_MAX};
 use tim_node_service::messenger::Chat;
 use tim_proto::border::v1::{MergeCursorsResponse, MergeMemberStatesRequest, MergeMemberStatesResponse};
 use tim_proto::federation::v1::DeviceCursors;
@@ -40,13 +41,14 @@ impl States for Server {
     ) -> Result<Response<MergeCursorsResponse>, Status> {
         let (peer, items) = (caller(&request)?, request.into_inner().cursors);
         self.charge(peer, items.len()).await?;
-        let items = items
-            .into_iter()
-            .map(|item| Some((cursors::decode(&item.cursor?)?, item.device)));
+        let items = items.into_iter().map(|item| {
+            let cursor = item.cursor.filter(|cursor| cursor.heads.len() <= MAX_HEADS)?;
+            Some((cursors::decode(&cursor)?, item.device))
+        });
         let items: Option<Vec<_>> = items.collect();
         let items = items.ok_or_else(|| Status::invalid_argument("a cursor is malformed"))?;
         let merged = Box::pin(self.cursors(peer, items)).await;
-        let merged = merged.map_err(|report| crate::status(&report))?;
+        let merged = merged.map_err(Error::Storage)?;
         Ok(Response::new(MergeCursorsResponse { merged }))
     }
 
@@ -59,7 +61,7 @@ impl States for Server {
         let items: Option<Vec<_>> = items.iter().map(member_states::decode).collect();
         let items = items.ok_or_else(|| Status::invalid_argument("a member state is malformed"))?;
         let merged = Box::pin(self.member_states(peer, items)).await;
-        let merged = merged.map_err(|report| crate::status(&report))?;
+        let merged = merged.map_err(Error::Storage)?;
         Ok(Response::new(MergeMemberStatesResponse { merged }))
     }
 }
@@ -156,7 +158,7 @@ impl Server {
         conversations: &[ConversationId],
         accounts: &[AccountId],
     ) -> Result<Vec<Verdict>, Report> {
-        let (databases, local) = (&self.0.runtime.databases, self.0.network.id());
+        let databases = &self.0.runtime.databases;
         let Some(addresses) = accounts.iter().map(Address::of).collect::<Option<Vec<_>>>() else {
             return Ok(accounts.iter().map(|_| Verdict::Discard).collect());
         };
@@ -166,15 +168,13 @@ impl Server {
         );
         let mut verdicts = Vec::new();
         for (index, (host, log)) in hosts.into_iter().zip(logs).enumerate() {
-            let (address, hosts) = (
-                addresses[index],
-                host.map(|host| host.record.hosts.clone()).unwrap_or_default(),
-            );
-            let role = if hosts.contains(&local) {
+            let address = addresses[index];
+            let role = if is_hosted_here(&self.0, host.as_ref()) {
                 Role::OtherHost
             } else {
                 Role::Holder
             };
+            let hosts = host.map(|host| host.record.hosts.clone()).unwrap_or_default();
             let chat = match log.map(|log| log.name) {
                 _ if !hosts.contains(&peer) => {
                     verdicts.push(Verdict::Discard);
