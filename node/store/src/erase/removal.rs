@@ -1,6 +1,6 @@
 //! Rows that go for good, where no repartition copies their range.
 
-use tim_core::id::{AccountId, ConversationId, Epoch, Seq, Slot};
+use tim_core::id::{AccountId, ConversationId, Epoch, Slot};
 use tim_core::placement;
 
 use crate::erase::DeletedId;
@@ -221,13 +221,12 @@ impl Transaction {
             let slot = placement::slot(&conversation.0);
             let key = self.database.keys().conversation(conversation);
             self.delete_annotations(slot, &key, last).await?;
-            if is_signed {
-                self.delete_signed_events(slot, &key, Seq(last.unsigned_abs()))
-                    .await?;
-            }
             if state.replica.is_some() {
                 self.delete_events(slot, &key, last).await?;
             }
+            return Ok(Removal::Some);
+        }
+        if is_signed && self.delete_signed_events(conversation).await? == Removal::Some {
             return Ok(Removal::Some);
         }
         if state.key_epoch != 0 {

@@ -8,14 +8,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sea_orm::{QueryResult, Value};
+use sea_orm::QueryResult;
 use tim_core::border::shipping::LogEvent;
 use tim_core::conversation::{ConversationState, EventRecord, EventRef};
 use tim_core::id::{ConversationId, Epoch, Seq, Slot};
 use tim_federation::{Body, Conversation, Erasure, Identity, MessageGroup, Transfer};
 
-use super::rows::signed;
 use crate::admit::Admitted;
+use crate::erase::Removal;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
@@ -245,19 +245,11 @@ impl Transaction {
         }
     }
 
-    /// Deletes the signed form of a conversation's events up to `seq`. It finds them through their rows in `tim_event`.
-    pub(crate) async fn delete_signed_events(
-        &self,
-        slot: Slot,
-        conversation: &RowKey,
-        seq: Seq,
-    ) -> Result<(), StoreError> {
-        let text = "DELETE FROM tim_signed_event WHERE slot = ? AND conversation = ? AND event IN \
-            (SELECT event FROM tim_event WHERE slot = ? AND conversation = ? AND seq <= ?)";
-        let key: [Value; 2] = [slot.0.cast_signed().into(), conversation.to_vec().into()];
-        let values = [key.to_vec(), key.to_vec(), vec![signed(seq.0).into()]].concat();
-        self.run(summary("DELETE", SIGNED_EVENT.name), text, values)
-            .await?;
-        Ok(())
+    /// Deletes the next piece of a conversation's signed events.
+    pub(crate) async fn delete_signed_events(&self, conversation: &ConversationId) -> Result<Removal, StoreError> {
+        let (condition, values) = ("slot = ? AND conversation = ?", self.conversation_key(conversation));
+        let piece = self.read_where(&SIGNED_EVENT, condition, "event", values).await?;
+        self.delete_unchanged(&SIGNED_EVENT, &piece.rows).await?;
+        Ok(if piece.last { Removal::Done } else { Removal::Some })
     }
 }

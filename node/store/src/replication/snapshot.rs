@@ -286,6 +286,7 @@ mod tests {
             [
                 "tim_attachment",
                 "tim_host",
+                "tim_hosting_task",
                 "tim_logged_record",
                 "tim_outbox",
                 "tim_owed",
