@@ -33,6 +33,8 @@ pub(super) struct Evidence<'a> {
 #[derive(Debug)]
 pub(super) struct Access {
     pub(super) state: ConversationState,
+    /// Whether the peer hosts the founder or a member. A peer that was only named for a copy may send events, but read nothing.
+    pub(super) may_read: bool,
     /// The participants that need not be members: the founder, an invitee, and those named for a copy.
     guests: Vec<Address>,
     /// The newest records of the addresses concerned.
@@ -114,8 +116,11 @@ impl Access {
         if !guests.is_empty() || state.relations.are_friends() || is_remote(&local) {
             federation.network.mark_known(peer);
         }
+        let is_founder = matches!(conversation, Conversation::Room(name) if is_remote(&name.founder));
+        let may_read = is_founder || members.iter().any(is_remote);
         Ok(Self {
             state,
+            may_read,
             guests,
             hosts,
             new,
