@@ -1,6 +1,8 @@
-//! Addresses, records and signed events from other clusters. Every signature counts as valid, because a peer signs what it likes.
+//! Addresses, cluster IDs, proofs, records, member states and signed events. Every signature counts as valid, because a peer
+//! signs what it likes.
 
-use tim_federation::{Address, ClusterRecord, HostRecord, Network, Rules, Signed, Verifier};
+use tim_core::conversation::MemberState;
+use tim_federation::{Address, ClusterId, ClusterRecord, HostRecord, JoinProof, Network, Rules, Signed, Verifier};
 
 pub(super) struct AcceptAll;
 
@@ -19,6 +21,16 @@ pub(super) fn check(input: &[u8]) {
         && let Ok(address) = text.parse::<Address>()
     {
         assert_eq!(address.account().as_str(), text);
+    }
+    if let Ok(text) = str::from_utf8(input)
+        && let Ok(cluster) = text.parse::<ClusterId>()
+    {
+        assert_eq!(cluster.to_string(), text);
+    }
+    let is_proof = |account| JoinProof::verify(network, input, &Address([1; 32]), ClusterId([2; 32]), account).is_ok();
+    assert!(!(is_proof("alice") && is_proof("bob")));
+    if let Some(state) = MemberState::decode(input) {
+        assert_eq!(MemberState::decode(&state.encode()), Some(state));
     }
     if let Ok(record) = Signed::<HostRecord>::verify(network, input) {
         assert!((1..=2).contains(&record.hosts.len()) && !record.supersedes(Some(&record)));
