@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tim_core::conversation::EventRef;
 use tim_core::id::{MessageKey, Mid};
-use tim_federation::{Address, Conversation, RoomName, Scope};
+use tim_federation::{Address, Conversation, MAX_HEADS, RoomName, Scope};
 use tim_proto::border::v1::EventId;
 use tim_proto::federation::v1 as proto;
 use tim_proto::federation::v1::conversation_name::Kind;
@@ -18,8 +18,6 @@ pub const SIGNALS_MAX: usize = 256;
 pub const RECORDS_MAX: usize = 1_024;
 /// The most invitees in one shipment.
 pub const INVITEES_MAX: usize = 16;
-/// The most heads in one shipment or comparison.
-pub const HEADS_MAX: usize = 1_024;
 /// Records and events contain a signature. Shorter ones would take more memory than the quota that they cost.
 const SIGNED_BYTES_MIN: usize = 64;
 
@@ -111,7 +109,7 @@ impl Claim {
     #[must_use]
     pub fn of_shipment(shipment: proto::Shipment) -> Option<Self> {
         let is_too_short = |bytes: &Bytes| bytes.len() < SIGNED_BYTES_MIN;
-        if shipment.heads.len() > HEADS_MAX
+        if shipment.heads.len() > MAX_HEADS
             || shipment.records.len() > RECORDS_MAX
             || shipment.invitees.len() > INVITEES_MAX
             || shipment
@@ -143,10 +141,10 @@ impl Claim {
         })
     }
 
-    /// Returns its cost in the peer's quota of events. The two records that usually accompany a shipment are free.
+    /// Returns its cost in the peer's quota of events. Two records are free, and 16 heads cost one event.
     #[must_use]
     pub fn cost(&self) -> usize {
-        self.transfers.len().max(1) + self.records.len().saturating_sub(2)
+        self.transfers.len().max(1) + self.records.len().saturating_sub(2) + self.heads.len() / 16
     }
 }
 
