@@ -6,8 +6,8 @@ use std::net::{TcpListener, UdpSocket};
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 
-/// Below the ephemeral range, so the kernel assigns none of them to an outgoing connection.
-const PORTS: Range<u16> = 10_000..32_000;
+/// Below the ephemeral range and the range in which `tim up` picks at random, so neither takes a reserved port.
+const PORTS: Range<u16> = 10_000..20_000;
 
 /// Returns a port that is free for TCP and UDP.
 ///
