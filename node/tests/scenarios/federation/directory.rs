@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
-use crate::support::federation::users::{Master, Owner, eventually, join};
+use crate::support::federation::users::{Master, Owner, befriend, ciphertext, eventually, join};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::messenger::with_peer;
 use crate::support::raw::Raw;
@@ -89,7 +89,7 @@ async fn bare_addresses_are_found_after_the_bootstrap_peer_stops_and_the_others_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn address_guard_bootstrap_and_deny_apply_without_a_restart() {
+async fn chat_needs_no_directory_and_guard_bootstrap_and_deny_reload() {
     let mut net = Federation::prepare(&[1, 1]);
     net.configure(BETA, |settings| {
         settings.bootstrap.clear();
@@ -98,14 +98,20 @@ async fn address_guard_bootstrap_and_deny_apply_without_a_restart() {
     net.spawn(BETA);
     net.run(ALPHA).await;
     net.ready(BETA).await;
-    let (_owner, alice) = join(&net, ALPHA, "alice", Master(1)).await;
-    let mut bob = Owner::register(&net, BETA, "bob").await;
+    let (owner, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
+    let (_other_owner, mut bob) = join(&net, BETA, "bob", Master(2)).await;
 
     find(&mut bob.client, &alice.invitation).await.unwrap_err();
     assert!(net.traffic(BETA, ALPHA).is_empty());
     net.configure(BETA, |settings| settings.private_networks.push("127.0.0.1/32"));
     let is_found = async || find(&mut bob.client, &alice.invitation).await.is_ok();
     eventually("the invitation works without a directory", is_found).await;
+    // The directory hides both addresses, as if an attacker had surrounded their keys.
+    befriend(&mut bob, &mut alice).await;
+    net.restart(ALPHA).await;
+    let mut owner = Owner::log_in(&net, ALPHA, ("alice", &owner.id)).await;
+    owner.open("phone").await.send(&bob.id, "from stored records").await;
+    assert_eq!(ciphertext(&bob.receive().await), "from stored records");
     assert_eq!(net.status(BETA).await["peers"], 0);
 
     net.configure(BETA, |settings| settings.bootstrap.push(ALPHA));
