@@ -64,7 +64,7 @@ pub use relation::{Relation, Relations, Side};
 pub use replica::{
     Baseline, Creation, CursorPosition, CursorWalk, EventHeader, EventRecord, EventRef, Floor, KnownEvent,
     Leaders, MalformedEvent, MemberRegisters, Part, Registers, Replica, Replicated, Replication,
-    SettingRegisters, Write,
+    SettingRegisters, Unsolicited, Write,
 };
 pub use room::{
     Applied, MAX_MANAGERS, MAX_QUIET_RUNS, MAX_WINDOWS, QuietRun, QuietRuns, Rank, Room, RoomBody,

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tim_core::conversation::{
     ConversationBatch, ConversationState, Decision, EventRef, Found, Judge, Proposal, Refusal, RoomMember,
-    Submission, Verdict, decide_with,
+    Submission, Unsolicited, Verdict, decide_with,
 };
 use tim_core::id::{MessageKey, Seq};
 
 use crate::event::Class;
 use crate::submission::{Federated, Received};
+use crate::unsolicited::{self, is_deliberate};
 use crate::{
     Address, Admission, Admitted, Body, ClusterId, Context, Conversation, Erasure, Error, Event, Header,
     HostRecord, Network, Restate, Rules, Scope, Signed, Signer, Transfer, Verifier, Void, initial_state,
@@ -172,6 +173,9 @@ impl Commit<'_> {
         }
         admitted.submission.body = local.body.clone();
         let verdict = judge.merge_own(&admitted.submission, local, proposal.refusal);
+        if is_deliberate(&header) {
+            judge.set_unsolicited(Unsolicited::default());
+        }
         self.keep(event, *admitted, &verdict);
         Ok(verdict)
     }
@@ -183,7 +187,8 @@ impl Commit<'_> {
         received: &Received,
     ) -> Result<Verdict, Refusal> {
         let event = self.event_of(submission, received).map_err(refusal)?;
-        let view = self.view(judge, &event, received.records(), Some(received));
+        let newest = received.records();
+        let view = self.view(judge, &event, newest.clone(), Some(received));
         let admission = self.rules.admit(&event, received.peer, &view, self.now_ns);
         let mut admitted = match admission.map_err(refusal)? {
             Admission::Duplicate if received.erasure.is_some() => return Err(Refusal::AlreadyReplicated),
@@ -200,10 +205,14 @@ impl Commit<'_> {
         if is_too_wide {
             return Err(Refusal::Deferred);
         }
-        if admitted.void.is_none() {
+        let (is_void, clusters) = (admitted.void.is_some(), (self.identity.cluster(), received.peer));
+        let count = unsolicited::count(judge.state(), (&event, is_void), clusters, &newest);
+        let count = count.ok_or(Refusal::Deferred)?;
+        if !is_void {
             admitted.submission.body = submission.body.clone();
         }
         let verdict = judge.merge_signed(&admitted.submission);
+        judge.set_unsolicited(count);
         self.keep(event, *admitted, &verdict);
         Ok(verdict)
     }

@@ -23,6 +23,7 @@ mod signature;
 mod submission;
 #[cfg(test)]
 mod tests;
+mod unsolicited;
 
 pub use address::{Address, ClusterId, Conversation, RoomName};
 pub use admit::{Admission, Admitted, Context, MAX_CLOCK_LEAD_NS, MAX_OPEN_REQUESTS, Void, may_hold};
@@ -38,3 +39,4 @@ pub use rings::Rings;
 pub use rules::{Check, Event, Rules};
 pub use signature::{Ed25519, Ed25519Key, Network, Signer, Verifier};
 pub use submission::{Arrival, mark_local, presented_accounts, restatement};
+pub use unsolicited::{MAX_UNSOLICITED_BYTES, MAX_UNSOLICITED_EVENTS};

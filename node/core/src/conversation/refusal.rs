@@ -102,7 +102,7 @@ pub enum Refusal {
     /// A cluster hosts no participant, or the origin does not host the sender.
     #[error("the cluster does not host a participant of the conversation")]
     NotHost,
-    /// An event from another cluster is too far ahead of the clock, or the log has too many heads.
+    /// An event from another cluster is too far ahead of the clock, or the log has too many heads or unsolicited events.
     #[error("the event cannot be stored yet")]
     Deferred,
     /// An address has too many unanswered friend requests.

@@ -52,6 +52,18 @@ pub struct Replica {
     /// Whether the conversation is between addresses, and so has only signed events. Older rows lack it, so the store appends it.
     #[serde(skip)]
     pub is_signed: bool,
+    /// The store appends it too.
+    #[serde(skip)]
+    pub unsolicited: Unsolicited,
+}
+
+/// What other clusters have added to a direct conversation of non-friends since its local user last acted in it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unsolicited {
+    /// The number of events.
+    pub events: u32,
+    /// Their size.
+    pub bytes: usize,
 }
 
 impl Replica {
@@ -65,6 +77,7 @@ impl Replica {
             registers: Registers::of(state),
             parties: None,
             is_signed: false,
+            unsolicited: Unsolicited::default(),
         }
     }
 

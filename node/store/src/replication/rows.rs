@@ -60,7 +60,13 @@ impl Database {
         replica: &Replica,
         version: i64,
     ) -> Result<Row, StoreError> {
-        let fields = (id, replica, replica.registers.settings, replica.is_signed);
+        let fields = (
+            id,
+            replica,
+            replica.registers.settings,
+            replica.is_signed,
+            replica.unsolicited,
+        );
         Ok(vec![
             Cell::Number(i64::from(placement::slot(&id.0).0)),
             Cell::bytes(key),
@@ -81,6 +87,7 @@ impl Database {
             fields.required().map_err(undecodable)?;
         replica.registers.settings = fields.added().map_err(undecodable)?;
         replica.is_signed = fields.added().map_err(undecodable)?;
+        replica.unsolicited = fields.added().map_err(undecodable)?;
         Ok(StoredReplica {
             conversation,
             replica,

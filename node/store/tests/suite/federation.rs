@@ -10,7 +10,7 @@ use tim_core::conversation::{
 };
 use tim_core::id::{Mid, Seq};
 use tim_federation::{
-    Body, Conversation, Event, Header, MAX_EVENT_BYTES, MAX_HEADS, Restate, RoomName, Transfer, restatement,
+    Body, Conversation, Event, Header, MAX_EVENT_BYTES, MAX_HEADS, MAX_UNSOLICITED_EVENTS, Restate, RoomName, Transfer, restatement,
 };
 use tim_store::replication::{OwedKind, OwedOrder, OwedPeer, OwedQuery};
 use tim_store::{Keep, Removal, Retention};
@@ -329,6 +329,45 @@ async fn lying_host_cannot_grant_for_others_or_shadow_a_message() {
         .iter()
         .position(|verdict| kind(verdict) == Err(Refusal::Deferred));
     assert_eq!(deferred, Some(MAX_HEADS - 1));
+}
+
+#[tokio::test]
+async fn stranger_can_store_only_a_bounded_amount_until_the_user_acts() {
+    let ([alpha, beta, _], _fresh) = clusters(Engine::Sqlite).await;
+    let (alice, bob) = users();
+    let (request, both) = (Request::direct(&bob, alice.address), [&alice, &bob]);
+    beta.send(&request, Operation::AddFriend, b"").await;
+    beta.ship(&alpha, request.chat, &both).await;
+    // Sends a chain of messages after alpha's log, and returns how many are stored.
+    let flood = async |count: usize, body: &[u8]| {
+        let log = alpha.log(request.chat).await;
+        let (first, mut last) = (log[0].header(), log[log.len() - 1].id());
+        let mut events = Vec::new();
+        for _ in 0..count {
+            let header = Header {
+                mid: Mid(last.mid.0 + 256),
+                deps: vec![last],
+                operation: Operation::Message,
+                kind: EntryKind::Message,
+                writes: Vec::new(),
+                ..first.clone()
+            };
+            let event = forged(header, body);
+            last = event.id();
+            events.push(event);
+        }
+        let verdicts = alpha.receive(beta.id, &events, &both).await;
+        let mut kinds = verdicts.iter().map(kind);
+        kinds.position(|kind| kind == Err(Refusal::Deferred))
+    };
+    let events_max = MAX_UNSOLICITED_EVENTS as usize;
+    assert_eq!(flood(events_max, b"void").await, Some(events_max - 1));
+    let provoked = restatement(next_key(), &alice, request.chat, Restate::Own);
+    alpha.site.send(provoked).await;
+    assert_eq!(flood(1, b"void").await, Some(0));
+    let answer = Request::direct(&alice, bob.address);
+    alpha.send(&answer, Operation::BlockAccount, b"").await;
+    assert_eq!(flood(5, &vec![0; 900 << 10]).await, Some(4));
 }
 
 #[tokio::test]

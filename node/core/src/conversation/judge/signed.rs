@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::{Judge, find};
 use crate::conversation::{
     ConversationState, EntryKind, EventHeader, EventRef, KnownEntry, Operation, Refusal, Replica, RoomMember,
-    Submission, Verdict,
+    Submission, Unsolicited, Verdict,
 };
 use crate::id::{AccountId, DataCenterNumber, Mid};
 
@@ -109,6 +109,13 @@ impl Judge<'_> {
             }
         }
         verdict
+    }
+
+    /// Sets [`Replica::unsolicited`], after an event has been merged.
+    pub fn set_unsolicited(&mut self, count: Unsolicited) {
+        if let Some(replica) = &mut self.state.replica {
+            Arc::make_mut(replica).unsolicited = count;
+        }
     }
 
     /// Merges the admitted event of a local submission. The entry keeps the submission's identity, by which lanes, echoes and
