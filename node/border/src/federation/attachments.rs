@@ -41,8 +41,10 @@ impl Attachments for Handler {
         let attachments = &federation.service.attachments;
         let download =
             match Box::pin(Access::check(federation, peer, conversation, Evidence::default())).await {
-                Ok(_) => Box::pin(attachments.locate_sent(&sender, conversation.id(), id)).await,
-                Err(Answer::Refused(_)) => Ok(None),
+                Ok(access) if access.may_read => {
+                    Box::pin(attachments.locate_sent(&sender, conversation.id(), id)).await
+                }
+                Ok(_) | Err(Answer::Refused(_)) => Ok(None),
                 Err(answer) => return Err(unavailable(answer)),
             };
         let Some(download) = download.map_err(unavailable)? else {
