@@ -2,7 +2,9 @@
 //! signs what it likes.
 
 use tim_core::conversation::MemberState;
-use tim_federation::{Address, ClusterId, ClusterRecord, HostRecord, JoinProof, Network, Rules, Signed, Verifier};
+use tim_federation::{
+    Address, ClusterId, ClusterRecord, HostRecord, JoinProof, Network, Rules, Signed, Verifier,
+};
 
 pub(super) struct AcceptAll;
 
@@ -27,7 +29,8 @@ pub(super) fn check(input: &[u8]) {
     {
         assert_eq!(cluster.to_string(), text);
     }
-    let is_proof = |account| JoinProof::verify(network, input, &Address([1; 32]), ClusterId([2; 32]), account).is_ok();
+    let is_proof =
+        |account| JoinProof::verify(network, input, &Address([1; 32]), ClusterId([2; 32]), account).is_ok();
     assert!(!(is_proof("alice") && is_proof("bob")));
     if let Some(state) = MemberState::decode(input) {
         assert_eq!(MemberState::decode(&state.encode()), Some(state));

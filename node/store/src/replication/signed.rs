@@ -246,8 +246,14 @@ impl Transaction {
     }
 
     /// Deletes the next piece of a conversation's signed events.
-    pub(crate) async fn delete_signed_events(&self, conversation: &ConversationId) -> Result<Removal, StoreError> {
-        let (condition, values) = ("slot = ? AND conversation = ?", self.conversation_key(conversation));
+    pub(crate) async fn delete_signed_events(
+        &self,
+        conversation: &ConversationId,
+    ) -> Result<Removal, StoreError> {
+        let (condition, values) = (
+            "slot = ? AND conversation = ?",
+            self.conversation_key(conversation),
+        );
         let piece = self.read_where(&SIGNED_EVENT, condition, "event", values).await?;
         self.delete_unchanged(&SIGNED_EVENT, &piece.rows).await?;
         Ok(if piece.last { Removal::Done } else { Removal::Some })

@@ -10,7 +10,8 @@ use tim_core::conversation::{
 };
 use tim_core::id::{Mid, Seq};
 use tim_federation::{
-    Body, Conversation, Event, Header, MAX_EVENT_BYTES, MAX_HEADS, MAX_UNSOLICITED_EVENTS, Restate, RoomName, Transfer, restatement,
+    Body, Conversation, Event, Header, MAX_EVENT_BYTES, MAX_HEADS, MAX_UNSOLICITED_EVENTS, Restate, RoomName,
+    Transfer, restatement,
 };
 use tim_store::replication::{OwedKind, OwedOrder, OwedPeer, OwedQuery};
 use tim_store::{Keep, Removal, Retention};

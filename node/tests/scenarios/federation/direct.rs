@@ -222,7 +222,9 @@ async fn block(one: &mut User, other: &mut User) {
     eventually("the block reaches the sender's cluster", async || {
         let message = one.encrypt(&other.id, "blocked").await;
         let refusal = one.submit(&message).await.err();
-        refusal.map(|error| assert_error(Some(error), "TIM-P109")).is_some()
+        refusal
+            .map(|error| assert_error(Some(error), "TIM-P109"))
+            .is_some()
     })
     .await;
     assert_eq!(other.history(&one.id).await, ["edited"]);

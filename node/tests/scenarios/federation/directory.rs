@@ -53,7 +53,9 @@ async fn bare_addresses_are_found_after_the_bootstrap_peer_stops_and_the_others_
     let mut net = Federation::start(&[1, 2, 1]).await;
     // Beta's second node forwards its lookups and publications to the first.
     let id = net[BETA].register(1, "bob").await;
-    let request = Owner::log_in(&net, BETA, ("bob", &id)).await.join_request(Master(1), 1, &[net.id(BETA)]);
+    let request = Owner::log_in(&net, BETA, ("bob", &id))
+        .await
+        .join_request(Master(1), 1, &[net.id(BETA)]);
     let mut bob = Raw::messenger(net[BETA].nodes[1].client_port, "bob", None, Encoding::Thrift).await;
     bob.call(request).await;
     host(&net, GAMMA, Master(2)).await;
@@ -110,7 +112,11 @@ async fn chat_needs_no_directory_and_guard_bootstrap_and_deny_reload() {
     befriend(&mut bob, &mut alice).await;
     net.restart(ALPHA).await;
     let mut owner = Owner::log_in(&net, ALPHA, ("alice", &owner.id)).await;
-    owner.open("phone").await.send(&bob.id, "from stored records").await;
+    owner
+        .open("phone")
+        .await
+        .send(&bob.id, "from stored records")
+        .await;
     assert_eq!(ciphertext(&bob.receive().await), "from stored records");
     assert_eq!(net.status(BETA).await["peers"], 0);
 

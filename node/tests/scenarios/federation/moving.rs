@@ -268,13 +268,17 @@ async fn adding_an_unnamed_contact_after_a_forced_move_keeps_the_history() {
     let mut net = Federation::start(&[1, 1, 1]).await;
     let (_, _, mut bob, rooms) = acquainted(&net).await;
     let mut owner = Owner::register(&net, GAMMA, "alice").await;
-    net.until(GAMMA, "knows beta", |status| status["peers"] == 2).await;
+    net.until(GAMMA, "knows beta", |status| status["peers"] == 2)
+        .await;
     net.nothing_owed().await;
     net.kill(ALPHA);
     let join = owner.join_request(ALICE, 2, &[net.id(GAMMA)]);
     owner.client.call(join).await;
     let mut alice = owner.open("phone").await;
-    alice.client.call(with_peer(op::FIND_ADDRESS, &bob.invitation)).await;
+    alice
+        .client
+        .call(with_peer(op::FIND_ADDRESS, &bob.invitation))
+        .await;
     alice.client.add_friend(&bob.id).await;
 
     // Beta learns the record and sends Bob's room by itself. Alice's own room needs a named member.

@@ -45,7 +45,9 @@ async fn events_survive_a_restart_a_restore_and_the_expiry_of_their_rows() {
     assert_eq!(ciphertext(&bob.receive().await), "owed");
     bob.send(&alice.id, "lost with the disk").await;
     alice = reopen(&net, ALPHA, alice_login).await;
-    alice.message_where(|one| ciphertext(one) == "lost with the disk").await;
+    alice
+        .message_where(|one| ciphertext(one) == "lost with the disk")
+        .await;
     net.nothing_owed().await;
 
     // The receiver stays down for 30 days, and returns with its backup.
@@ -102,7 +104,10 @@ async fn owed_events_follow_a_split_and_outlast_their_gateway() {
         ..Default::default()
     };
     assert_eq!(repartition::start(&mut control, request).await, None);
-    repartition::until(&mut control, "split", |found| found.phase() == RepartitionPhase::Succeeded).await;
+    repartition::until(&mut control, "split", |found| {
+        found.phase() == RepartitionPhase::Succeeded
+    })
+    .await;
     net.heal(ALPHA, BETA);
     assert_eq!(ciphertext(&bob.receive().await), "before the split");
     assert_eq!(ciphertext(&alice.receive().await), "from beta");

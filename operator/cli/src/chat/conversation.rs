@@ -119,7 +119,10 @@ mod tests {
         assert_eq!(next(&mut outbox).as_deref(), Some("one"));
         outbox.try_again();
         assert!(!outbox.not_friends(), "told before");
-        assert!(!outbox.waits_for_friend(), "the refusal is older than the friendship");
+        assert!(
+            !outbox.waits_for_friend(),
+            "the refusal is older than the friendship"
+        );
         assert_eq!(outbox.len(), 2);
     }
 

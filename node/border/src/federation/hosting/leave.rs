@@ -66,7 +66,9 @@ impl Attempt<'_> {
             .has_task(self.address, &[Kind::Close, Kind::Withdraw, Kind::Erase])
             .await?
         {
-            service.change_hosting_state(&self.address, Leaving, Copying).await?;
+            service
+                .change_hosting_state(&self.address, Leaving, Copying)
+                .await?;
         }
         Ok(vec![Work::Activate])
     }

@@ -70,7 +70,9 @@ async fn one(
     let heads = log.map(|log| log.heads).unwrap_or_default();
     if !heads.is_empty() {
         if !access.may_read {
-            return Err(unavailable("the copy of the room shows no member of the peer yet"));
+            return Err(unavailable(
+                "the copy of the room shows no member of the peer yet",
+            ));
         }
         access.store_new_records(federation).await?;
     }

@@ -123,10 +123,16 @@ async fn admit(
 }
 
 /// A new log with events of a local user's former host must arrive in full before this cluster adds to it for that user.
-async fn copy_if_moved_here(federation: &Federation, access: &Access, events: &[Event]) -> Result<(), Answer> {
+async fn copy_if_moved_here(
+    federation: &Federation,
+    access: &Access,
+    events: &[Event],
+) -> Result<(), Answer> {
     for event in events {
         let header = event.header();
-        let is_former = event.record().is_some_and(|record| !record.hosts.contains(&federation.network.id()));
+        let is_former = event
+            .record()
+            .is_some_and(|record| !record.hosts.contains(&federation.network.id()));
         if is_former && is_hosted_here(federation, access.host(&header.sender)) {
             let queued = federation.service.copy_before_acting(header.sender, header.scope);
             queued.await.map_err(unavailable)?;
@@ -172,7 +178,11 @@ async fn count_requests(
             if hosting.is_some_and(|hosting| hosting.state == HostingState::Copying) {
                 let listed = databases.listed(&recipient.account()).await;
                 let id = Conversation::Direct(one, other).id();
-                if listed.map_err(unavailable)?.iter().any(|entry| entry.conversation == id) {
+                if listed
+                    .map_err(unavailable)?
+                    .iter()
+                    .any(|entry| entry.conversation == id)
+                {
                     continue;
                 }
             }

@@ -144,7 +144,10 @@ impl Worker {
             _ => None,
         });
         let mut rooms: Vec<ConversationId> = Vec::new();
-        let routes = gateway.routes.cached(conversations.collect(), self.cluster).await?;
+        let routes = gateway
+            .routes
+            .cached(conversations.collect(), self.cluster)
+            .await?;
         for (conversation, route) in routes {
             sweep::refresh_records(&gateway.federation, &route.holders, self.cluster);
             if !was_down && route.state.room.is_some() {

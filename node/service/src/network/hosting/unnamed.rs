@@ -31,9 +31,14 @@ impl Service {
             return Ok(());
         }
         let contact = databases.host(&peer).await?;
-        let mut clusters = contact.map(|contact| contact.record.hosts.clone()).unwrap_or_default();
+        let mut clusters = contact
+            .map(|contact| contact.record.hosts.clone())
+            .unwrap_or_default();
         clusters.retain(|cluster| *cluster != own);
-        let queries: Vec<_> = clusters.into_iter().map(|cluster| self.has_log(cluster, host, scope)).collect();
+        let queries: Vec<_> = clusters
+            .into_iter()
+            .map(|cluster| self.has_log(cluster, host, scope))
+            .collect();
         if !join_all(queries).await.contains(&true) {
             return Ok(());
         }
@@ -54,7 +59,11 @@ impl Service {
     pub async fn copy_before_acting(&self, address: Address, scope: Scope) -> Result<(), Report> {
         let (databases, members) = (&self.runtime.databases, Vec::new());
         let copy = Work::Copy { scope, members };
-        if !databases.find_hosting_tasks(&[copy.clone().of(address)]).await?.is_empty() {
+        if !databases
+            .find_hosting_tasks(&[copy.clone().of(address)])
+            .await?
+            .is_empty()
+        {
             return Ok(());
         }
         let begin = |host: &mut Option<Host>| {
@@ -66,7 +75,9 @@ impl Service {
             }
             vec![copy.clone(), Work::Activate]
         };
-        Box::pin(databases.change_host_queuing(&address, &begin)).await.map(drop)
+        Box::pin(databases.change_host_queuing(&address, &begin))
+            .await
+            .map(drop)
     }
 
     /// Returns whether a cluster reports events in the conversation.
