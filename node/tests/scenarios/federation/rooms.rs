@@ -55,9 +55,14 @@ async fn room_stays_in_order_around_a_cut_link_and_follows_its_members() {
         (Some(&carol.id), Some(answer))
     );
 
-    net.heal(ALPHA, GAMMA);
+    net.isolate(ALPHA);
+    bob.send(&room, "without-founder").await;
+    expect(&mut carol, &["without-founder"]).await;
+
+    net.reconnect(ALPHA);
+    expect(&mut alice, &["without-founder"]).await;
     let history = alice.history(&room).await;
-    assert_eq!(history.len(), 4);
+    assert_eq!(history.len(), 5);
     assert_eq!(bob.history(&room).await, history);
     assert_eq!(carol.history(&room).await, history);
 
