@@ -32,6 +32,7 @@ pub mod retention;
 mod rooms;
 mod roster;
 mod service;
+mod signal_queue;
 mod submit;
 #[cfg(test)]
 mod tests;

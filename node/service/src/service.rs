@@ -3,10 +3,10 @@
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::audience::Audiences;
-use crate::network::Signals;
 use crate::online_news::OnlineNews;
 use crate::pending_events::PendingEvents;
 use crate::push::Push;
+use crate::signal_queue::Signals;
 use std::sync::Arc;
 use tim_node_network::Network;
 use tim_node_runtime::Runtime;

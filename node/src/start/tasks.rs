@@ -17,9 +17,7 @@ use tim_node_runtime::datacenters::Phase;
 use tim_node_runtime::redis_presence::{self, RedisPresence};
 use tim_node_runtime::supervisor::Supervisor;
 use tim_node_runtime::{databases, engine, engine_task, streams};
-use tim_node_service::accounts::{
-    blocks, deletion, device_limits, rekey, remembered, revocation, token_sessions,
-};
+use tim_node_service::accounts::{blocks, deletion, device_limits, remembered, revocation, token_sessions};
 use tim_node_service::{attachments, comings, online_news, outbox, push, retention, webhooks};
 use tokio::net::TcpListener;
 
@@ -247,7 +245,7 @@ fn run_service_tasks(node: &Arc<Node>, inputs: comings::Inputs, supervisor: &mut
         "deletions",
         in_phase(node, Phase::replicates, deletion::run(accounts())),
     );
-    let rekeys = rekey::resume(Arc::clone(&node.service));
+    let rekeys = Arc::clone(&node.service).resume_rekeys();
     supervisor.run("key epochs", in_phase(node, Phase::replicates, rekeys));
     supervisor.run("remembered passwords", remembered::run(accounts()));
 }

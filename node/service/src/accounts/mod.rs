@@ -18,7 +18,7 @@ pub mod password_change;
 mod passwords;
 mod registrar;
 mod registration;
-pub mod rekey;
+pub(crate) mod rekey;
 pub mod remembered;
 pub mod replication;
 pub mod revocation;

@@ -6,10 +6,9 @@
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::principal::Principal;
-use crate::service::Service;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
-use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::protocol::ADDRESS_MOVING;
 use tim_core::account_keys::KeyGeneration;
@@ -27,13 +26,18 @@ const REKEYS_AT_ONCE: usize = 32;
 const REKEY_TIMEOUT: Duration = Duration::from_secs(10);
 const SCAN_INTERVAL_MS: u64 = 5_000;
 
+/// Adds what the commit needs to sign a draft of an address.
+pub(crate) trait Originate: Sync {
+    fn originate(&self, draft: Draft) -> BoxFuture<'_, Result<Draft, Error>>;
+}
+
 /// Changes the epochs and clears the account's mark. After an error the account stays pending.
 ///
 /// An address needs the `service`, which signs for it. Without that, or while this cluster is handing the address over, it stays
 /// pending and the result is `false`.
 pub(crate) async fn rekey(
     runtime: &Runtime,
-    service: Option<&Service>,
+    service: Option<&dyn Originate>,
     account: &AccountId,
     generation: KeyGeneration,
 ) -> Result<bool, Error> {
@@ -82,9 +86,9 @@ fn draft(principal: &Principal, listed: ListedConversation) -> Draft {
     }
 }
 
-async fn submit(runtime: &Runtime, service: Option<&Service>, mut draft: Draft) -> Result<(), Error> {
+async fn submit(runtime: &Runtime, service: Option<&dyn Originate>, mut draft: Draft) -> Result<(), Error> {
     if let Some(service) = service {
-        draft = match service.finish(draft).await {
+        draft = match service.originate(draft).await {
             // The conversation is being copied. The other host gives it a new epoch, or else the end of the copy does.
             Err(Error::Unavailable(cause, _)) if cause.code == ADDRESS_MOVING.code => return Ok(()),
             finished => finished?,
@@ -100,17 +104,17 @@ async fn submit(runtime: &Runtime, service: Option<&Service>, mut draft: Draft) 
 }
 
 /// Finishes interrupted passes. Never returns.
-pub async fn resume(service: Arc<Service>) {
+pub(crate) async fn resume(runtime: &Runtime, service: &dyn Originate) {
     let mut previous = Vec::new();
     loop {
         tokio::time::sleep(Duration::from_millis(random::jittered_ms(SCAN_INTERVAL_MS))).await;
-        let pending = Box::pin(pending_here(&service.runtime)).await;
+        let pending = Box::pin(pending_here(runtime)).await;
         // An account that has only just become pending is probably being handled by its request.
         for (account, generation) in &pending {
             if !previous.contains(&(account.clone(), *generation)) {
                 continue;
             }
-            match Box::pin(rekey(&service.runtime, Some(&service), account, *generation)).await {
+            match Box::pin(rekey(runtime, Some(service), account, *generation)).await {
                 Ok(false) => {}
                 Ok(true) => tracing::info!("finished an interrupted change of key epochs"),
                 Err(error) => tracing::debug!(%error, "a change of key epochs will be retried"),

@@ -7,7 +7,7 @@ use tim_core::border::account::{AccountRecord, AccountState, DUPLICATE_BLOCKED_U
 use tim_core::id::{AccountId, DataCenterNumber};
 use tim_store::Merged;
 
-/// How long a merge waits for new key epochs. [`rekey::resume`] finishes a longer pass.
+/// How long a merge waits for new key epochs. `rekey::resume` finishes a longer pass.
 const REKEY_WAIT: Duration = Duration::from_secs(2);
 
 /// Decodes a record from another data centre.

@@ -7,12 +7,12 @@ mod contacts;
 mod foreign;
 pub mod hosting;
 mod join;
+mod rekey;
 mod rules;
 mod signals;
 mod status;
 
 pub use foreign::{FETCH_ADDRESSES_MAX, Part};
-pub(crate) use signals::Signals;
 
 use crate::error::{Error, NetworkError};
 use crate::service::Service;

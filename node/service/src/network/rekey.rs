@@ -1,0 +1,21 @@
+//! Lets changes of key epochs reach the conversations of addresses.
+
+use crate::accounts::rekey::{self, Originate};
+use crate::draft::Draft;
+use crate::error::Error;
+use crate::service::Service;
+use futures::future::BoxFuture;
+use std::sync::Arc;
+
+impl Originate for Service {
+    fn originate(&self, draft: Draft) -> BoxFuture<'_, Result<Draft, Error>> {
+        Box::pin(self.finish(draft))
+    }
+}
+
+impl Service {
+    /// Finishes interrupted changes of key epochs, of local accounts and addresses. Never returns.
+    pub async fn resume_rekeys(self: Arc<Self>) {
+        rekey::resume(&self.runtime, &*self).await;
+    }
+}
