@@ -59,6 +59,11 @@ const NEED_NONE: [(&str, &str, &str); 44] = [
         "the body of each failure has the code of its error",
     ),
     (
+        "operator/plan/src/cluster/federation.rs",
+        r#""NotReported""#,
+        "the other conditions say why the node does not respond",
+    ),
+    (
         "operator/plan/src/cluster/status/data_centers.rs",
         "no node has reported on every data centre",
         "the other conditions say why no node responds",
