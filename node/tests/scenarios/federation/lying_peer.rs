@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "tests")]
 
 use crate::support::federation::test_peer::{TestPeer, shipment};
-use crate::support::federation::users::{Master, User, ciphertext, eventually, in_chat, join};
+use crate::support::federation::users::{Master, Owner, User, ciphertext, eventually, in_chat, join};
 use crate::support::federation::{ALPHA, Federation};
 use crate::support::messenger::with_peer;
 use crate::support::raw::Raw;
@@ -23,7 +23,7 @@ use tim_proto::federation::v1::signals_client::SignalsClient;
 use tim_proto::federation::v1::{
     ComparisonResult, SendSignalsRequest, ShipRequest, Shipment, comparison_result,
 };
-use tim_wire::extension::{event, op};
+use tim_wire::extension::{TimRequest, event, op};
 use tim_wire::structs::business;
 use tim_wire::{Command, TimReq};
 use tokio_util::task::AbortOnDropHandle;
@@ -147,6 +147,26 @@ async fn forged_events_in_a_room_have_no_effect() {
         members.len() == 3 && !members.contains(&EVE.address().to_string()),
         "{members:?}"
     );
+    Box::pin(check_that_naming_a_member_reveals_nothing(&net, name)).await;
+}
+
+/// A local user asks for a copy of a room that they are not in, and names an accomplice on another cluster as its member.
+async fn check_that_naming_a_member_reveals_nothing(net: &Federation, name: RoomName) {
+    let (outsider, accomplice) = (TestPeer::connect(net, ALPHA, 3).await, Master(6));
+    let mut owner = Owner::register(net, ALPHA, "trudy").await;
+    let request = TimRequest {
+        accounts: Some(vec![accomplice.address().to_string()]),
+        rooms: Some(vec![name.id().as_str().to_owned()]),
+        ..owner.join_request(Master(5), 1, &[net.id(ALPHA)])
+    };
+    owner.client.call(request).await;
+    eventually("the accomplice to count as a source of the copy", async || {
+        let records = vec![outsider.record(accomplice)];
+        let result = outsider.compare(Conversation::Room(name), records).await;
+        assert!(result.heads.is_empty() && result.records.is_empty(), "{result:?}");
+        result.status() == comparison_result::Status::Unavailable
+    })
+    .await;
 }
 
 /// The liar holds Carol's first record, and asks about her conversation with Alice and about one that does not exist.
