@@ -2,15 +2,14 @@
 
 use tim_catalogue::Report;
 use tim_federation::ClusterId;
+use tim_peer::invitation::InvalidInvitation;
 use tonic::Status;
 
 /// Why a call failed. The messages contain no address of a user.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    #[error(
-        "invalid address or invitation; expected tim1… (56 characters) or tim:ADDRESS?via=CLUSTER_ID@HOST:PORT"
-    )]
-    Invitation,
+    #[error(transparent)]
+    Invitation(#[from] InvalidInvitation),
     #[error(transparent)]
     Record(#[from] tim_federation::Error),
     /// Retry after the start or the upgrade.
@@ -48,7 +47,7 @@ impl Error {
 impl From<Error> for Status {
     fn from(error: Error) -> Self {
         match &error {
-            Error::Invitation | Error::Record(_) => Self::invalid_argument(error.to_string()),
+            Error::Invitation(_) | Error::Record(_) => Self::invalid_argument(error.to_string()),
             Error::Denied(_) => Self::permission_denied(error.to_string()),
             // The report names databases, which other clusters must not learn.
             Error::Storage(report) => {

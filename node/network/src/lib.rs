@@ -10,7 +10,6 @@ mod directory;
 mod error;
 mod hosts;
 mod identity;
-mod invitation;
 mod links;
 mod network;
 mod quota;
@@ -22,11 +21,11 @@ mod stream;
 pub use error::Error;
 pub use hosts::{ANNOUNCED_MAX, HostChange, Hosts};
 pub use identity::Identity;
-pub use invitation::{Invitation, Via};
 pub use links::open_channel;
 pub use network::{Listening, Network};
 pub use status::Status;
 pub use stream::LinkStream;
+pub use tim_peer::invitation::{Invitation, Via};
 
 /// The largest gRPC message between clusters. Servers and clients must set it as their decoding limit.
 pub const MESSAGE_BYTES_MAX: usize = 4 << 20;

@@ -7,6 +7,7 @@ pub mod coordinates;
 pub mod deliveries;
 pub mod envelope;
 pub mod federation;
+pub mod invitation;
 pub mod lanes;
 pub mod online;
 pub mod passwords;

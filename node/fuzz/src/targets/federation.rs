@@ -1,10 +1,11 @@
-//! Addresses, cluster IDs, proofs, records, member states and signed events. Every signature counts as valid, because a peer
+//! Addresses, invitations, cluster IDs, proofs, records, member states and signed events. Every signature counts as valid, because a peer
 //! signs what it likes.
 
 use tim_core::conversation::MemberState;
 use tim_federation::{
     Address, ClusterId, ClusterRecord, HostRecord, JoinProof, Network, Rules, Signed, Verifier,
 };
+use tim_peer::invitation::Invitation;
 
 pub(super) struct AcceptAll;
 
@@ -28,6 +29,11 @@ pub(super) fn check(input: &[u8]) {
         && let Ok(cluster) = text.parse::<ClusterId>()
     {
         assert_eq!(cluster.to_string(), text);
+    }
+    if let Ok(text) = str::from_utf8(input)
+        && let Ok(invitation) = text.parse::<Invitation>()
+    {
+        assert_eq!(invitation.to_string().parse(), Ok(invitation));
     }
     let is_proof =
         |account| JoinProof::verify(network, input, &Address([1; 32]), ClusterId([2; 32]), account).is_ok();

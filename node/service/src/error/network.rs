@@ -47,7 +47,7 @@ impl From<tim_node_network::Error> for Error {
     fn from(error: tim_node_network::Error) -> Self {
         use tim_node_network::Error as Failure;
         match error {
-            Failure::Invitation => Self::Invalid(format!("request.peer: {error}")),
+            Failure::Invitation(_) => Self::Invalid(format!("request.peer: {error}")),
             Failure::Inactive => Self::FeatureLevelTooLow(Feature::Federation.level()),
             Failure::Storage(report) => report.into(),
             _ => Self::Unavailable(&protocol::ADDRESS_UNAVAILABLE, error.to_string()),

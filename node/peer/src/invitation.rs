@@ -1,6 +1,5 @@
 //! An address with an optional route to one of its hosts.
 
-use crate::Error;
 use std::fmt;
 use std::str::FromStr;
 use tim_federation::{Address, ClusterId};
@@ -8,32 +7,42 @@ use tim_federation::{Address, ClusterId};
 /// The longest DNS name, a colon and a port.
 const BORDER_BYTES_MAX: usize = 260;
 
+/// A text is neither an address nor an invitation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "invalid address or invitation; expected tim1… (56 characters) or tim:ADDRESS?via=CLUSTER_ID@HOST:PORT"
+)]
+pub struct InvalidInvitation;
+
 /// A bare address, or `tim:ADDRESS?via=CLUSTER_ID@HOST:PORT`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Invitation {
+    /// The user.
     pub address: Address,
+    /// One of its hosts.
     pub via: Option<Via>,
 }
 
 /// A cluster that has the address's host record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Via {
+    /// Its ID.
     pub cluster: ClusterId,
     /// `HOST:PORT` of its border listener. Untrusted.
     pub border: String,
 }
 
 impl FromStr for Invitation {
-    type Err = Error;
+    type Err = InvalidInvitation;
 
-    fn from_str(text: &str) -> Result<Self, Error> {
+    fn from_str(text: &str) -> Result<Self, InvalidInvitation> {
         let text = text.trim();
         let text = text.strip_prefix("tim:").unwrap_or(text);
         let (address, via) = match text.split_once("?via=") {
-            Some((address, via)) => (address, Some(parse_via(via).ok_or(Error::Invitation)?)),
+            Some((address, via)) => (address, Some(parse_via(via).ok_or(InvalidInvitation)?)),
             None => (text, None),
         };
-        let address = address.parse().map_err(|_| Error::Invitation)?;
+        let address = address.parse().map_err(|_| InvalidInvitation)?;
         Ok(Self { address, via })
     }
 }
