@@ -393,7 +393,7 @@ async fn flooding_peer_is_held_to_its_quota_while_local_chat_continues() {
 /// Prints the local delivery latency without and with a flood. `TIM_TEST_QUOTA` sets the events per second (default 500).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a measurement, which needs an idle machine"]
-async fn measure_local_latency_during_a_flood() {
+async fn full_measure_local_latency_during_a_flood() {
     let quota = std::env::var("TIM_TEST_QUOTA").map_or(500, |quota| quota.parse().unwrap());
     let net = start_with_quota(quota).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;

@@ -4,7 +4,7 @@
 
 use crate::support::federation::users::{Master, Owner, User, befriend, ciphertext, eventually, join};
 use crate::support::federation::{ALPHA, BETA, Federation};
-use crate::support::repartition::{self, await_control_group};
+use crate::support::repartition;
 use crate::support::{Cluster, operator};
 use std::process::Command;
 use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
@@ -93,7 +93,6 @@ async fn owed_events_follow_a_split_and_outlast_their_gateway() {
     net.cut(ALPHA, BETA);
     alice.send(&bob.id, "before the split").await;
     bob.send(&alice.id, "from beta").await;
-    await_control_group(&net[ALPHA]).await;
     let mut control = operator::connect(&net[ALPHA], 0).await;
     let request = StartRepartitionRequest {
         operation_id: "split".to_owned(),
@@ -103,7 +102,10 @@ async fn owed_events_follow_a_split_and_outlast_their_gateway() {
         write_pause_max_ms: 60_000,
         ..Default::default()
     };
-    assert_eq!(repartition::start(&mut control, request).await, None);
+    eventually("the control group to accept the split", async || {
+        repartition::start(&mut control, request.clone()).await.is_none()
+    })
+    .await;
     repartition::until(&mut control, "split", |found| {
         found.phase() == RepartitionPhase::Succeeded
     })
