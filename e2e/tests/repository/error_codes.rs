@@ -52,7 +52,7 @@ const MARKS: [&str; 16] = [
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
 
 /// Expressions with a mark and no code: file, part of the expression, and why that is right.
-const NEED_NONE: [(&str, &str, &str); 44] = [
+const NEED_NONE: [(&str, &str, &str); 45] = [
     (
         "node/edge/src/attachments.rs",
         "StatusCode::",
