@@ -36,6 +36,13 @@ fn build(terminal: &Terminal, folder: &Path) -> Outcome<()> {
     command
         .args(["build", "--profile", &profile, "--package", NAME, "--bin", NAME])
         .current_dir(manifest);
+    // `cargo run` set these for this package. The build script of `ring` watches them, so every run would rebuild it.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") || text == "OUT_DIR" {
+            command.env_remove(name);
+        }
+    }
     if cfg!(feature = "build-node") {
         // The feature set that this binary was built with, so only linking is left.
         command.args(["--package", "tim-cli", "--features", "tim-cli/build-node"]);
