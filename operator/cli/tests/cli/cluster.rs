@@ -214,9 +214,11 @@ fn in_an_empty_folder_a_file_is_written_and_a_second_start_starts_each_node_once
     assert_eq!(place.exit_code(&["down"]), 0);
 }
 
+/// Returns Bob's numbered lines. Those that he sent while the reader was reconnecting arrive as offline messages.
 fn bob_lines(output: &str) -> Vec<String> {
     output
         .lines()
+        .map(|line| line.trim_end().trim_end_matches("(offline message)"))
         .filter_map(|line| Some(line[line.find("bob: line ")?..].trim_end().to_owned()))
         .collect()
 }
