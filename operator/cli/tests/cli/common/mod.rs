@@ -51,7 +51,14 @@ pub(crate) fn ensure_node_program() {
             Some("debug") | None => "dev",
             Some(name) => name,
         };
-        let status = Command::new(env!("CARGO"))
+        let mut cargo = Command::new(env!("CARGO"));
+        // The build script of `ring` watches these, so the build would never be up to date.
+        for (name, _) in std::env::vars()
+            .filter(|(name, _)| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))
+        {
+            cargo.env_remove(name);
+        }
+        let status = cargo
             .args([
                 "build",
                 "--quiet",
