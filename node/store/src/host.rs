@@ -55,6 +55,8 @@ pub enum HostingState {
     Active,
     /// The cluster is handing the address over, and accepts no new operations from it.
     Leaving,
+    /// The cluster is erasing the address's conversations, and accepts no events for it.
+    Erasing,
 }
 
 /// An address before and after [`Database::change_host`].

@@ -164,9 +164,8 @@ impl Access {
     }
 }
 
-/// Anyone can sign a record that names this cluster, so the address must also have a local owner.
 pub(super) fn is_hosted_here(federation: &Federation, host: Option<&Host>) -> bool {
-    host.is_some_and(|host| host.hosting.is_some() && host.record.hosts.contains(&federation.network.id()))
+    host.is_some_and(|host| federation.service.hosting_state(host).is_some())
 }
 
 /// Returns whether a user has added a founder as a friend, and thereby consents to the founder's rooms.

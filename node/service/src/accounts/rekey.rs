@@ -18,7 +18,7 @@ use tim_core::inbox::{Relationship, Summary};
 use tim_core::submit::Outcome;
 use tim_federation::Address;
 use tim_node_runtime::{Runtime, random};
-use tim_store::{HostingState, Listed, ListedConversation};
+use tim_store::{Hosting, HostingState, Listed, ListedConversation};
 
 /// Submissions in flight: enough for a group commit.
 const REKEYS_AT_ONCE: usize = 32;
@@ -44,7 +44,9 @@ pub(crate) async fn rekey(
     let databases = &runtime.databases;
     if let Some(address) = Address::of(account).filter(|_| runtime.ids.has_addresses()) {
         let hosting = databases.host(&address).await?.and_then(|host| host.hosting);
-        if service.is_none() || hosting.is_none_or(|hosting| hosting.state == HostingState::Leaving) {
+        let has_left =
+            |hosting: Hosting| matches!(hosting.state, HostingState::Leaving | HostingState::Erasing);
+        if service.is_none() || hosting.is_none_or(has_left) {
             return Ok(false);
         }
     }

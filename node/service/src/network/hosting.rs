@@ -27,11 +27,12 @@ impl Service {
         Ok(host.filter(|host| self.hosting_state(host).is_some()))
     }
 
-    /// Returns `None` unless this cluster hosts the address and its newest record agrees.
+    /// Returns `None` unless this cluster hosts the address and its newest record agrees. Anyone can sign a record that names
+    /// this cluster, so the address must also have a local owner.
     pub fn hosting_state(&self, host: &Host) -> Option<HostingState> {
         let hosting = host.hosting.as_ref();
         hosting
-            .filter(|_| self.is_named(host))
+            .filter(|hosting| hosting.state != HostingState::Erasing && self.is_named(host))
             .map(|hosting| hosting.state)
     }
 
@@ -58,7 +59,7 @@ impl Service {
                     )),
                 }
             }
-            Some(HostingState::Leaving) | None => {
+            Some(HostingState::Leaving | HostingState::Erasing) | None => {
                 Err(moving("the address is leaving this cluster; use its other host"))
             }
         }

@@ -23,7 +23,7 @@ impl Service {
         let state = host.hosting.as_ref().map(|hosting| match hosting.state {
             HostingState::Copying => hosting::COPYING,
             HostingState::Active => hosting::ACTIVE,
-            HostingState::Leaving => hosting::LEAVING,
+            HostingState::Leaving | HostingState::Erasing => hosting::LEAVING,
         });
         let (conversations, copied) = self.transfer_progress(&host).await?.unzip();
         Ok(TimNetwork {

@@ -13,10 +13,10 @@ use tim_proto::federation::v1::events_client::EventsClient;
 use tim_proto::federation::v1::sync_account_response::State;
 use tim_proto::federation::v1::{CompareRequest, Comparison};
 use tim_store::Host;
-use tim_store::HostingState::{Copying, Leaving};
+use tim_store::HostingState::{Copying, Erasing, Leaving};
 use tim_store::hosting_task::{Kind, Work};
 
-/// The time for operations that were accepted just before the state became `leaving` to commit, in milliseconds.
+/// The time for operations and events that were accepted just before a change of state to commit, in milliseconds.
 const SETTLE_MS: i64 = 2_000;
 /// How long a move waits for the other host to finish copying, in milliseconds. That host may be waiting for a third cluster.
 const COPYING_WAIT_MS: i64 = 60_000;
@@ -176,7 +176,15 @@ impl Attempt<'_> {
         if self.age_ms <= EXPIRY_MS {
             self.after(&[Kind::Withdraw, Kind::Handover]).await?;
         }
-        if !self.federation.service.erase_address(self.address).await? {
+        let service = &self.federation.service;
+        // While this cluster accepts events for the address, a contact's host refills each conversation that is erased.
+        if self.host_in(&[Leaving]).await?.is_some() {
+            service
+                .change_hosting_state(&self.address, Leaving, Erasing)
+                .await?;
+            tokio::time::sleep(Duration::from_millis(SETTLE_MS.unsigned_abs())).await;
+        }
+        if !service.erase_address(self.address).await? {
             return Err("a repartition is copying a slot range".into());
         }
         self.federation.network.unpublish(&self.address);

@@ -92,7 +92,7 @@ impl Handler {
             Some(HostingState::Copying) => State::Copying,
             // Without that task, the owner is being deleted.
             Some(HostingState::Leaving) if service.has_task(address, &[Kind::Leave]).await? => State::Leaving,
-            Some(HostingState::Leaving) | None => return Ok(()),
+            Some(HostingState::Leaving | HostingState::Erasing) | None => return Ok(()),
         };
         response.set_state(state);
         service.merge_shared_account(&address, theirs.clone()).await?;

@@ -16,6 +16,7 @@ pub(super) async fn close_address_of(runtime: &Runtime, deletion: &Deletion) -> 
     };
     let close = |host: &mut Option<Host>| {
         let hosting = host.as_mut().and_then(|host| host.hosting.as_mut());
+        let hosting = hosting.filter(|hosting| hosting.state != HostingState::Erasing);
         let Some(hosting) = hosting.filter(|hosting| hosting.owner == *owner) else {
             return Vec::new();
         };
