@@ -4,7 +4,8 @@ mod permissions;
 
 use bytes::Bytes;
 use tim_core::conversation::{
-    ConversationState, EntryKind, EventRef, Operation, RoomMember, RoomOperation, Submission, Write,
+    ConversationState, EntryKind, EventRef, Judge, Operation, RoomMember, RoomOperation, Submission, Verdict,
+    Write,
 };
 use tim_core::id::Seq;
 
@@ -31,6 +32,8 @@ pub trait Context {
     }
     /// Returns the header of a stored event. With [`Self::contains`] implemented, it is called only for an event's target.
     fn header(&self, event: EventRef) -> Option<&Header>;
+    /// Returns whether the body of a stored twin of this message, void or not, has been replaced with a proof of erasure.
+    fn has_erased_twin(&self, message: &Header) -> bool;
     /// Returns an address's row in the room.
     fn member(&self, address: &Address) -> Option<&RoomMember>;
     /// Returns the room's members and the local users that have been invited to it. While the room is being copied for a local
@@ -63,6 +66,8 @@ pub enum Admission {
 pub struct Admitted {
     /// The input of `decide`.
     pub submission: Submission,
+    /// The target of an accepted erasure, if it can have twins. A void target is not linked to them.
+    pub erased: Option<Submission>,
     /// Set if the event only takes a silent place in the log.
     pub void: Option<Void>,
     /// The sender's new [`Context::logged_record`].
@@ -70,6 +75,17 @@ pub struct Admitted {
     /// Clusters may disagree about a register write. The participants' hosts must write their current values again: each side
     /// its own friendship registers, and the founder those of the room.
     pub needs_restatement: bool,
+}
+
+impl Admitted {
+    /// Merges the event. The judge must know the stored entries that match [`Self::erased`].
+    pub fn merge(&self, judge: &mut Judge<'_>) -> Verdict {
+        let mut verdict = judge.merge_signed(&self.submission);
+        if let Some(message) = &self.erased {
+            judge.erase_twin(&mut verdict, message);
+        }
+        verdict
+    }
 }
 
 /// Why an event has no effect.
@@ -157,8 +173,15 @@ impl Rules<'_> {
         let drops_host =
             records.is_some_and(|(new, old)| old.hosts.iter().any(|host| !new.hosts.contains(host)));
         let voids_write = void == Some(Void::Origin) && !header.writes.is_empty();
+        let erased = header
+            .target
+            .filter(|_| void.is_none() && header.class() == Some(Class::Erase));
         Ok(Admission::Store(Box::new(Admitted {
+            erased: erased.and_then(|target| context.header(target)?.twin_lookup()),
             submission: match void {
+                None if header.can_have_twins() && context.has_erased_twin(header) => {
+                    header.submission(event.id.id, EntryKind::Tombstone, Bytes::new())
+                }
                 None => accepted(
                     event,
                     permissions::may_notify(header, context) || self.skips(Check::Notice),

@@ -38,8 +38,18 @@ pub struct Identity {
 pub struct Logged {
     /// The signed headers of the events that the submissions may erase, edit or react to, by event ID.
     pub headers: BTreeMap<MessageKey, Bytes>,
+    /// The [`twin_group`](crate::twin_group)s of the submissions in which a body has been replaced with a proof.
+    pub erased: BTreeSet<MessageGroup>,
     /// The [`Context::logged_record`]s of the senders.
     pub records: BTreeMap<Address, Signed<HostRecord>>,
+}
+
+impl Logged {
+    /// Returns submissions that match the stored entries of the [`Self::headers`]' messages or their twins.
+    pub fn twin_lookups(&self) -> impl Iterator<Item = Submission> {
+        let headers = self.headers.values();
+        headers.filter_map(|signed| Header::from_stored(signed).ok()?.twin_lookup())
+    }
 }
 
 /// What to write beside the [`Decision`].
@@ -211,7 +221,7 @@ impl Commit<'_> {
         if !is_void {
             admitted.submission.body = submission.body.clone();
         }
-        let verdict = judge.merge_signed(&admitted.submission);
+        let verdict = admitted.merge(judge);
         judge.set_unsolicited(count);
         self.keep(event, *admitted, &verdict);
         Ok(verdict)
@@ -249,7 +259,7 @@ impl Commit<'_> {
         View {
             cluster: self.identity.cluster(),
             judge,
-            logged: &self.logged.records,
+            logged: &self.logged,
             target: event.header.target.zip(target),
             newest,
             received,
@@ -285,6 +295,7 @@ impl Commit<'_> {
                         message,
                     };
                     self.additions.erasures.insert(erased, proof);
+                    self.logged.erased.insert(erased);
                 }
             }
             Some(Class::Content) if !entry.kind.has_content() && event.erased.is_none() => {
@@ -292,6 +303,7 @@ impl Commit<'_> {
             }
             _ => {}
         }
+        self.logged.erased.extend(event.erased.as_ref().map(|_| group));
         self.logged.headers.insert(id, event.transfer.header.clone());
         self.additions.events.push((id, group, event.transfer));
     }
@@ -345,7 +357,7 @@ fn void_refusal(void: Void) -> Refusal {
 struct View<'a> {
     cluster: ClusterId,
     judge: &'a Judge<'a>,
-    logged: &'a BTreeMap<Address, Signed<HostRecord>>,
+    logged: &'a Logged,
     target: Option<(EventRef, Header)>,
     newest: Vec<Signed<HostRecord>>,
     received: Option<&'a Received>,
@@ -369,6 +381,10 @@ impl Context for View<'_> {
         (*target == event).then_some(header)
     }
 
+    fn has_erased_twin(&self, message: &Header) -> bool {
+        self.received.is_some() && self.logged.erased.contains(&message.group(MessageKey([0; 16])))
+    }
+
     fn member(&self, address: &Address) -> Option<&RoomMember> {
         self.judge.member(&address.account())
     }
@@ -381,7 +397,7 @@ impl Context for View<'_> {
     }
 
     fn logged_record(&self, address: &Address) -> Option<&Signed<HostRecord>> {
-        self.logged.get(address)
+        self.logged.records.get(address)
     }
 
     fn newest_record(&self, address: &Address) -> Option<&Signed<HostRecord>> {

@@ -210,6 +210,16 @@ impl Header {
         self.client_id.is_some() && identity(self) == identity(other)
     }
 
+    pub(crate) fn can_have_twins(&self) -> bool {
+        self.is_message() && self.client_id.is_some()
+    }
+
+    /// Returns a submission that matches the stored entry of this message or its twin, unless it cannot have twins.
+    pub(crate) fn twin_lookup(&self) -> Option<Submission> {
+        self.can_have_twins()
+            .then(|| self.submission(MessageKey([0; 16]), EntryKind::Tombstone, Bytes::new()))
+    }
+
     /// Returns a value that only the event `id` with this header and its twins have.
     pub(crate) fn group(&self, id: MessageKey) -> MessageGroup {
         let identity = (

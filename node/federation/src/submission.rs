@@ -8,7 +8,8 @@ use tim_core::id::{AccountId, ContentHash, DeviceClass, MessageKey};
 use crate::event::content_hash;
 use crate::signature::{decode, encode};
 use crate::{
-    Address, Body, ClusterId, Conversation, Erasure, Event, Header, HostRecord, Restate, Scope, Signed,
+    Address, Body, ClusterId, Conversation, Erasure, Event, Header, HostRecord, MessageGroup, Restate, Scope,
+    Signed,
 };
 
 /// The circumstances in which an event was received. See [`Context`](crate::Context).
@@ -79,6 +80,17 @@ pub fn presented_accounts(submission: &Submission) -> Vec<AccountId> {
     };
     let records = received.records();
     records.iter().map(|record| record.address.account()).collect()
+}
+
+/// Returns the group of a received message that can have twins.
+#[must_use]
+pub fn twin_group(submission: &Submission) -> Option<MessageGroup> {
+    submission.client_id?;
+    let Federated::Received(received) = Federated::of(submission)? else {
+        return None;
+    };
+    let header = Header::from_stored(&received.header).ok()?;
+    header.can_have_twins().then(|| header.group(submission.key))
 }
 
 /// Makes a local submission one that the commit signs. `record` is the sender's newest. The body must be final.

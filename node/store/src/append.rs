@@ -15,7 +15,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use tim_core::conversation::{
     BatchResult, ConversationBatch, ConversationOutcome, Decision, FenceRefusal, Found, KnownEntry,
-    Operation, Replication, RoomMember, decide,
+    Operation, Replication, RoomMember, Submission, decide,
 };
 use tim_core::id::{ConversationId, DataCenterNumber, Slot};
 use tim_core::placement;
@@ -185,6 +185,19 @@ impl Database {
         Ok(outcomes.outcomes)
     }
 
+    fn client_key(&self, submission: &Submission) -> Option<RowKey> {
+        let Submission {
+            conversation,
+            sender,
+            content_hash,
+            ..
+        } = submission;
+        Some(
+            self.keys()
+                .client(conversation, sender, submission.client_id?, content_hash),
+        )
+    }
+
     fn prepare_batch<'a>(&self, batch: &'a ConversationBatch) -> Result<Prepared<'a>, StoreError> {
         let conversation = self.keys().conversation(&batch.conversation);
         let is_signed = batch.submissions.iter().any(|one| one.federated.is_some());
@@ -193,14 +206,7 @@ impl Database {
             .submissions
             .iter()
             .map(|submission| {
-                let client_key = submission.client_id.map(|id| {
-                    self.keys().client(
-                        &batch.conversation,
-                        &submission.sender,
-                        id,
-                        &submission.content_hash,
-                    )
-                });
+                let client_key = self.client_key(submission);
                 let sealed = match submission.operation {
                     // Who is told is known only when it is decided.
                     Operation::Room(_) => None,
@@ -230,14 +236,17 @@ struct Outcomes {
 impl Transaction {
     async fn append(&mut self, prepared: &[Prepared<'_>], now_ns: i64) -> Result<Outcomes, StoreError> {
         let topology = self.database.topology();
-        let loaded = self.load(prepared, topology.is_some()).await?;
-        let targets = self.targets_of(prepared, &loaded).await?;
+        let mut loaded = self.load(prepared, topology.is_some()).await?;
+        let mut targets = self.targets_of(prepared, &loaded).await?;
         let members = self.members_of(prepared, &loaded.states).await?;
         let has_signed = prepared.iter().any(|one| one.is_signed);
         let mut logged = match has_signed {
             true => Box::pin(self.logged(prepared, &loaded)).await?,
             false => HashMap::new(),
         };
+        if has_signed {
+            Box::pin(self.load_twins(prepared, &logged, (&mut loaded, &mut targets))).await?;
+        }
         let mut writes = write::Writes::default();
         let mut outcomes = Vec::with_capacity(prepared.len());
         for (place, one) in prepared.iter().enumerate() {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::Submission;
 use crate::id::{AccountId, ContentHash, DeviceClass, MessageKey, Mid, Seq};
 
 /// What kind of thing an entry is.
@@ -322,6 +323,15 @@ impl KnownEntry {
             timestamp_ns: entry.timestamp_ns,
             audience: entry.audience.clone(),
         }
+    }
+
+    /// Returns whether a submission has this entry's sender, client ID and content.
+    #[must_use]
+    pub fn is_resent_by(&self, submission: &Submission) -> bool {
+        self.client_id.is_some()
+            && self.client_id == submission.client_id
+            && self.sender == submission.sender
+            && self.content_hash == submission.content_hash
     }
 }
 

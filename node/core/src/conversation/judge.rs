@@ -200,14 +200,7 @@ fn find<'a>(known: &'a [KnownEntry], submission: &Submission) -> Option<&'a Know
     known
         .iter()
         .find(|entry| entry.key == submission.key)
-        .or_else(|| {
-            submission.client_id?;
-            known.iter().find(|entry| {
-                entry.client_id == submission.client_id
-                    && entry.sender == submission.sender
-                    && entry.content_hash == submission.content_hash
-            })
-        })
+        .or_else(|| known.iter().find(|entry| entry.is_resent_by(submission)))
 }
 
 /// A batch that is being decided.

@@ -82,6 +82,16 @@ impl Log {
         let decision = self.load(submissions, context, |found, batch| {
             decide(&self.state, found, batch, context.now_ns)
         });
+        self.apply(decision, submissions, context)
+    }
+
+    /// Writes a decision about these submissions.
+    pub(crate) fn apply(
+        &mut self,
+        decision: Option<Decision>,
+        submissions: &[Arc<Submission>],
+        context: Context,
+    ) -> Vec<Verdict> {
         let Some(Decision::Apply {
             verdicts,
             state,

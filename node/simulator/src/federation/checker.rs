@@ -86,7 +86,7 @@ impl World {
             .iter()
             .chain(&header.target)
             .all(|id| replica.get(*id).is_some());
-        let (is_new, is_first) = (replica.get(event.id()).is_none(), replica.events.is_empty());
+        let is_new = replica.get(event.id()).is_none();
         let may_write = replica.log.state.relations.are_friends() || replica.is_member(&header.sender);
         let is_content = header.kind.is_message() || header.kind.is_extension();
         let is_blocked = matches!(header.scope, Scope::Direct(peer)
@@ -109,14 +109,24 @@ impl World {
         );
         let lead_ns = header.mid.timestamp_ns() - self.clock_ns(at);
         self.require(lead_ns <= MAX_CLOCK_LEAD_NS, "clock", what("mid in the future"));
-        if let (Scope::Direct(recipient), true) =
-            (header.scope, is_first && !self.users.contains(&header.sender))
-        {
-            let has_room = at == LIAR || self.clusters[at].open_requests(&recipient) < MAX_OPEN_REQUESTS;
-            self.require(has_room, "F4", what("too many requests"));
-        }
-
         self.check_origin(at, chat, header, admitted);
+    }
+
+    /// Runs before a received event is stored. The recipient's other host copies the requests that it has accepted.
+    pub(super) fn check_open_requests(&mut self, from: usize, at: usize, chat: Chat, header: &Header) {
+        let is_request = self.replica(at, chat).events.is_empty() && !self.users.contains(&header.sender);
+        let (Scope::Direct(recipient), true) = (header.scope, is_request && at != LIAR) else {
+            return;
+        };
+        let (cluster, peer) = (&self.clusters[at], self.clusters[from].id);
+        let is_copy = cluster
+            .records
+            .get(&recipient)
+            .is_some_and(|record| record.hosts.contains(&peer));
+        let has_room = is_copy || cluster.open_requests(&recipient) < MAX_OPEN_REQUESTS;
+        self.require(has_room, "F4", || {
+            format!("cluster {at}: too many requests from {from}: {header:?}")
+        });
     }
 
     fn check_origin(&mut self, at: usize, chat: Chat, header: &Header, admitted: &Admitted) {

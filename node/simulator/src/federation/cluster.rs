@@ -5,12 +5,13 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use tim_core::conversation::{
-    ConversationState, Decision, EventRef, Refusal, RoomMember, Submission, Verdict,
+    ConversationBatch, ConversationState, Decision, EventRef, Refusal, RoomMember, Submission, Verdict,
+    decide_with,
 };
 use tim_core::id::ConversationId;
 use tim_federation::{
-    Address, Body, ClusterId, Context, Conversation, Erasure, Header, HostRecord, Identity, Logged, Network,
-    Signed, Signer, Transfer, Verifier, Void, initial_state,
+    Address, Admitted, Body, ClusterId, Context, Conversation, Erasure, Header, HostRecord, Identity, Logged,
+    Network, Signed, Signer, Transfer, Verifier, Void, initial_state,
 };
 
 use super::liar::Expected;
@@ -125,6 +126,7 @@ impl Replica {
                 .map(|one| (one.id.id, one.transfer.header.clone()))
                 .collect(),
             records: self.records.clone(),
+            erased: BTreeSet::new(),
         };
         let decided = self.log.load(
             &[Arc::new(submission)],
@@ -170,13 +172,24 @@ fn context(cluster: ClusterId, now_ns: i64) -> log::Context {
     }
 }
 
-/// Runs `decide` and returns whether it stored the submission.
-pub(super) fn commit(log: &mut Log, submission: Submission, cluster: ClusterId, now_ns: i64) -> bool {
-    let verdicts = log.commit(&[Arc::new(submission)], context(cluster, now_ns));
-    if let Some(replica) = &mut log.state.replica {
-        Arc::make_mut(replica).is_signed = true;
-    }
-    matches!(verdicts.as_slice(), [Verdict::Store { .. }])
+/// Merges an event and returns whether it is stored.
+pub(super) fn commit(log: &mut Log, admitted: &Admitted, cluster: ClusterId, now_ns: i64) -> bool {
+    let lookups = std::iter::once(&admitted.submission).chain(&admitted.erased);
+    let lookups: Vec<_> = lookups.cloned().map(Arc::new).collect();
+    let context = context(cluster, now_ns);
+    let decision = log.load(&lookups, context, |found, batch| {
+        let batch = ConversationBatch {
+            submissions: lookups[..1].to_vec(),
+            ..batch.clone()
+        };
+        decide_with(&log.state, found, &batch, now_ns, |judge, _| {
+            admitted.merge(judge)
+        })
+    });
+    matches!(
+        log.apply(decision, &lookups, context)[..],
+        [Verdict::Store { .. }]
+    )
 }
 
 pub(super) struct Cluster {
@@ -240,6 +253,12 @@ impl Context for View<'_> {
 
     fn header(&self, event: EventRef) -> Option<&Header> {
         self.replica.get(event).map(|stored| &stored.header)
+    }
+
+    fn has_erased_twin(&self, message: &Header) -> bool {
+        let is_erased = |one: &&Stored| matches!(one.transfer.body, Body::Erased(_));
+        let mut erased = self.replica.events.iter().filter(is_erased);
+        erased.any(|one| one.header.is_twin_of(message))
     }
 
     fn member(&self, address: &Address) -> Option<&RoomMember> {

@@ -144,6 +144,7 @@ impl World {
             ) {
                 Ok(Admission::Store(admitted)) => {
                     self.check_holder(from, chat, "was allowed to send");
+                    self.check_open_requests(from, to, chat, event.header());
                     self.store(to, chat, &event, *admitted, *expected);
                 }
                 Ok(Admission::Duplicate) => {}
@@ -203,7 +204,7 @@ impl World {
         let cluster = &mut self.clusters[at];
         admitted.record.iter().for_each(|record| cluster.learn(record));
         let replica = cluster.replicas.entry(chat.id).or_default();
-        if !commit(&mut replica.log, admitted.submission, cluster.id, now_ns) {
+        if !commit(&mut replica.log, &admitted, cluster.id, now_ns) {
             return self.violate("D3", format!("cluster {at} cannot merge the admitted {header:?}"));
         }
         replica

@@ -318,7 +318,7 @@ impl Transaction {
     }
 
     /// Leaves the slot out, so that only the index of that column serves (see [`crate::schema::MESSAGE`]).
-    fn entries_by(&self, column: &'static str, keys: KeyRows) -> Option<Query> {
+    pub(super) fn entries_by(&self, column: &'static str, keys: KeyRows) -> Option<Query> {
         let engine = self.engine();
         let columns = [
             KeyColumn::Number("place"),
@@ -336,7 +336,7 @@ impl Transaction {
         })
     }
 
-    fn known_entries(
+    pub(super) fn known_entries(
         &self,
         prepared: &[Prepared<'_>],
         rows: &[QueryResult],

@@ -1,16 +1,18 @@
 //! The additional reads and writes of a group commit in conversations between addresses.
 //!
-//! It reads the senders' logged host records and the headers of targets, and writes signed events and records. Each of these is
-//! one statement for the whole batch. A batch without such a conversation runs none.
+//! It reads the senders' logged host records, the headers of targets and the erasures of twins, and writes signed events and
+//! records. Each of these is one statement for the whole batch. A batch without such a conversation runs none.
 
 use std::collections::{BTreeSet, HashMap};
 
 use tim_core::conversation::{KnownEvent, Submission};
 use tim_core::id::{AccountId, MessageKey, Version};
-use tim_federation::{Additions, Conversation, Erasure, HostRecord, Logged, MessageGroup, Signed};
+use tim_federation::{
+    Additions, Conversation, Erasure, HostRecord, Logged, MessageGroup, Signed, twin_group,
+};
 
 use super::Prepared;
-use super::load::{Loaded, at};
+use super::load::{Loaded, Target, at};
 use crate::error::StoreError;
 use crate::keys::RowKey;
 use crate::queries::Query;
@@ -20,6 +22,13 @@ use crate::schema::{LOGGED_RECORD, SIGNED_EVENT, Table};
 use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
+
+const BY_KEY: [KeyColumn; 4] = [
+    KeyColumn::Number("place"),
+    KeyColumn::Number("slot"),
+    KeyColumn::Bytes("conversation"),
+    KeyColumn::Bytes("wanted"),
+];
 
 /// The signed rows of all conversations of a batch.
 #[derive(Default)]
@@ -88,7 +97,7 @@ impl Transaction {
         prepared: &[Prepared<'_>],
         loaded: &Loaded,
     ) -> Result<HashMap<usize, Logged>, StoreError> {
-        let (mut senders, mut events) = (KeyRows::new(), KeyRows::new());
+        let (mut senders, mut events, mut groups) = (KeyRows::new(), KeyRows::new(), KeyRows::new());
         let is_stored = |(index, _): &(usize, &Prepared<'_>)| loaded.signed.contains(index);
         for (index, one) in prepared.iter().enumerate().filter(is_stored) {
             let add = |keys: &mut KeyRows, wanted: &RowKey| {
@@ -104,6 +113,9 @@ impl Transaction {
             let ids: BTreeSet<MessageKey> = submissions().flat_map(|one| targets(one, known)).collect();
             for id in ids {
                 add(&mut events, &id.0);
+            }
+            for group in submissions().filter_map(|one| twin_group(one)) {
+                add(&mut groups, &group);
             }
         }
         let mut logged: HashMap<usize, Logged> = HashMap::new();
@@ -134,23 +146,64 @@ impl Transaction {
                 .headers
                 .insert(MessageKey(id), header);
         }
+        for row in self.rows_found(self.erased_query(groups)).await? {
+            let group = read::key(&row, 1).map_err(|error| self.database.error(error))?;
+            let index = self.database.index_of(&row)?;
+            logged.entry(index).or_default().erased.insert(group);
+        }
         Ok(logged)
+    }
+
+    /// Adds the twins of those logged targets that are not stored as messages, because they are void or erased.
+    pub(super) async fn load_twins(
+        &self,
+        prepared: &[Prepared<'_>],
+        logged: &HashMap<usize, Logged>,
+        (loaded, targets): (&mut Loaded, &mut HashMap<usize, Vec<Target>>),
+    ) -> Result<(), StoreError> {
+        let mut keys = KeyRows::new();
+        for (&index, logged) in logged {
+            for message in logged.twin_lookups() {
+                let is_loaded = at(targets, index)
+                    .iter()
+                    .any(|one| one.known.is_resent_by(&message));
+                if let Some(client_key) = self.database.client_key(&message).filter(|_| !is_loaded) {
+                    let row = keys.row().number(index as i64);
+                    row.bytes(&prepared[index].conversation).bytes(&client_key);
+                }
+            }
+        }
+        let rows = self.rows_found(self.entries_by("m.client_key", keys)).await?;
+        let mut wanted = Vec::new();
+        for (index, twins) in self.known_entries(prepared, &rows)? {
+            wanted.extend(twins.iter().map(|twin| (index, twin.seq)));
+            loaded.known.entry(index).or_default().extend(twins);
+        }
+        for (index, target) in self.targets_at(prepared, &wanted).await? {
+            targets.entry(index).or_default().push(target);
+        }
+        Ok(())
+    }
+
+    /// Selects `k.place` and `k.wanted` of the groups that have a proof of erasure.
+    fn erased_query(&self, groups: KeyRows) -> Option<Query> {
+        Query::over(groups, summary("SELECT", SIGNED_EVENT.name), || {
+            format!(
+                "SELECT k.place, k.wanted FROM {keys} WHERE (SELECT t.erased FROM tim_signed_event t \
+                 WHERE t.message = k.wanted AND t.conversation = k.conversation AND t.erased = 1 LIMIT 1) = 1",
+                keys = key_rows(self.engine(), &BY_KEY),
+            )
+        })
     }
 
     /// Selects `k.place` and `columns` by key rows of the place and the table's primary key.
     fn signed_query(&self, table: &'static Table, columns: &str, keys: KeyRows) -> Option<Query> {
         let engine = self.engine();
-        let by_key = [
-            KeyColumn::Number("place"),
-            KeyColumn::Number("slot"),
-            KeyColumn::Bytes("conversation"),
-            KeyColumn::Bytes("wanted"),
-        ];
         Query::over(keys, summary("SELECT", table.name), || {
             format!(
                 "SELECT k.place, {columns} FROM {keys} {join} {name} t \
                  ON t.slot = k.slot AND t.conversation = k.conversation AND t.{last} = k.wanted",
-                keys = key_rows(engine, &by_key),
+                keys = key_rows(engine, &BY_KEY),
                 join = join(engine),
                 name = table.name,
                 last = table.columns[2].name,

@@ -40,6 +40,11 @@ pub(crate) async fn chat(own: &Cluster) {
     own.ship(&other, chat, &both).await;
     let reply = Request::direct(&bob, alice.address);
     other.send(&reply, Operation::React(mid), b"reaction").await;
+    let resent = Request {
+        client_id: Some(1),
+        ..reply
+    };
+    other.send(&resent, Operation::Message, b"may have a twin").await;
     own.send(&request, Operation::Revoke(mid), b"").await;
     other.ship(own, chat, &both).await;
     while own

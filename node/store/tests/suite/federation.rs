@@ -18,16 +18,19 @@ use tim_store::{Keep, Removal, Retention};
 
 use crate::replication::site::{Site, now_ns};
 use crate::support::{EPOCH, Engine, Fresh, Pair, next_key, on_every_engine};
-use cluster::{Cluster, NETWORK, Request, User, key, user, verify};
+use cluster::{Cluster, NETWORK, Request, User, cluster_id, key, user, verify};
 
 on_every_engine!(
     erased_message_is_relayed_as_a_proof_and_nothing_else_expires,
     room_converges_and_its_copy_can_be_removed,
+    revoking_a_void_message_erases_its_twin_in_any_order,
 );
 
 const ALPHA: u8 = 1;
 const BETA: u8 = 2;
 const GAMMA: u8 = 3;
+/// A cluster that hosts neither user.
+const OUTSIDER: u8 = 4;
 
 /// Alpha runs on the engine under test, and the others on SQLite.
 async fn clusters(engine: Engine) -> ([Cluster; 3], [Fresh; 3]) {
@@ -60,10 +63,14 @@ fn bodies(log: &[Event]) -> Vec<Option<&[u8]>> {
 }
 
 /// Signs a header as beta.
-fn forged(mut header: Header, body: &[u8]) -> Event {
+fn forged(header: Header, body: &[u8]) -> Event {
+    signed_by(BETA, header, body)
+}
+
+fn signed_by(cluster: u8, mut header: Header, body: &[u8]) -> Event {
     header.body_hash = Header::hash_body(body);
     let transfer = Transfer {
-        header: header.sign(NETWORK, &key(BETA)),
+        header: header.sign(NETWORK, &key(cluster)),
         body: Body::Present(Bytes::copy_from_slice(body)),
     };
     verify(&transfer.encode())
@@ -249,6 +256,59 @@ async fn retries_and_twins_are_stored_once() {
     }
     beta.send(&request, Operation::Revoke(second), b"").await;
     assert_eq!(bodies(&beta.log(chat).await), [Some(&b"once"[..]), None, None]);
+}
+
+async fn revoking_a_void_message_erases_its_twin_in_any_order(engine: Engine) {
+    let ([alpha, beta, gamma], _fresh) = clusters(engine).await;
+    let (alice, bob) = users();
+    let (chat, both) = (alpha.befriend(&alice, &beta, &bob).await, [&alice, &bob]);
+    beta.ship(&gamma, chat, &both).await;
+    let (twin, void, revocation) = (0, 1, 2);
+    let orders = [
+        [twin, void, revocation],
+        [void, twin, revocation],
+        [void, revocation, twin],
+    ];
+    // Each order is cut into commits in every way.
+    let cases = orders
+        .iter()
+        .flat_map(|order| (0..4).map(move |cuts| (order, cuts)));
+    for (client_id, (order, cuts)) in (1..).zip(cases) {
+        let request = Request {
+            client_id: Some(client_id),
+            ..Request::direct(&bob, alice.address)
+        };
+        gamma.send(&request, Operation::Message, b"twin").await;
+        let accepted = gamma.log(chat).await.pop().unwrap();
+        let copy = Header {
+            origin: cluster_id(OUTSIDER),
+            mid: Mid(accepted.id().mid.0 & !0xff | u64::from(cluster_id(OUTSIDER).number().0)),
+            ..accepted.header().clone()
+        };
+        let copy = signed_by(OUTSIDER, copy, b"twin");
+        let eraser = Header {
+            origin: beta.id,
+            mid: Mid((copy.id().mid.0 + 0x100) & !0xff | u64::from(beta.id.number().0)),
+            deps: vec![copy.id()],
+            operation: Operation::Revoke(copy.id().mid),
+            kind: EntryKind::Revoke,
+            target: Some(copy.id()),
+            client_id: None,
+            ..copy.header().clone()
+        };
+        let events = [accepted, copy, forged(eraser, b"")];
+        let mut commit = Vec::new();
+        for (place, event) in order.iter().enumerate() {
+            commit.push(events[*event].clone());
+            if place == 2 || cuts >> place & 1 == 1 {
+                let verdicts = alpha.receive(beta.id, &std::mem::take(&mut commit), &both).await;
+                assert!(verdicts.iter().all(|one| kind(one).is_ok()), "{verdicts:?}");
+            }
+        }
+        let texts = alpha.site.texts(chat.id()).await;
+        assert!(texts.is_empty(), "{order:?} {cuts}: {texts:?}");
+    }
+    assert_eq!(bodies(&alpha.log(chat).await), [None; 24]);
 }
 
 #[tokio::test]

@@ -111,6 +111,23 @@ impl Judge<'_> {
         verdict
     }
 
+    /// Makes a stored erasure that has found nothing at its target erase the stored twin of `message`, which is that target.
+    pub fn erase_twin(&mut self, erasure: &mut Verdict, message: &Submission) {
+        let Verdict::Store {
+            erases: erases @ None,
+            erases_edits,
+            ..
+        } = erasure
+        else {
+            return;
+        };
+        let mut entries = self.known.iter().chain(&self.fresh);
+        let twin = entries.find(|entry| entry.kind.is_message() && entry.is_resent_by(message));
+        if let Some(seq) = twin.map(|twin| twin.seq).filter(|seq| !self.erased.contains(seq)) {
+            (*erases, *erases_edits) = (Some(seq), self.erase(seq));
+        }
+    }
+
     /// Sets [`Replica::unsolicited`], after an event has been merged.
     pub fn set_unsolicited(&mut self, count: Unsolicited) {
         if let Some(replica) = &mut self.state.replica {
