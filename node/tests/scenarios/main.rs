@@ -121,6 +121,7 @@ mod federation {
     mod direct;
     mod directory;
     mod encrypted;
+    mod flood;
     mod lying_peer;
     mod moving;
     mod outages;

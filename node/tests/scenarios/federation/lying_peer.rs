@@ -1,16 +1,12 @@
 //! What a cluster accepts from a peer that breaks the rules. The simulator covers each admission rule; these tests cover the link.
 
-#![allow(clippy::unwrap_used, clippy::print_stderr, reason = "tests")]
+#![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
 use crate::support::federation::test_peer::{TestPeer, shipment};
 use crate::support::federation::users::{Master, Owner, User, ciphertext, eventually, in_chat, join};
 use crate::support::federation::{ALPHA, Federation};
 use crate::support::messenger::with_peer;
-use crate::support::raw::Raw;
 use bytes::Bytes;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
 use tim_core::conversation::{EntryKind, EventRef, Operation, RoomOperation};
 use tim_core::id::Mid;
 use tim_federation::{Body, Conversation, Erasure, MAX_EVENT_BYTES, MAX_OPEN_REQUESTS, RoomName, Scope};
@@ -18,15 +14,11 @@ use tim_peer::shipments::{SHIPMENTS_MAX, Signal, encode_address};
 use tim_proto::border::v1::ShipmentResult;
 use tim_proto::border::v1::shipment_result::Status;
 use tim_proto::bounded::FIELDS_MAX;
-use tim_proto::federation::v1::events_client::EventsClient;
 use tim_proto::federation::v1::signals_client::SignalsClient;
-use tim_proto::federation::v1::{
-    ComparisonResult, SendSignalsRequest, ShipRequest, Shipment, comparison_result,
-};
+use tim_proto::federation::v1::{ComparisonResult, SendSignalsRequest, Shipment, comparison_result};
 use tim_wire::extension::{TimRequest, event, op};
 use tim_wire::structs::business;
 use tim_wire::{Command, TimReq};
-use tokio_util::task::AbortOnDropHandle;
 use tonic::Code;
 
 /// A user of the cluster under test.
@@ -313,107 +305,4 @@ async fn strangers_are_limited_in_size_and_open_requests() {
         liar.ship(requests[waiting].clone()).await.status() == Status::Present
     })
     .await;
-}
-
-/// Resends one stored message as fast as the cluster reads, and counts the answered events.
-async fn flood(net: &Federation, alice: &mut User) -> (Arc<AtomicU64>, AbortOnDropHandle<()>) {
-    let liar = TestPeer::connect(net, ALPHA, 2).await;
-    let heads = liar.befriend(MALLORY, alice).await;
-    let mut message = liar
-        .draft(MALLORY, Scope::Direct(ALICE.address()), &heads)
-        .message("flood");
-    message.header.record = None;
-    let request = ShipRequest {
-        id: 0,
-        shipments: vec![shipment(&[&liar.sign(message)])],
-    };
-    let answered = Arc::new(AtomicU64::new(0));
-    let count = Arc::clone(&answered);
-    let task = tokio::spawn(async move {
-        let mut client = EventsClient::new(liar.channel);
-        let responses = Box::pin(client.ship(futures::stream::repeat(request))).await;
-        let mut responses = responses.unwrap().into_inner();
-        while responses.message().await.unwrap().is_some() {
-            count.fetch_add(1, Ordering::Relaxed);
-        }
-    });
-    (answered, AbortOnDropHandle::new(task))
-}
-
-/// Two local friends who are logged in, and the second one's ID.
-async fn local_friends(net: &Federation) -> (Raw, Raw, String) {
-    let (_, id) = net[ALPHA].friends("bob", "dave").await;
-    let (mut bob, mut dave) = (
-        net[ALPHA].login(0, "bob").await,
-        net[ALPHA].login(0, "dave").await,
-    );
-    bob.offline().await;
-    dave.offline().await;
-    (bob, dave, id)
-}
-
-/// Sends a local message, and returns the time until it is delivered.
-async fn deliver((bob, dave, id): &mut (Raw, Raw, String)) -> Duration {
-    let begun = Instant::now();
-    bob.say(id, "local").await;
-    assert_eq!(dave.message().await.data_string.as_deref(), Some("local"));
-    let latency = begun.elapsed();
-    bob.message().await;
-    latency
-}
-
-async fn start_with_quota(events_per_second: u64) -> Federation {
-    let mut net = Federation::prepare(&[1]);
-    net.configure(ALPHA, |site| {
-        site.limits = format!("events_per_second = {events_per_second}")
-    });
-    net.run_all().await;
-    net
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn flooding_peer_is_held_to_its_quota_while_local_chat_continues() {
-    const QUOTA: u64 = 20;
-    let net = start_with_quota(QUOTA).await;
-    let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
-    let mut friends = local_friends(&net).await;
-    let begun = Instant::now();
-    let (answered, _task) = flood(&net, &mut alice).await;
-    eventually("the flood outlasts its burst", async || {
-        deliver(&mut friends).await;
-        answered.load(Ordering::Relaxed) >= 3 * QUOTA
-    })
-    .await;
-    // A slow machine only loosens this bound: the burst, and the quota for each second begun.
-    let answered = answered.load(Ordering::Relaxed);
-    assert!(answered <= QUOTA * (begun.elapsed().as_secs() + 2), "{answered}");
-    assert_eq!(alice.history(&MALLORY.address().to_string()).await, ["flood"]);
-}
-
-/// Prints the local delivery latency without and with a flood. `TIM_TEST_QUOTA` sets the events per second (default 500).
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a measurement, which needs an idle machine"]
-async fn full_measure_local_latency_during_a_flood() {
-    let quota = std::env::var("TIM_TEST_QUOTA").map_or(500, |quota| quota.parse().unwrap());
-    let net = start_with_quota(quota).await;
-    let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
-    let mut friends = local_friends(&net).await;
-    let mut measure = async |phase: &str| {
-        let mut latencies = Vec::new();
-        for _ in 0..1_000 {
-            latencies.push(deliver(&mut friends).await);
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-        latencies.sort_unstable();
-        eprintln!("{phase}: p50 {:?}, p99 {:?}", latencies[499], latencies[989]);
-    };
-    measure("before the flood").await;
-    let begun = Instant::now();
-    let (answered, task) = flood(&net, &mut alice).await;
-    measure("during the flood").await;
-    assert!(!task.is_finished());
-    let rate = answered.load(Ordering::Relaxed) as f64 / begun.elapsed().as_secs_f64();
-    eprintln!("the peer was answered {rate:.0} times per second at a quota of {quota}");
-    drop(task);
-    measure("after the flood").await;
 }
