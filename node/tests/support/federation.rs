@@ -33,6 +33,8 @@ pub struct Settings {
     pub allow: Vec<ClusterId>,
     pub deny: Vec<ClusterId>,
     pub private_networks: Vec<&'static str>,
+    /// Whether the border and the bootstrap peers are named `localhost` instead of `127.0.0.1`.
+    pub uses_dns: bool,
     /// Lines of `[federation.limits]`. They take effect at the next start.
     pub limits: String,
 }
@@ -115,6 +117,7 @@ impl Federation {
                 allow: Vec::new(),
                 deny: Vec::new(),
                 private_networks: vec!["127.0.0.1/32"],
+                uses_dns: false,
                 limits: String::new(),
             },
             cluster,
@@ -147,14 +150,18 @@ impl Federation {
             settings,
             proxy,
         } = &self.sites[site];
+        let (protocol, host) = match settings.uses_dns {
+            true => ("dns", "localhost"),
+            false => ("ip4", "127.0.0.1"),
+        };
         let peer = |peer: &usize| {
             let port = self[*peer].nodes[0].directory_port;
-            format!("/ip4/127.0.0.1/tcp/{port}/p2p/{}", self.id(*peer))
+            format!("/{protocol}/{host}/tcp/{port}/p2p/{}", self.id(*peer))
         };
         let ids = |ids: &[ClusterId]| Vec::from_iter(ids.iter().map(ToString::to_string));
         let text = format!(
             "[federation]\nnetwork = \"{NETWORK}\"\nkey_file = {:?}\nbootstrap = {:?}\nallow = {:?}\ndeny = {:?}\n\
-             private_networks = {:?}\n[federation.advertise]\nborder = \"127.0.0.1:{}\"\nclient_url = \"{}\"\n\
+             private_networks = {:?}\n[federation.advertise]\nborder = \"{host}:{}\"\nclient_url = \"{}\"\n\
              [federation.limits]\n{}\n",
             cluster.directory.path().join("federation.key"),
             Vec::from_iter(settings.bootstrap.iter().map(peer)),

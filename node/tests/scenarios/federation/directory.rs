@@ -142,6 +142,19 @@ async fn chat_needs_no_directory_and_guard_bootstrap_and_deny_reload() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn clusters_reach_each_other_by_host_name() {
+    let mut net = Federation::prepare(&[1, 1]);
+    for site in [ALPHA, BETA] {
+        net.configure(site, |settings| settings.uses_dns = true);
+    }
+    net.run_all().await;
+    let (_owner, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
+    let (_other_owner, mut bob) = join(&net, BETA, "bob", Master(2)).await;
+    until_found(&mut bob.client, Master(1), net.id(ALPHA)).await;
+    befriend(&mut alice, &mut bob).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn peers_update_only_known_records_and_read_only_those_of_hosts() {
     let net = Federation::start(&[1, 1]).await;
     let invitation = host(&net, BETA, Master(1)).await;
