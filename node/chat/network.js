@@ -1,6 +1,6 @@
 // The second session of a login: the user's address, which talks to users of other clusters.
 
-import { showForm } from "./dialogs.js";
+import { confirmed, showForm } from "./dialogs.js";
 import { button, element, toast } from "./dom.js";
 import { createIdentity, RECOVERY_FIELD } from "./encryption_forms.js";
 import { attempt } from "./errors.js";
@@ -86,15 +86,21 @@ export class AddressSession {
       });
       content.push(create);
     }
-    const fields = [RECOVERY_FIELD, { name: "only", label: "Drop my other hosts: they are gone", checkbox: true }];
-    await showForm({ title: "Join the network", label: "Join", content, fields }, (value) =>
-      this.#join(value("key"), value("only") ? "only" : "add"),
-    );
+    const fields = [
+      RECOVERY_FIELD,
+      { name: "invitation", label: "My invitation link, if another server hosts me", optional: true },
+      { name: "only", label: "Drop my other hosts: they are gone", checkbox: true },
+    ];
+    await showForm({ title: "Join the network", label: "Join", content, fields }, async (value) => {
+      const warning = "Your earlier messages become unreadable, unless this site has your address's keys.";
+      if (value("only") && !(await confirmed(warning, "Drop them"))) throw new Error("Nothing has changed.");
+      await this.#join(value("key"), value("only") ? "only" : "add", value("invitation") || undefined);
+    });
   }
 
-  /** @param {string} key @param {JoinMode} mode */
-  async #join(key, mode) {
-    await this.#local.client.network.join(key, mode);
+  /** @param {string} key @param {JoinMode} mode @param {string} [invitation] */
+  async #join(key, mode, invitation) {
+    await this.#local.client.network.join(key, mode, invitation);
     if (mode !== "only") await this.#until(({ state }) => state === "active");
     const chat = await this.#connect();
     if ((await chat.keys.refresh()) === "ready") return;

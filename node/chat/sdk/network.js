@@ -19,9 +19,9 @@ export class Network {
 		const found = await this.#keys.run("findAddress", { account: address });
 		return found ? toStatus(found) : undefined;
 	}
-	async join(recoveryKey, mode = "add") {
+	async join(recoveryKey, mode = "add", invitation) {
 		const state = mode === "only" ? await this.#store.load(await addressOf(recoveryKey)) : undefined;
-		const fields = { recoveryKey, mode, account: this.#host.account(), source: state && [...state] };
+		const fields = { recoveryKey, mode, invitation, account: this.#host.account(), source: state && [...state] };
 		return toStatus(await this.#keys.run("joinNetwork", fields));
 	}
 	async leave(recoveryKey) {

@@ -59,10 +59,13 @@ export class Network {
     return found ? toStatus(found) : undefined;
   }
 
-  /** Makes this cluster a host of the key's address. Poll `status` until its state is `active`. */
-  async join(recoveryKey: string, mode: JoinMode = "add"): Promise<NetworkStatus> {
+  /**
+   * Makes this cluster a host of the key's address. Poll `status` until its state is `active`.
+   * With the address's own `invitation`, `add` fails instead of replacing hosts that it cannot find.
+   */
+  async join(recoveryKey: string, mode: JoinMode = "add", invitation?: string): Promise<NetworkStatus> {
     const state = mode === "only" ? await this.#store.load(await addressOf(recoveryKey)) : undefined;
-    const fields = { recoveryKey, mode, account: this.#host.account(), source: state && [...state] };
+    const fields = { recoveryKey, mode, invitation, account: this.#host.account(), source: state && [...state] };
     return toStatus(await this.#keys.run("joinNetwork", fields));
   }
 

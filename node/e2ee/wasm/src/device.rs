@@ -58,6 +58,7 @@ struct Arguments {
     live: bool,
     mid: i64,
     mode: JoinMode,
+    invitation: Option<String>,
     source: Option<Vec<u8>>,
 }
 
@@ -126,7 +127,7 @@ impl Device {
                 let source = it.source.as_deref().map(State::parse).transpose()?;
                 let options = Join {
                     mode: it.mode,
-                    known: None,
+                    known: it.invitation.as_deref(),
                     source: source.as_ref(),
                 };
                 let joined = network::join(device.host(), &it.account, &key()?, options).await?;
