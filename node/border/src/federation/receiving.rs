@@ -1,8 +1,9 @@
 //! Stores the events of other clusters, through the same lanes and homes as local messages.
 //!
-//! The requests of a stream are charged, prepared and submitted one after the other, which keeps each conversation in order. A
-//! stream is not read while its peer is over quota. The commits are awaited concurrently.
+//! The requests of a stream are charged, prepared and submitted one batch after the other, which keeps each conversation in
+//! order. A stream is not read while its peer is over quota. The commits are awaited concurrently.
 
+mod batch;
 mod compare;
 mod prepare;
 mod requests;
@@ -10,6 +11,7 @@ mod requests;
 use super::{Federation, caller};
 use crate::receiving::{Awaited, failure, look_for_heads};
 use crate::shipments::encode_answer;
+use batch::{Batch, next_batch};
 use futures::StreamExt as _;
 use prepare::Prepared;
 use requests::OpenRequests;
@@ -19,7 +21,6 @@ use tim_core::conversation::EntryKind;
 use tim_core::submit::Outcome;
 use tim_federation::ClusterId;
 use tim_node_network::MESSAGE_BYTES_MAX;
-use tim_peer::shipments::{Claim, SHIPMENTS_MAX};
 use tim_proto::border::v1::ShipResponse;
 use tim_proto::federation::v1::events_server::{Events, EventsServer};
 use tim_proto::federation::v1::{CompareRequest, CompareResponse, ShipRequest};
@@ -30,11 +31,9 @@ use tonic::{Request, Response, Status, Streaming};
 
 /// The memory for the unanswered events of all peers.
 const BUDGET_BYTES: usize = 64 << 20;
-/// The memory that an event or a shipment takes beyond its encoded size.
-const OVERHEAD_BYTES: usize = 2 << 10;
 /// Unanswered requests per stream.
-const REQUESTS_MAX: usize = 32;
-/// The conversations of one request whose state is read concurrently.
+const REQUESTS_MAX: usize = 64;
+/// The conversations of one batch whose state is read concurrently.
 const CONCURRENCY: usize = 4;
 
 type Responses = mpsc::Sender<Result<ShipResponse, Status>>;
@@ -97,42 +96,43 @@ impl Shared {
         mut requests: Streaming<ShipRequest>,
         responses: Responses,
     ) {
-        while let Ok(slot) = responses.clone().reserve_owned().await {
-            let decoded = requests
-                .message()
-                .await
-                .and_then(|request| request.map(decode).transpose());
-            let (id, shipments) = match decoded {
-                Ok(Some(request)) => request,
-                Ok(None) => return,
-                Err(status) => {
-                    tracing::debug!(%peer, %status, "a stream of events broke");
-                    return drop(slot.send(Err(status)));
-                }
-            };
+        loop {
+            let (batch, is_open) = Box::pin(next_batch(peer, &mut requests, &responses)).await;
+            if batch.requests.is_empty() {
+                return;
+            }
             // The quota comes first, so that a peer holds none of the budget while it waits.
-            let (events, bytes) = cost(&shipments);
             tokio::select! {
-                () = self.federation.network.charge(peer, events, 0) => {}
+                () = self.federation.network.charge(peer, batch.events, 0) => {}
                 () = responses.closed() => return,
             }
-            let Ok(memory) = Arc::clone(&self.budget).acquire_many_owned(bytes).await else {
+            Box::pin(Arc::clone(&self).store(peer, batch)).await;
+            if !is_open {
                 return;
-            };
-            let span = Span::root(&names::FEDERATION_RECEIVE, Kind::Server);
-            let prepare = |shipment| Box::pin(prepare::shipment(&self, peer, shipment));
-            let prepared = futures::stream::iter(shipments)
-                .map(prepare)
-                .buffered(CONCURRENCY);
-            let submitted: Vec<Submitted> = prepared.map(|one| self.submit(one, &span)).collect().await;
-            let shared = Arc::clone(&self);
-            tokio::spawn(async move {
-                let answers = Box::pin(shared.answers(peer, submitted)).await;
-                let results = answers.into_iter().map(encode_answer).collect();
-                slot.send(Ok(ShipResponse { id, results }));
-                drop((memory, span));
-            });
+            }
         }
+    }
+
+    /// Returns once the batch is submitted.
+    async fn store(self: Arc<Self>, peer: ClusterId, batch: Batch) {
+        let bytes = batch.bytes.min(BUDGET_BYTES) as u32;
+        let Ok(memory) = Arc::clone(&self.budget).acquire_many_owned(bytes).await else {
+            return;
+        };
+        let span = Span::root(&names::FEDERATION_RECEIVE, Kind::Server);
+        let prepare = |shipment| Box::pin(prepare::shipment(&self, peer, shipment));
+        let prepared = futures::stream::iter(batch.shipments).map(prepare);
+        let prepared: Vec<Prepared> = prepared.buffered(CONCURRENCY).collect().await;
+        let submitted = prepared.into_iter().map(|one| self.submit(one, &span)).collect();
+        tokio::spawn(async move {
+            let answers = Box::pin(self.answers(peer, submitted)).await;
+            let mut results = answers.into_iter().map(encode_answer);
+            for (slot, id, count) in batch.requests {
+                let results = results.by_ref().take(count).collect();
+                slot.send(Ok(ShipResponse { id, results }));
+            }
+            drop((memory, span));
+        });
     }
 
     fn submit(&self, prepared: Prepared, span: &Span) -> Submitted {
@@ -187,27 +187,8 @@ fn label(answer: &Answer) -> &'static str {
     }
 }
 
-fn decode(ShipRequest { id, shipments }: ShipRequest) -> Result<(u64, Vec<Claim>), Status> {
-    let events: usize = shipments.iter().map(|shipment| shipment.transfers.len()).sum();
-    if shipments.len().max(events) > SHIPMENTS_MAX {
-        let reason = format!("expected at most {SHIPMENTS_MAX} shipments and events in a request");
-        return Err(Status::invalid_argument(reason));
-    }
-    let shipments: Option<Vec<Claim>> = shipments.into_iter().map(Claim::of_shipment).collect();
-    Ok((id, shipments.ok_or_else(malformed)?))
-}
-
 fn malformed() -> Status {
     Status::invalid_argument(
         "a conversation, head, event, record or invitee has an invalid size; see events.proto",
     )
-}
-
-/// Returns a request's charge in events, and its share of the budget.
-fn cost(shipments: &[Claim]) -> (usize, u32) {
-    let events = shipments.iter().map(Claim::cost).sum::<usize>().max(1);
-    let transfers = shipments.iter().flat_map(|shipment| &shipment.transfers);
-    // An event is held as it was received, and as a submission.
-    let bytes = 2 * transfers.map(bytes::Bytes::len).sum::<usize>() + events * OVERHEAD_BYTES;
-    (events, bytes.min(BUDGET_BYTES) as u32)
 }

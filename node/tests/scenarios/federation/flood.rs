@@ -128,6 +128,7 @@ async fn full_measure_local_latency_during_a_flood() {
     let mut cases = [0, 1, 100].map(|factor: u32| (factor, Vec::new(), 0));
     for _ in 0..ROUNDS {
         for (factor, latencies, stored) in &mut cases {
+            let peer = TestPeer::connect(&net, ALPHA, 2).await;
             let chat = Conversation::Direct(MALLORY.address(), ALICE.address());
             let heads = peer.heads_after(chat, &[]).await;
             let count = (quota * (PHASE.as_secs() + 3) * u64::from(*factor))
