@@ -128,7 +128,6 @@ async fn full_measure_local_latency_during_a_flood() {
     let mut cases = [0, 1, 100].map(|factor: u32| (factor, Vec::new(), 0));
     for _ in 0..ROUNDS {
         for (factor, latencies, stored) in &mut cases {
-            let peer = TestPeer::connect(&net, ALPHA, 2).await;
             let chat = Conversation::Direct(MALLORY.address(), ALICE.address());
             let heads = peer.heads_after(chat, &[]).await;
             let count = (quota * (PHASE.as_secs() + 3) * u64::from(*factor))
@@ -139,16 +138,15 @@ async fn full_measure_local_latency_during_a_flood() {
                 tokio::time::sleep_until(start + Duration::from_secs_f64(request.id as f64 / rate)).await;
                 request
             });
-            let (answered, task) = send(&peer, paced);
+            let (answered, task) = send(&peer, paced.take_until(tokio::time::sleep(PHASE)));
             while start.elapsed() < PHASE {
                 latencies.push(deliver(&mut friends).await);
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
-            assert!(*factor == 0 || !task.is_finished());
             *stored += answered.load(Ordering::Relaxed);
-            drop(task);
-            // The quota refills, and the last requests commit.
-            tokio::time::sleep(Duration::from_secs(2)).await;
+            // The buffered requests must not run into the next case. Then the quota refills.
+            task.await.unwrap();
+            tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }
     for (factor, mut latencies, stored) in cases {
