@@ -319,13 +319,6 @@ impl Transaction {
         }
     }
 
-    /// A length; the engines disagree about the width of its type.
-    pub(crate) fn length(&self, row: &QueryResult, column: usize) -> Result<i64, StoreError> {
-        let wide = row.try_get_by_index::<i64>(column);
-        let length = wide.or_else(|_| row.try_get_by_index::<i32>(column).map(i64::from));
-        length.map_err(|error| self.database.error(error))
-    }
-
     /// Locks the row of a conversation and reads it with its replica, but without its room; whether it is one.
     pub(crate) async fn lock_conversation(
         &self,
@@ -363,15 +356,6 @@ impl Transaction {
             state.key_epoch = epochs[0];
         }
         Ok(Some((state, is_room)))
-    }
-
-    /// The parameters of `slot = ? AND conversation = ?`.
-    pub(crate) fn conversation_key(&self, conversation: &ConversationId) -> Vec<sea_orm::Value> {
-        let key = self.database.keys().conversation(conversation);
-        vec![
-            (placement::slot(&conversation.0).0 as i32).into(),
-            key.to_vec().into(),
-        ]
     }
 
     /// The next row of a conversation, with other relations: whoever is its home meets a conflict and reads it anew.

@@ -13,21 +13,12 @@
 //! ```
 
 pub mod account;
-mod admit;
 mod annotation;
 pub mod append;
 pub mod attachment;
 pub mod block;
-pub mod connection;
-mod contents;
 pub mod cursor;
-pub mod dsn;
-mod entry;
 pub mod erase;
-pub mod error;
-#[cfg(feature = "explain")]
-pub mod explain;
-pub mod fence;
 pub mod figures;
 pub mod foreign;
 mod grant;
@@ -35,31 +26,27 @@ pub mod history;
 mod host;
 pub mod hosting_task;
 pub mod inbox;
-pub mod keys;
 mod level;
 pub mod load;
 mod member_state;
 pub mod migration;
 pub mod outbox;
-mod page;
 mod peer;
 mod probe;
-mod projection;
 pub mod push;
-mod queries;
-mod read;
 pub mod repartition;
 pub mod replication;
 pub mod retention;
 pub mod room;
 pub mod roster;
 pub mod rotation;
-mod schema;
-pub mod seal;
-mod statement;
-pub mod store;
+mod sql;
 pub mod token;
-mod transaction;
+
+#[cfg(feature = "explain")]
+pub use sql::explain;
+use sql::{admit, contents, entry, page, projection, queries, read, schema, statement, transaction};
+pub use sql::{connection, dsn, error, fence, keys, seal, store};
 
 pub use account::{
     ADDRESS_CREDENTIAL, Account, AccountDigest, AccountRow, Created, DeviceChange, Merged, PutKeys,

@@ -29,34 +29,10 @@ use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 pub(crate) use departure::Departure;
 
+pub use crate::sql::announce::{Announce, MessageChanges};
+
 /// Most events that are read at once.
 pub const MAX_EVENTS_READ: u32 = 1_000;
-
-/// What leaves an event behind.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Announce {
-    /// Whether messages do.
-    pub messages: bool,
-    /// Whether changes of rooms do.
-    pub rooms: bool,
-    /// Whether the event holds the message's body.
-    pub content: bool,
-    /// The changes to messages that do.
-    pub changes: MessageChanges,
-    /// Set if messages wake devices: the most members of a room whose messages do.
-    pub push_room_members_max: Option<u32>,
-}
-
-/// Which changes to messages leave an event.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct MessageChanges {
-    /// Edits.
-    pub edits: bool,
-    /// Reactions.
-    pub reactions: bool,
-    /// Revokes, burns and deletions.
-    pub deletions: bool,
-}
 
 impl MessageChanges {
     fn include(self, change: MessageChange) -> bool {

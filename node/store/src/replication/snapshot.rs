@@ -20,6 +20,7 @@ use crate::schema::{
     ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, ANNOTATION, CONVERSATION,
     EVENT, GRANT, KEY_EPOCH, Kind, MEMBER, MEMBER_STATE, MESSAGE, REPLICA, ROOM, ROOM_MEMBER, TRIMMED, Table,
 };
+use crate::sql::key_state::{convert_sealed, key_of};
 use crate::statement::{Cell, Row};
 
 pub use checkpoint::{Checkpoint, CopyToken};
@@ -237,33 +238,6 @@ fn slot_cell(slot: Slot) -> Cell {
 
 fn slot_of(row: &[Cell]) -> Slot {
     Slot(row[0].as_number() as u32)
-}
-
-fn key_of(cell: &Cell) -> RowKey {
-    cell.as_bytes().try_into().unwrap_or_default()
-}
-
-/// Replaces each encrypted cell of a row by the result of `convert`.
-pub(crate) fn convert_sealed<E>(
-    table: &'static Table,
-    row: &mut Row,
-    convert: impl Fn(crate::seal::Place<'_>, Cell) -> Result<Cell, E>,
-) -> Result<(), E> {
-    let cells = table.columns.iter().zip(&*row);
-    let keys = cells.filter(|(column, _)| column.kind == Kind::Key);
-    let keys: Vec<RowKey> = keys.map(|(_, cell)| key_of(cell)).collect();
-    let keys: Vec<&RowKey> = keys.iter().collect();
-    for (column, cell) in table.columns.iter().zip(row) {
-        if column.kind == Kind::Sealed {
-            let place = crate::seal::Place {
-                table,
-                column: column.name,
-                keys: &keys,
-            };
-            *cell = convert(place, std::mem::replace(cell, Cell::Nothing))?;
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -3,9 +3,10 @@
 //! Nobody knows from the places of entries how large they are, and a page of the largest would fill the memory. So small ones come
 //! at once, in the one query that most pages take, and of large ones only the lengths: those that fit are read then.
 
-use sea_orm::Value;
+use sea_orm::{QueryResult, Value};
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{ConversationId, Seq};
+use tim_core::placement;
 
 use crate::error::StoreError;
 use crate::read::{ENTRY_COLUMN_COUNT, ENTRY_COLUMNS, number};
@@ -149,6 +150,22 @@ impl Transaction {
         let values = self.piece_values(conversation, piece, MAX_ENTRIES);
         let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
         rows.iter().map(|row| self.database.entry(&key, row, 0)).collect()
+    }
+
+    /// A length; the engines disagree about the width of its type.
+    pub(crate) fn length(&self, row: &QueryResult, column: usize) -> Result<i64, StoreError> {
+        let wide = row.try_get_by_index::<i64>(column);
+        let length = wide.or_else(|_| row.try_get_by_index::<i32>(column).map(i64::from));
+        length.map_err(|error| self.database.error(error))
+    }
+
+    /// The parameters of `slot = ? AND conversation = ?`.
+    pub(crate) fn conversation_key(&self, conversation: &ConversationId) -> Vec<Value> {
+        let key = self.database.keys().conversation(conversation);
+        vec![
+            (placement::slot(&conversation.0).0 as i32).into(),
+            key.to_vec().into(),
+        ]
     }
 
     fn piece_values(&self, conversation: &ConversationId, piece: Piece, limit: u32) -> Vec<Value> {

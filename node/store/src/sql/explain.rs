@@ -1,5 +1,5 @@
-//! The plans that an engine makes for our statements; only with the feature `explain`, for the page that shows them and
-//! the test that none of the hot ones reads a whole table.
+//! The plans that an engine makes for our statements; only with the feature `explain`, for the test that none of
+//! the hot ones reads a whole table.
 //!
 //! A plan is asked for with the statement's own values, in the statement's own transaction, before it runs.
 

@@ -11,7 +11,7 @@ use super::{ADVISORY_NAMESPACE, Access, COLUMN_COUNT, COLUMNS, Fence, read};
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::queries::Query;
-use crate::rotation::FENCE_COLUMNS;
+use crate::sql::key_state::FENCE_COLUMNS;
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Layout;
 use crate::transaction::{Transaction, summary};

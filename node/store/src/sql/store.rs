@@ -17,10 +17,10 @@ use crate::connection::{Connections, Limits};
 use crate::dsn::{Dsn, Engine};
 use crate::error::{DriverError, Fault, StoreError};
 use crate::keys::{RowKey, StorageKeys};
-use crate::outbox::Announce;
-use crate::replication::Topology;
-use crate::rotation::KeyState;
 use crate::seal::{MAX_SEALED_BYTES, Place, Unsealable};
+use crate::sql::announce::Announce;
+use crate::sql::key_state::KeyState;
+use crate::sql::topology::Topology;
 use crate::statement::placeholders;
 use crate::transaction::{Summary, count};
 

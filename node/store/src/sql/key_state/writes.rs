@@ -4,7 +4,7 @@ use std::convert::Infallible;
 
 use super::TABLE;
 use crate::error::StoreError;
-use crate::replication::snapshot::convert_sealed;
+use crate::keys::RowKey;
 use crate::schema::{Kind, Table};
 use crate::seal::Place;
 use crate::statement::{Cell, Row};
@@ -34,7 +34,7 @@ impl Transaction {
         }
     }
 
-    pub(super) fn has_other_key(&self, table: &'static Table, row: &[Cell]) -> bool {
+    pub(crate) fn has_other_key(&self, table: &'static Table, row: &[Cell]) -> bool {
         self.generations(table, row)
             .any(|generation| generation != self.active_key)
     }
@@ -69,4 +69,31 @@ impl Transaction {
         }
         Ok(())
     }
+}
+
+pub(crate) fn key_of(cell: &Cell) -> RowKey {
+    cell.as_bytes().try_into().unwrap_or_default()
+}
+
+/// Replaces each encrypted cell of a row by the result of `convert`.
+pub(crate) fn convert_sealed<E>(
+    table: &'static Table,
+    row: &mut Row,
+    convert: impl Fn(Place<'_>, Cell) -> Result<Cell, E>,
+) -> Result<(), E> {
+    let cells = table.columns.iter().zip(&*row);
+    let keys = cells.filter(|(column, _)| column.kind == Kind::Key);
+    let keys: Vec<RowKey> = keys.map(|(_, cell)| key_of(cell)).collect();
+    let keys: Vec<&RowKey> = keys.iter().collect();
+    for (column, cell) in table.columns.iter().zip(row) {
+        if column.kind == Kind::Sealed {
+            let place = Place {
+                table,
+                column: column.name,
+                keys: &keys,
+            };
+            *cell = convert(place, std::mem::replace(cell, Cell::Nothing))?;
+        }
+    }
+    Ok(())
 }

@@ -1,0 +1,27 @@
+//! The base of the store: connections, statements, transactions, fences and encryption.
+//!
+//! Nothing here imports a module outside `sql`; a repository test checks that. The crate root re-exports these modules, so
+//! `crate::fence` is `crate::sql::fence`.
+
+pub(crate) mod admit;
+pub(crate) mod announce;
+pub mod connection;
+pub(crate) mod contents;
+pub mod dsn;
+pub(crate) mod entry;
+pub mod error;
+#[cfg(feature = "explain")]
+pub mod explain;
+pub mod fence;
+pub(crate) mod key_state;
+pub mod keys;
+pub(crate) mod page;
+pub(crate) mod projection;
+pub(crate) mod queries;
+pub(crate) mod read;
+pub(crate) mod schema;
+pub mod seal;
+pub(crate) mod statement;
+pub mod store;
+pub(crate) mod topology;
+pub(crate) mod transaction;

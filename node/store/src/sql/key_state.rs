@@ -1,0 +1,94 @@
+//! The storage key generations of a database, which every transaction checks together with its fences.
+
+mod writes;
+
+use std::sync::PoisonError;
+use std::sync::atomic::Ordering;
+
+use sea_orm::{DbErr, QueryResult};
+
+use crate::error::StoreError;
+use crate::keys::KeyTag;
+use crate::read;
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+pub(crate) use writes::{convert_sealed, key_of};
+
+pub(crate) const TABLE: &str = "tim_storage_key";
+
+/// Appended to the columns of the fence query. Unlike a join, subqueries do not lock the row on MySQL.
+pub(crate) const FENCE_COLUMNS: &str =
+    "(SELECT required FROM tim_storage_key WHERE id = 1), (SELECT active FROM tim_storage_key WHERE id = 1)";
+
+/// The key generations of a database. The first key of the ring is generation 1.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeyState {
+    /// Nodes need this key to use the database.
+    pub required: u32,
+    /// Writes use this key.
+    pub active: u32,
+    /// No row has an older key.
+    pub completed: u32,
+}
+
+impl KeyState {
+    const INITIAL: Self = Self {
+        required: 1,
+        active: 1,
+        completed: 1,
+    };
+}
+
+impl Database {
+    /// Checks the columns of [`FENCE_COLUMNS`], which begin at `column`. Returns the required and the active generation.
+    pub(crate) fn adopt_key(&self, row: &QueryResult, column: usize) -> Result<(u32, u32), StoreError> {
+        let number = |column| row.try_get_by_index::<Option<i64>>(column);
+        let error = |error: DbErr| self.error(error);
+        let (required, active) = (number(column).map_err(error)?, number(column + 1).map_err(error)?);
+        let required = required.map(|tag| KeyTag(tag as u64));
+        if let Some(tag) = required.filter(|tag| self.keys().seal.tag(tag.generation()) != Some(*tag)) {
+            return Err(self.missing_key(tag.generation()));
+        }
+        let active = active.map_or(1, |active| active as u32);
+        self.inner.active_key.store(active, Ordering::Relaxed);
+        self.inner.shared.ticket_key.fetch_max(active, Ordering::Relaxed);
+        Ok((required.map_or(1, KeyTag::generation), active))
+    }
+
+    pub(crate) fn missing_key(&self, generation: u32) -> StoreError {
+        StoreError::StorageKeyMissing {
+            database: self.name().clone(),
+            generation,
+        }
+    }
+}
+
+impl Transaction {
+    /// Fails unless a value with an unknown key is really corrupt. Scans take no fence, and may discard corrupt rows.
+    /// `keys_before` is the size of the ring when the transaction began.
+    pub(crate) async fn rule_out_missing_key(&self, keys_before: u32) -> Result<(), StoreError> {
+        if self.check_key_state().await?.required > keys_before {
+            return Err(StoreError::Contention {
+                database: self.database.name().clone(),
+                attempts: 1,
+            });
+        }
+        Ok(())
+    }
+
+    /// Reads and adopts the state. Fails if this node lacks the required key.
+    pub(crate) async fn check_key_state(&self) -> Result<KeyState, StoreError> {
+        let database = &self.database;
+        let text = "SELECT required, active, completed FROM tim_storage_key WHERE id = 1";
+        let rows = self.rows(summary("SELECT", TABLE), text, Vec::new()).await?;
+        let mut state = KeyState::INITIAL;
+        if let Some(row) = rows.first() {
+            (state.required, state.active) = database.adopt_key(row, 0)?;
+            state.completed = read::number(row, 2).map_err(|error| database.error(error))? as u32;
+        }
+        let known = database.inner.key_state.write();
+        *known.unwrap_or_else(PoisonError::into_inner) = Some(state);
+        Ok(state)
+    }
+}
