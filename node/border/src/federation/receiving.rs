@@ -9,8 +9,8 @@ mod prepare;
 mod requests;
 
 use super::{Federation, caller};
-use crate::receiving::{Awaited, failure, look_for_heads};
-use crate::shipments::encode_answer;
+use crate::shared::answers::{Awaited, failure, look_for_heads};
+use crate::shared::shipments::encode_answer;
 use batch::{Batch, next_batch};
 use futures::StreamExt as _;
 use prepare::Prepared;

@@ -9,8 +9,7 @@ mod routes;
 mod worker;
 
 use super::{Federation, sweep};
-use crate::shipping::driver::Queue;
-use crate::shipping::{age, resume_panic};
+use crate::shared::driver::{Queue, age, resume_panic};
 use parking_lot::Mutex;
 use routes::Routes;
 use std::collections::HashMap;

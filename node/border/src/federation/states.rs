@@ -4,7 +4,7 @@ mod server;
 
 use super::Federation;
 use super::shipping::Gateway;
-use crate::states::{cursors, member_states};
+use crate::shared::{cursors, member_states};
 pub(super) use server::service;
 use std::time::Duration;
 use tim_catalogue::Report;

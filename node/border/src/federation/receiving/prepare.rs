@@ -3,7 +3,7 @@
 use super::Shared;
 use crate::federation::Federation;
 use crate::federation::access::{Access, Evidence, has_added, is_hosted_here, refused, unavailable};
-use crate::receiving::Awaited;
+use crate::shared::answers::Awaited;
 use bytes::Bytes;
 use tim_core::border::shipping::Answer;
 use tim_core::conversation::{Operation, Part, Submission, Write};

@@ -3,8 +3,8 @@
 use super::Gateway;
 use super::worker::Worker;
 use crate::federation::sweep;
-use crate::shipments::decode_answer;
-use crate::shipping::driver::Link;
+use crate::shared::driver::Link;
+use crate::shared::shipments::decode_answer;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;

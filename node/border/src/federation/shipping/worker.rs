@@ -3,7 +3,7 @@
 use super::link::ClusterLink;
 use super::{Gateway, pause_after};
 use crate::federation::{states, sweep};
-use crate::shipping::{age, driver};
+use crate::shared::driver::{self, age};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

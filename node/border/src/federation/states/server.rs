@@ -3,7 +3,7 @@
 use super::{ITEMS_MAX, Role};
 use crate::federation::access::is_hosted_here;
 use crate::federation::{Federation, caller};
-use crate::states::{cursors, member_states};
+use crate::shared::{cursors, member_states};
 use tim_catalogue::Report;
 use tim_core::conversation::MemberState;
 use tim_core::device::DeviceList;

@@ -3,7 +3,7 @@
 use super::compare::{PAGE_ITEMS, mark_unmatched};
 use super::convert;
 use crate::MESSAGE_BYTES_MAX;
-use crate::join::transfer;
+use crate::datacenters::join::transfer;
 use std::sync::Arc;
 use tim_core::border::sweep::{BucketHashes, Buckets, Range};
 use tim_node_runtime::Runtime;

@@ -1,8 +1,8 @@
 //! The two streams from a gateway to its peer.
 
 use super::Gateway;
-use super::driver::Link;
-use crate::shipments::{decode_answer, encode_shipment};
+use crate::shared::driver::Link;
+use crate::shared::shipments::{decode_answer, encode_shipment};
 use crate::{Border, MESSAGE_BYTES_MAX};
 use futures::future::BoxFuture;
 use futures::{Stream as FuturesStream, StreamExt as _};

@@ -5,7 +5,6 @@
 //! the changes that need a single actor ([`leader`]).
 
 mod activation;
-mod calls;
 mod client;
 mod gate;
 mod handshake;
@@ -18,7 +17,7 @@ mod server;
 mod storage;
 mod tls;
 
-pub use calls::{caller, report, status};
+pub use crate::{caller, report, status};
 pub use storage::{check_unconfigured, watch_unconfigured};
 
 use crate::Border;

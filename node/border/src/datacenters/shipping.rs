@@ -1,10 +1,11 @@
 //! The border gateway: for each database and peer, one node ships the owed events, cursors and member states.
 
-pub(crate) mod driver;
 mod outbound;
 mod traces;
 
-use crate::{Border, states};
+use super::states;
+use crate::Border;
+use crate::shared::driver::{self, age, resume_panic};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -85,15 +86,6 @@ async fn serve(border: &Border, peer: Member) {
         while let Some(result) = tasks.try_join_next() {
             resume_panic(result);
         }
-    }
-}
-
-/// Returns the result of a task that was not aborted, and passes a panic on to the supervisor.
-pub(crate) fn resume_panic<T>(result: Result<T, tokio::task::JoinError>) -> Option<T> {
-    match result.map_err(tokio::task::JoinError::try_into_panic) {
-        Ok(value) => Some(value),
-        Err(Ok(panic)) => std::panic::resume_unwind(panic),
-        Err(Err(_)) => None,
     }
 }
 
@@ -198,9 +190,4 @@ impl Drop for Gateway {
             .data_centers
             .report_backlog(self.peer.number, &self.database, None);
     }
-}
-
-/// Returns the time since a moment in Unix nanoseconds.
-pub(crate) fn age(since_ns: i64) -> Duration {
-    Duration::from_nanos(u64::try_from(clock::wall_ns().saturating_sub(since_ns)).unwrap_or(0))
 }

@@ -6,7 +6,7 @@ use super::lifecycle::FAST_POLL_INTERVAL;
 use super::nodes::Nodes;
 use super::record::Record;
 use super::storage::{attempt, open};
-use crate::{join, sweep};
+use crate::datacenters::{join, sweep};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::feature::Feature;

@@ -14,7 +14,6 @@ use tim_proto::border::v1::sessions_client::SessionsClient;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
-pub(crate) use gossip::Inbox;
 pub(crate) use server::{peer_service, service};
 
 /// Runs from the start of the node, because sessions may open before the data centre replicates.

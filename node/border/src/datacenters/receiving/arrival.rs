@@ -1,6 +1,6 @@
 //! Decodes and validates a shipment.
 
-use crate::shipments::{decode_conversation, decode_heads};
+use crate::shared::shipments::{decode_conversation, decode_heads};
 use tim_core::border::shipping::Answer;
 use tim_core::conversation::{EventRef, MalformedEvent, Operation, SentMessages, Submission, Write};
 use tim_core::id::{AccountId, ConversationId};
@@ -130,7 +130,7 @@ fn fits_conversation(submission: &Submission) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shipments::encode_shipment;
+    use crate::shared::shipments::encode_shipment;
     use bytes::Bytes;
     use std::sync::Arc;
     use tim_core::border::shipping::Shipment;

@@ -1,8 +1,8 @@
 //! Replicates read positions and preferences.
 
 use crate::Border;
-use crate::shipments::{decode_conversation, encode_conversation};
-use crate::states::{self, Pass};
+use crate::datacenters::states::{self, Pass};
+use crate::shared::member_states::{decode, encode};
 use std::collections::BTreeMap;
 use tim_catalogue::Report;
 use tim_core::conversation::MemberState;
@@ -91,20 +91,4 @@ async fn notify(border: &Border, outcomes: Vec<(&MemberStateId, MemberStateOutco
             border.service.notify_own_change(account, &chat);
         }
     }
-}
-
-pub(crate) fn encode(id: &MemberStateId, state: MemberState) -> ShippedMemberState {
-    ShippedMemberState {
-        conversation: encode_conversation(&id.conversation),
-        account: id.account.as_str().to_owned(),
-        state: state.encode().into(),
-    }
-}
-
-pub(crate) fn decode(shipped: &ShippedMemberState) -> Option<(MemberStateId, MemberState)> {
-    let id = MemberStateId {
-        conversation: decode_conversation(&shipped.conversation)?,
-        account: AccountId::new(&shipped.account).ok()?,
-    };
-    Some((id, MemberState::decode(&shipped.state)?))
 }

@@ -1,19 +1,12 @@
-//! What handlers and callers need from the link: the caller's number, and catalogue codes in gRPC errors.
+//! Carries catalogue codes in gRPC errors.
 
 use tim_catalogue::{Report, node as causes};
-use tim_core::id::DataCenterNumber;
+use tonic::Status;
 use tonic::metadata::MetadataValue;
-use tonic::{Request, Status};
 
 const CODE_KEY: &str = "tim-code";
 /// Longest text from a peer that is shown.
 const MESSAGE_CHARACTERS_MAX: usize = 500;
-
-/// Returns the data centre that made a request.
-pub fn caller<T>(request: &Request<T>) -> Result<DataCenterNumber, Status> {
-    let number = request.extensions().get().copied();
-    number.ok_or_else(|| Status::unauthenticated("no handshake on this connection"))
-}
 
 /// Turns a report into a gRPC error that keeps its code.
 pub fn status(report: &Report) -> Status {

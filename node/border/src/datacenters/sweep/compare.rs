@@ -1,7 +1,7 @@
 //! One comparison with a peer.
 
 use super::convert;
-use crate::join::transfer::{self, call, unsupported};
+use crate::datacenters::join::transfer::{self, call, unsupported};
 use tim_catalogue::Report;
 use tim_core::border::sweep::{BucketHashes, Buckets, Digest, Kind, Range, unmatched};
 use tim_core::id::{DataCenterNumber, Slot};

@@ -1,6 +1,5 @@
 //! Carries out the effects of a [`Shipper`], for a data centre or for another cluster.
 
-use super::{age, resume_panic};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -163,4 +162,18 @@ async fn list(
         _ => None,
     };
     Ok(rows.into_iter().filter_map(convert).collect())
+}
+
+/// Returns the result of a task that was not aborted, and passes a panic on to the supervisor.
+pub(crate) fn resume_panic<T>(result: Result<T, tokio::task::JoinError>) -> Option<T> {
+    match result.map_err(tokio::task::JoinError::try_into_panic) {
+        Ok(value) => Some(value),
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        Err(Err(_)) => None,
+    }
+}
+
+/// Returns the time since a moment in Unix nanoseconds.
+pub(crate) fn age(since_ns: i64) -> Duration {
+    Duration::from_nanos(u64::try_from(clock::wall_ns().saturating_sub(since_ns)).unwrap_or(0))
 }

@@ -12,30 +12,13 @@ use tim_node_runtime::{clock, random};
 use tim_peer::coordinates::{decode, encode};
 use tim_proto::peer::v1::SessionGossip;
 use tim_telemetry::{Gauge, attribute, gauge, names};
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 /// The rendezvous key that selects the gateway.
 const GATEWAY_KEY: &[u8] = b"border sessions";
-/// Most received messages that wait for the machine. Further ones stall their streams.
-const INBOX_MAX: usize = 64;
 /// Most messages that wait for one recipient. Further ones are dropped, and digests repair the loss.
 const QUEUE_MAX: usize = 512;
-
-/// Received messages, each with the other end of its stream.
-#[derive(Debug)]
-pub(crate) struct Inbox {
-    pub(super) sender: mpsc::Sender<(Peer, SessionGossip)>,
-    receiver: Mutex<mpsc::Receiver<(Peer, SessionGossip)>>,
-}
-
-impl Default for Inbox {
-    fn default() -> Self {
-        let (sender, receiver) = mpsc::channel(INBOX_MAX);
-        let receiver = Mutex::new(receiver);
-        Self { sender, receiver }
-    }
-}
 
 struct Driver<'a> {
     border: &'a Border,

@@ -6,8 +6,9 @@
 mod arrival;
 mod lists;
 
-use crate::shipments::encode_answer;
-use crate::states::{cursors, member_states};
+use crate::datacenters::states::{cursors, member_states};
+use crate::shared::answers::{Awaited, failure, look_for_heads};
+use crate::shared::shipments::encode_answer;
 use crate::{Border, MESSAGE_BYTES_MAX, caller};
 use arrival::Arrival;
 use lists::Lists;
@@ -16,11 +17,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::border::shipping::Answer;
-use tim_core::conversation::{EventRef, Refusal};
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber};
 use tim_core::submit::Outcome;
 use tim_node_runtime::clock;
-use tim_node_runtime::databases::Databases;
 use tim_proto::border::v1::replication_server::{Replication, ReplicationServer};
 use tim_proto::border::v1::{
     MergeCursorsRequest, MergeCursorsResponse, MergeMemberStatesRequest, MergeMemberStatesResponse,
@@ -70,14 +69,6 @@ struct Submitted {
     /// What remains if all submitted events are stored.
     awaited: Awaited,
     _spans: Vec<Span>,
-}
-
-/// A shipment's answer before its heads have been looked for.
-pub(crate) struct Awaited {
-    pub(crate) conversation: ConversationId,
-    /// The heads that are not among its events.
-    pub(crate) heads: Vec<EventRef>,
-    pub(crate) answer: Answer,
 }
 
 #[tonic::async_trait]
@@ -254,47 +245,9 @@ impl Shared {
     }
 }
 
-/// Returns the final answers: a shipment is present only if its heads are stored too.
-pub(crate) async fn look_for_heads(databases: &Databases, shipments: Vec<Awaited>) -> Vec<Answer> {
-    let (mut answers, mut places, mut wanted) = (Vec::new(), Vec::new(), Vec::new());
-    for (place, shipment) in shipments.into_iter().enumerate() {
-        if shipment.answer == Answer::Present && !shipment.heads.is_empty() {
-            places.push(place);
-            wanted.push((shipment.conversation, shipment.heads));
-        }
-        answers.push(shipment.answer);
-    }
-    if wanted.is_empty() {
-        return answers;
-    }
-    let found = databases.has_events(&wanted).await.unwrap_or_default();
-    for (index, place) in places.into_iter().enumerate() {
-        answers[place] = match found.get(index) {
-            Some(true) => Answer::Present,
-            Some(false) => Answer::Missing,
-            None => Answer::Unavailable,
-        };
-    }
-    answers
-}
-
 /// Returns the share of the budget that a request takes.
 fn cost(request: &ShipRequest) -> u32 {
     let events = request.shipments.iter().flat_map(|shipment| &shipment.events);
     let events: usize = events.map(|event| event.submission.len() + OVERHEAD_BYTES).sum();
     (events + request.shipments.len() * OVERHEAD_BYTES).min(BUDGET_BYTES) as u32
-}
-
-/// Returns the answer if the event is not stored.
-pub(crate) fn failure(outcome: &Outcome) -> Option<Answer> {
-    match outcome {
-        Outcome::Stored { .. } | Outcome::Refused(Refusal::AlreadyReplicated) => None,
-        Outcome::Refused(Refusal::MissingDependency) => Some(Answer::Missing),
-        // This is the refusal of a home that has not learnt yet that the data centre replicates.
-        Outcome::Refused(Refusal::NotAllowed) | Outcome::Busy => Some(Answer::Unavailable),
-        Outcome::Refused(Refusal::Deferred | Refusal::TooManyRequests) => Some(Answer::Unavailable),
-        Outcome::Refused(_) => Some(Answer::Refused(
-            "it does not fit the stored conversation".to_owned(),
-        )),
-    }
 }
