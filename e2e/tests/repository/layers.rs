@@ -2,68 +2,210 @@
 
 use crate::error_codes::sources;
 use std::collections::{BTreeMap, BTreeSet};
+use tim_e2e::generate::repository_root;
 
-const CRATES: [&str; 6] = [
-    "node/src/",
-    "node/border/src/",
-    "node/runtime/src/",
-    "node/service/src/",
-    "node/edge/src/",
-    "node/admin/src/",
+/// The modules whose children must not form a cycle, as (source directory, module).
+const ACYCLIC: [(&str, &str); 7] = [
+    ("node/src/", "crate"),
+    ("node/border/src/", "crate"),
+    ("node/border/src/", "crate::datacenters"),
+    ("node/runtime/src/", "crate"),
+    ("node/service/src/", "crate"),
+    ("node/edge/src/", "crate"),
+    ("node/admin/src/", "crate"),
 ];
 
-fn identifiers(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|character: char| !character.is_alphanumeric() && character != '_')
+/// Layers, as (source directory, module, the only other modules that it may import).
+const LAYERS: [(&str, &str, &[&str]); 3] = [
+    ("node/store/src/", "crate::sql", &[]),
+    ("node/border/src/", "crate::datacenters", &["crate::shared"]),
+    ("node/border/src/", "crate::federation", &["crate::shared"]),
+];
+
+fn is_identifier(character: char) -> bool {
+    character.is_alphanumeric() || character == '_'
 }
 
-/// The top-level modules that the `crate::` paths in a file name.
-fn imports(text: &str) -> BTreeSet<String> {
-    let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
-    let code: String = code.collect();
-    let paths = code.split("crate::").skip(1).flat_map(|rest| {
-        let group = rest.strip_prefix('{').and_then(|group| group.split(';').next());
-        let paths = group.map_or(vec![rest], |group| group.split(',').collect());
-        paths
-            .into_iter()
-            .filter_map(|path| identifiers(path.trim()).next())
-    });
-    paths.map(str::to_owned).collect()
+fn identifiers(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|character| !is_identifier(character))
+}
+
+fn is_within(module: &str, ancestor: &str) -> bool {
+    let rest = module.strip_prefix(ancestor);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
+}
+
+/// Expands the path that `text` begins with, such as `a::{b, c::D}`, into `paths`. Returns the text after it.
+fn expand<'a>(text: &'a str, prefix: &str, paths: &mut Vec<String>) -> &'a str {
+    let rest = text.trim_start_matches(|character| is_identifier(character) || character == ':');
+    let path = format!("{prefix}{}", &text[..text.len() - rest.len()]);
+    let Some(mut rest) = rest.strip_prefix('{') else {
+        paths.push(path.trim_end_matches("::self").to_owned());
+        return rest;
+    };
+    while rest.starts_with(|character| character != '}') {
+        rest = expand(rest.trim_start(), &path, paths);
+        // Skips `as name`.
+        rest = rest.trim_start_matches(|character| character != ',' && character != '}');
+        rest = rest.trim_start_matches(',').trim_start();
+    }
+    rest.strip_prefix('}').unwrap_or(rest)
+}
+
+/// One file, without its comments and unit tests.
+#[derive(Default)]
+struct Module {
+    /// The paths of its `use` declarations.
+    uses: Vec<String>,
+    /// Everything except `use` and `mod` declarations.
+    code: String,
+}
+
+impl Module {
+    fn parse(text: &str) -> Self {
+        let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+        let mut module = Self::default();
+        let lines = text.lines().filter(|line| !line.trim_start().starts_with("//"));
+        let text: String = lines.flat_map(|line| [line, "\n"]).collect();
+        let mut rest = text.as_str();
+        while let Some((line, next)) = rest.split_once('\n') {
+            let visibility = line
+                .split_inclusive(' ')
+                .next()
+                .filter(|word| word.starts_with("pub"));
+            let item = &rest[visibility.map_or(0, str::len)..];
+            rest = next;
+            if let Some(path) = item.strip_prefix("use ") {
+                rest = expand(path, "", &mut module.uses);
+            } else if !item.starts_with("mod ") {
+                module.code.extend([line, "\n"]);
+            }
+        }
+        module
+    }
+}
+
+/// The modules of a crate, by paths such as `crate::sql::fence`.
+struct Crate(BTreeMap<String, Module>);
+
+impl Crate {
+    fn read(directory: &str) -> Self {
+        let modules = sources().into_iter().filter_map(|source| {
+            let file = source.path.strip_prefix(directory)?.strip_suffix(".rs")?;
+            let path = format!("crate::{}", file.trim_end_matches("/mod").replace('/', "::"));
+            // `source.text` ends at the first `#[cfg(test)]`, which may precede the imports.
+            let text = std::fs::read_to_string(repository_root().join(&source.path)).ok()?;
+            Some((path.trim_end_matches("::lib").to_owned(), Module::parse(&text)))
+        });
+        Self(modules.collect())
+    }
+
+    /// Returns the module that defines what `path` names in `module`, following re-exports. `None` is another crate.
+    fn resolve(&self, module: &str, path: &str) -> Option<String> {
+        let (name, rest) = path.split_once("::").unwrap_or((path, ""));
+        let next = match name {
+            "crate" => name.to_owned(),
+            "super" => module.rsplit_once("::")?.0.to_owned(),
+            _ => format!("{module}::{name}"),
+        };
+        let next = match self.import_of(module, name) {
+            Some(import) if !self.0.contains_key(&next) => self.resolve(module, import)?,
+            _ => self.0.contains_key(&next).then_some(next)?,
+        };
+        let item = identifiers(rest).next().unwrap_or_default();
+        let is_elsewhere = item == "super"
+            || self.0.contains_key(&format!("{next}::{item}"))
+            || self.import_of(&next, item).is_some();
+        match is_elsewhere {
+            true => self.resolve(&next, rest),
+            false => Some(next),
+        }
+    }
+
+    fn import_of(&self, module: &str, name: &str) -> Option<&str> {
+        let mut uses = self.0.get(module)?.uses.iter().map(String::as_str);
+        uses.find(|path| path.rsplit("::").next() == Some(name) && identifiers(path).next() != Some(name))
+    }
+
+    /// Returns the modules that `module` imports or calls. Declaring a child or re-exporting from it does not count.
+    fn dependencies(&self, module: &str) -> BTreeSet<String> {
+        let Module { uses, code } = &self.0[module];
+        let is_outward = |path: &&String| path.starts_with("crate::") || path.starts_with("super::");
+        let mut paths: Vec<String> = uses.iter().filter(is_outward).cloned().collect();
+        for (start, _) in code.match_indices("crate::").chain(code.match_indices("super::")) {
+            if !code[..start].ends_with(|character| is_identifier(character) || character == ':') {
+                expand(&code[start..], "", &mut paths);
+            }
+        }
+        let words = identifiers(code).filter(|word| !["crate", "super"].contains(word));
+        let paths: BTreeSet<&str> = paths.iter().map(String::as_str).chain(words).collect();
+        let modules = paths.into_iter().filter_map(|path| self.resolve(module, path));
+        modules.collect()
+    }
+
+    fn within<'a>(&'a self, ancestor: &'a str) -> impl Iterator<Item = &'a String> {
+        self.0.keys().filter(move |module| is_within(module, ancestor))
+    }
+}
+
+/// The parent is a node of the graph too, because its children can import the items that it defines.
+#[test]
+fn top_level_modules_have_no_cycles() {
+    for (directory, parent) in ACYCLIC {
+        let modules = Crate::read(directory);
+        let depth = parent.split("::").count();
+        let node = |module: &str| module.split("::").take(depth + 1).collect::<Vec<_>>().join("::");
+        let mut graph: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for module in modules.within(parent) {
+            let others = modules.dependencies(module).into_iter().map(|other| node(&other));
+            let others = others.filter(|other| *other != node(module));
+            graph.entry(node(module)).or_default().extend(others);
+        }
+        assert!(graph.len() > 3, "{parent} was not found in {directory}");
+        // Removing modules without remaining dependencies leaves those in or above a cycle.
+        while let Some(leaf) = graph
+            .iter()
+            .find(|(_, others)| others.iter().all(|other| !graph.contains_key(other)))
+            .map(|(module, _)| module.clone())
+        {
+            graph.remove(&leaf);
+        }
+        assert!(graph.is_empty(), "{directory} has a cycle among {graph:#?}");
+    }
 }
 
 #[test]
-fn top_level_modules_have_no_cycles() {
-    let sources = sources();
-    for root in CRATES {
-        let mut graph: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
-        for source in &sources {
-            if let Some(module) = source
-                .path
-                .strip_prefix(root)
-                .and_then(|path| identifiers(path).next())
-            {
-                let others = imports(&source.text).into_iter().filter(|other| other != module);
-                graph.entry(module).or_default().extend(others);
-            }
+fn layers_import_only_the_layers_below() {
+    let mut forbidden = Vec::new();
+    for (directory, layer, below) in LAYERS {
+        let modules = Crate::read(directory);
+        assert!(
+            modules.within(layer).count() > 3,
+            "{layer} was not found in {directory}"
+        );
+        for module in modules.within(layer) {
+            let mut others = modules.dependencies(module);
+            others.retain(|other| {
+                !below
+                    .iter()
+                    .chain([&layer])
+                    .any(|allowed| is_within(other, allowed))
+            });
+            forbidden.extend(
+                others
+                    .iter()
+                    .map(|other| format!("{directory}: {module} imports {other}")),
+            );
         }
-        assert!(graph.len() > 5, "{root} was not found");
-        // Removing modules without remaining dependencies leaves those in or above a cycle.
-        let is_leaf = |graph: &BTreeMap<&str, BTreeSet<String>>, module: &str| {
-            graph[module]
-                .iter()
-                .all(|other| !graph.contains_key(other.as_str()))
-        };
-        while let Some(leaf) = graph.keys().copied().find(|module| is_leaf(&graph, module)) {
-            graph.remove(leaf);
-        }
-        assert!(graph.is_empty(), "{root} has a cycle among {graph:#?}");
     }
+    assert!(forbidden.is_empty(), "{forbidden:#?}");
 }
 
 #[test]
 fn the_service_does_not_handle_tim_requests_or_responses() {
     for source in sources()
         .iter()
-        .filter(|source| source.path.starts_with("node/service/"))
+        .filter(|source| source.path.starts_with("node/service/src/"))
     {
         let named = identifiers(&source.text).find(|name| ["TimReq", "TimAck", "ClientFrame"].contains(name));
         assert_eq!(named, None, "{}", source.path);
