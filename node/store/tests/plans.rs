@@ -1,10 +1,5 @@
 //! The plans of the statements that chat consists of, on every engine, in databases that hold something: none of them
 //! reads a whole table.
-//!
-//! ```text
-//! TIM_WRITE_PLANS=1 cargo test -p tim-store --test plans
-//! ```
-//! writes `docs/reference/statements.md` anew.
 
 #![allow(
     clippy::unwrap_used,
@@ -46,8 +41,6 @@ mod rooms;
 #[path = "suite/replication/site.rs"]
 #[allow(dead_code, reason = "shared with the suite, which uses all of it")]
 mod site;
-
-use std::fmt::Write as _;
 
 use support::{EPOCH, Engine, Fresh, NOW_NS, Pair, Raw, submission};
 use tim_core::conversation::{ConversationBatch, Operation};
@@ -93,11 +86,9 @@ const SEARCHES: [(&str, &str); 6] = [
 ];
 /// No index knows times: a statement with such a condition reads every newer entry.
 const WITHOUT_INDEX: &str = "m.timestamp_ns <=";
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/statements.md");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_statement_of_the_hot_path_reads_a_whole_table() {
-    let mut page = String::from(HEAD);
     let mut offenders = Vec::new();
     for (engine, title) in [
         (Engine::Sqlite, "SQLite"),
@@ -138,10 +129,6 @@ async fn no_statement_of_the_hot_path_reads_a_whole_table() {
         explained.extend(federated(engine).await);
         assert!(explained.len() > 12, "{title}: {}", explained.len());
         offenders.extend(explained.iter().filter(|one| reads_too_much(one)).cloned());
-        write_section(&mut page, title, &explained);
-    }
-    if std::env::var_os("TIM_WRITE_PLANS").is_some() {
-        std::fs::write(PAGE, page).unwrap();
     }
     assert!(offenders.is_empty(), "{offenders:#?}");
 }
@@ -352,31 +339,4 @@ async fn deliver(database: &Database, pair: &Pair) {
     };
     assert_eq!(database.entries_after(wanted).await.unwrap().len(), 10);
     confirm(database, pair, [2, 5]).await;
-}
-
-const HEAD: &str = "# Statements and their plans
-
-<!-- Generated: TIM_WRITE_PLANS=1 cargo test -p tim-store --test plans -->
-
-The query plans of the statements used for login, chat, webhooks, retention, account deletion, replication and federation, on each engine. The
-databases hold 600 accounts, 300 direct conversations with 14,100 entries, 300 encrypted ones with 3,000 sessions, and 30 rooms of 61 members, with fresh statistics.
-For replication, they also hold 300 conversations with 7,080 events, each owed to seven peers. For federation, another database holds 300 conversations with 2,400 signed events.
-
-A test checks that no statement scans a whole table or reads a conversation from its start. The exceptions are `tim_fence`
-(one row per range), `tim_storage_key` (one row), `tim_account_deletion` (one row per deletion in progress), and periodic scans of login tokens and blocked accounts.
-
-Keys are passed as one JSON value that the engine unpacks (`k`), so a statement takes one round trip for any number of rows.
-INSERTs write up to 256 rows by key and are omitted.
-";
-
-fn write_section(page: &mut String, title: &str, explained: &[Explained]) {
-    let _ = write!(page, "\n## {title}\n");
-    for one in explained {
-        let plan = one.plan.join("\n");
-        let _ = write!(
-            page,
-            "\n### {}\n\n```sql\n{}\n```\n\n```text\n{plan}\n```\n",
-            one.summary, one.text
-        );
-    }
 }
