@@ -32,7 +32,8 @@ const GAMMA: u8 = 3;
 /// A cluster that hosts neither user.
 const OUTSIDER: u8 = 4;
 
-/// Alpha runs on the engine under test, and the others on SQLite.
+/// Alpha runs on the engine under test, and the others on SQLite. Bind the whole second array: a pattern that
+/// skips an element deletes its files at once.
 async fn clusters(engine: Engine) -> ([Cluster; 3], [Fresh; 3]) {
     let fresh = [
         Fresh::new(engine).await,
@@ -149,7 +150,7 @@ async fn erased_message_is_relayed_as_a_proof_and_nothing_else_expires(engine: E
 }
 
 async fn room_converges_and_its_copy_can_be_removed(engine: Engine) {
-    let ([alpha, beta, _], [fresh, ..]) = clusters(engine).await;
+    let ([alpha, beta, _], fresh) = clusters(engine).await;
     let (alice, bob) = users();
     let name = RoomName {
         founder: alice.address,
@@ -214,7 +215,7 @@ async fn room_converges_and_its_copy_can_be_removed(engine: Engine) {
         "conversation message event signed_event logged_record replica room room_member key_epoch owed";
     for table in tables.split(' ') {
         assert_eq!(
-            fresh.sql(&format!("SELECT COUNT(*) FROM tim_{table}")).await,
+            fresh[0].sql(&format!("SELECT COUNT(*) FROM tim_{table}")).await,
             "0",
             "{table}"
         );
@@ -341,7 +342,7 @@ async fn local_submission_is_refused_unless_it_can_cross_clusters() {
 
 #[tokio::test]
 async fn lying_host_cannot_grant_for_others_or_shadow_a_message() {
-    let ([alpha, beta, _], [fresh, ..]) = clusters(Engine::Sqlite).await;
+    let ([alpha, beta, _], fresh) = clusters(Engine::Sqlite).await;
     let (alice, bob) = users();
     let (chat, both) = (alpha.befriend(&alice, &beta, &bob).await, [&alice, &bob]);
     let request = Request::direct(&alice, bob.address);
@@ -372,7 +373,7 @@ async fn lying_host_cannot_grant_for_others_or_shadow_a_message() {
     let verdicts = alpha.receive(beta.id, &lies, &both).await;
     let kinds: Vec<_> = verdicts.iter().map(kind).collect();
     assert_eq!(kinds, [Ok(EntryKind::Message), Ok(EntryKind::Tombstone)]);
-    assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_grant").await, "0");
+    assert_eq!(fresh[0].sql("SELECT COUNT(*) FROM tim_grant").await, "0");
     let found = alpha.site.database.entry_by_mid(EPOCH, &chat.id(), mid).await;
     assert_eq!(found.unwrap().unwrap().body, "by alice");
     alpha.send(&request, Operation::Burn(mid), b"").await;
