@@ -80,7 +80,7 @@ impl Users {
             }
             tim_config::Users::Database => {
                 let database = &config.accounts.database;
-                let kept = Duration::from_millis(database.remembered_millis.max(1));
+                let kept = Duration::from_millis(database.remembered_millis);
                 let directory = Directory::new(database, Arc::clone(board));
                 let rooms = KnownRooms::kept(kept);
                 Self::Database(Box::new(directory), Permissions::kept(kept), rooms)
