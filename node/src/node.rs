@@ -4,7 +4,6 @@ use crate::drain::DrainControl;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::Instant;
 use tim_cluster::control::ControlGroup;
 use tim_cluster::membership::Membership;
 use tim_cluster::tls::Trust;
@@ -17,6 +16,7 @@ use tim_node_service::Service;
 use tim_node_service::comings::Comings;
 use tim_node_service::retention::Walks;
 use tim_node_service::webhooks::Webhooks;
+use tokio::time::Instant;
 
 /// Dereferences to its [`Runtime`]. No other crate sees it.
 pub(crate) struct Node {

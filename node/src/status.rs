@@ -4,10 +4,10 @@ use crate::node::Node;
 use crate::{data_centers, repartition, storage_key};
 use serde::Serialize;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
 use tim_cluster::membership::MemberState;
 use tim_core::drain;
 use tim_node_runtime::board::{Board, Effect};
+use tokio::time::Instant;
 
 /// Version of this structure: raised when a field changes its meaning or goes; fields are added without.
 pub(crate) const SCHEMA_VERSION: u32 = 1;

@@ -19,7 +19,8 @@ use libp2p_swarm::{
 };
 use std::num::NonZeroUsize;
 use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 pub(crate) const REFRESH_INTERVAL: Duration = Duration::from_mins(10);
 const PATHS: NonZeroUsize = NonZeroUsize::new(8).unwrap();

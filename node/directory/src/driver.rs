@@ -21,8 +21,9 @@ use libp2p_identify as identify;
 use libp2p_kad as kad;
 use libp2p_swarm::{StreamProtocol, Swarm, SwarmEvent};
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
 
 const COMMANDS_MAX: usize = 64;
 const IDLE_CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -118,7 +119,7 @@ impl Driver {
                 event = self.swarm.select_next_some() => self.on_event(event),
                 Some(command) = self.commands.recv() => command(self),
                 Some((attempt, result)) = self.attempts.next() => self.finish_publication(&attempt, result),
-                () = tokio::time::sleep_until(wake.into()) => {}
+                () = tokio::time::sleep_until(wake) => {}
                 () = self.status.closed() => return,
             }
         }

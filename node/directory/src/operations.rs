@@ -4,8 +4,9 @@ use crate::K;
 use crate::driver::{Command, Driver, Outcome, Query};
 use crate::error::Error;
 use crate::record::{Record, check_key};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 /// Sends commands to the driver.
 #[derive(Clone)]

@@ -8,7 +8,7 @@ use libp2p_kad::store::{self, RecordStore};
 use libp2p_kad::{self as kad, ProviderRecord, RecordKey};
 use std::borrow::Cow;
 use std::iter::{Empty, empty};
-use std::time::Instant;
+use tokio::time::Instant;
 
 /// Kademlia never writes or lists records: inbound puts are filtered, and its own replication is disabled.
 pub(crate) struct Records {

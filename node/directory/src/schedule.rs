@@ -4,7 +4,8 @@ use crate::config::Limits;
 use crate::error::Error;
 use crate::record::Record;
 use std::collections::{BTreeSet, HashMap};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 const RUNNING_MAX: usize = 4;
 const BACKOFF_MIN: Duration = Duration::from_secs(2);

@@ -6,7 +6,8 @@ use crate::record::{Record, Validator};
 use libp2p_identity::PeerId;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 const RATE_WINDOW: Duration = Duration::from_secs(10);
 /// Bounds the rate limiter's memory. Further senders are refused until the window ends.

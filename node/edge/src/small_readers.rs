@@ -3,9 +3,9 @@
 //! atim is normally recognised by its handshake or by the padding of its login (see `Live::learn`). Both can fail
 //! behind a proxy that rewrites headers. When such a client reconnects to this node, it gets small frames until a request identifies it.
 
-use moka::sync::Cache;
 use std::time::Duration;
 use tim_core::id::{AccountId, DeviceClass};
+use tim_node_runtime::expiring::ExpiringCache;
 
 /// So many are remembered, and so long: clients come back within seconds.
 const REMEMBERED_MAX: u64 = 10_000;
@@ -13,12 +13,11 @@ const REMEMBERED_FOR: Duration = Duration::from_mins(10);
 
 /// Accounts and classes of devices whose clients have closed over a large frame.
 #[derive(Debug)]
-pub(crate) struct SmallReaders(Cache<(AccountId, DeviceClass), ()>);
+pub(crate) struct SmallReaders(ExpiringCache<(AccountId, DeviceClass), ()>);
 
 impl Default for SmallReaders {
     fn default() -> Self {
-        let cache = Cache::builder().max_capacity(REMEMBERED_MAX);
-        Self(cache.time_to_live(REMEMBERED_FOR).build())
+        Self(ExpiringCache::new(REMEMBERED_MAX, REMEMBERED_FOR))
     }
 }
 

@@ -1,30 +1,37 @@
 //! The two clocks: a monotonic one for waiting, the wall clock for timestamps; and the notice when the latter jumps.
 
+use std::cell::Cell;
 use std::sync::OnceLock;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use tim_core::time::Moment;
+use tim_environment::clock::{monotonic, unix_time};
+use tokio::time::Instant;
 
 /// A difference between the two clocks that grows by more than this at once is a jump.
 pub const JUMP_MIN: Duration = Duration::from_secs(2);
 
-fn origin() -> Instant {
-    static ORIGIN: OnceLock<Instant> = OnceLock::new();
-    *ORIGIN.get_or_init(Instant::now)
-}
-
 /// Monotonic time since the process began to ask, in the pure cores' form.
 pub fn now() -> Moment {
-    Moment(u64::try_from(origin().elapsed().as_millis()).unwrap_or(u64::MAX))
+    Moment(u64::try_from(monotonic().as_millis()).unwrap_or(u64::MAX))
+}
+
+/// Returns the current instant, later than any that this thread got here before, for deciding which of two events came
+/// first. Two readings of a coarse or paused clock can be equal.
+pub fn ordered_now() -> Instant {
+    thread_local! {
+        static LAST: Cell<Option<Instant>> = const { Cell::new(None) };
+    }
+    let now = Instant::now();
+    let now = LAST
+        .get()
+        .map_or(now, |last| now.max(last + Duration::from_nanos(1)));
+    LAST.set(Some(now));
+    now
 }
 
 /// Wall clock, nanoseconds since 1970.
 pub fn wall_ns() -> i64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .ok()
-        .and_then(|since| i64::try_from(since.as_nanos()).ok())
-        .unwrap_or(0)
-        + test_offset_ns()
+    i64::try_from(unix_time().as_nanos()).unwrap_or(0) + test_offset_ns()
 }
 
 /// Lets a process test run a node with a wrong clock. Always 0 without debug assertions.
@@ -73,7 +80,7 @@ impl JumpDetector {
 
 /// Monotonic time in nanoseconds.
 pub fn monotonic_ns() -> i64 {
-    i64::try_from(origin().elapsed().as_nanos()).unwrap_or(i64::MAX)
+    i64::try_from(monotonic().as_nanos()).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ pub mod databases;
 pub mod datacenters;
 pub mod engine;
 pub mod engine_task;
+pub mod expiring;
 pub mod foreign_sessions;
 pub mod listener;
 pub mod log_limit;

@@ -1,8 +1,9 @@
 //! Limits how often a warning that clients can trigger is logged.
 
 use parking_lot::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::Report;
+use tokio::time::Instant;
 
 const INTERVAL: Duration = Duration::from_secs(60);
 

@@ -6,10 +6,11 @@ use crate::recent::{Recent, RecentFigures};
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::conversation::Operation;
 use tim_core::id::DatabaseName;
 use tim_telemetry::{Counter, Histogram, KeyValue, attribute, counter, histogram, names};
+use tokio::time::Instant;
 
 /// What is counted and timed while messages pass.
 #[derive(Debug)]

@@ -3,7 +3,8 @@
 
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// The window, in seconds.
 const WINDOW_SECONDS: u64 = 10;

@@ -2,12 +2,12 @@
 //! hundred thousand members.
 
 use crate::error::Error;
-use moka::sync::Cache;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::conversation::Standing;
 use tim_core::id::RoomId;
 use tim_core::time::Moment;
+use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::session::Whereabouts;
 use tim_node_runtime::{Runtime, clock};
 use tokio::sync::OnceCell;
@@ -21,7 +21,7 @@ const LOOKED_UP_AT_ONCE: usize = 8_192;
 
 /// The audiences of the moment.
 #[derive(Debug)]
-pub(crate) struct Audiences(Cache<RoomId, Arc<OnceCell<Audience>>>);
+pub(crate) struct Audiences(ExpiringCache<RoomId, Arc<OnceCell<Audience>>>);
 
 /// Everybody who is online of a room.
 #[derive(Debug, Clone)]
@@ -33,11 +33,7 @@ pub(crate) struct Audience {
 
 impl Default for Audiences {
     fn default() -> Self {
-        let rooms = Cache::builder()
-            .max_capacity(ROOMS_MAX)
-            .time_to_live(KNOWN_FOR)
-            .build();
-        Self(rooms)
+        Self(ExpiringCache::new(ROOMS_MAX, KNOWN_FOR))
     }
 }
 

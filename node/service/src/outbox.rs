@@ -6,12 +6,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::id::DatabaseName;
 use tim_core::webhook::{Failure, Kind, Outcome, POLL_MS, Schedule, Step, backoff_ms};
 use tim_node_runtime::random::jittered_ms;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::{Event, MAX_EVENTS_READ, Recipient};
+use tokio::time::Instant;
 
 /// How often the length of a non-empty outbox is checked against its limit.
 const COUNT_INTERVAL: Duration = Duration::from_secs(10);

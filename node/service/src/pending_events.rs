@@ -1,10 +1,10 @@
 //! The state behind `read` and `typing` events.
 
 use crate::chat::Chat;
-use moka::sync::Cache;
 use std::time::Duration;
 use tim_core::id::{AccountId, ConversationId, Mid};
 use tim_node_runtime::coalescing::CoalescingQueue;
+use tim_node_runtime::expiring::ExpiringCache;
 
 /// A node sends at most one `typing` event per account and conversation in this time.
 const TYPING_INTERVAL: Duration = Duration::from_secs(2);
@@ -14,17 +14,14 @@ const TYPISTS_MAX: u64 = 100_000;
 #[derive(Debug)]
 pub(crate) struct PendingEvents {
     pub(crate) reads: CoalescingQueue<(AccountId, Chat), Mid>,
-    pub(crate) typists: Cache<(AccountId, ConversationId), ()>,
+    pub(crate) typists: ExpiringCache<(AccountId, ConversationId), ()>,
 }
 
 impl Default for PendingEvents {
     fn default() -> Self {
         Self {
             reads: CoalescingQueue::default(),
-            typists: Cache::builder()
-                .max_capacity(TYPISTS_MAX)
-                .time_to_live(TYPING_INTERVAL)
-                .build(),
+            typists: ExpiringCache::new(TYPISTS_MAX, TYPING_INTERVAL),
         }
     }
 }

@@ -7,10 +7,11 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::control::{Command, ControlState, Repartition};
 use tim_core::id::Term;
 use tim_core::repartition::Progress;
+use tokio::time::Instant;
 
 const SETTING: &str = "repartition.measurements";
 /// Keeps the setting below `MAX_SETTING_BYTES`, even if every character needs a six-byte escape.

@@ -3,7 +3,7 @@
 use super::measurements::{Rate, Recorder};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::repartition as causes;
 use tim_core::id::Term;
 use tim_core::repartition::{Done, Plan, Step, StepError};
@@ -11,6 +11,7 @@ use tim_node_runtime::databases::Databases;
 use tim_store::StoreError;
 use tim_store::repartition::step_result;
 use tim_telemetry::{Counter, counter, names};
+use tokio::time::Instant;
 
 /// Time limit of a step. It doubles with each consecutive timeout, so that a slow database still makes progress.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);

@@ -12,7 +12,7 @@ use arc_swap::ArcSwap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::{Report, configuration};
 use tim_cluster::control::{ControlGroup, ControlSettings};
 use tim_cluster::keyring::KeyRing;
@@ -42,6 +42,7 @@ use tim_node_service::{Service, comings, webhooks};
 use tim_store::{Announce, StorageKeys, Store, StoreConfig};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 /// Wait before something that is missing at the start is looked for again.
 pub(super) const RETRY: Duration = Duration::from_secs(1);

@@ -5,7 +5,7 @@
 use super::{Rotation, states};
 use futures::future::join_all;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_cluster::control::ControlStatus;
 use tim_cluster::links::{CALL_TIMEOUT, Links};
 use tim_core::feature::Feature;
@@ -16,6 +16,7 @@ use tim_store::keys::KeyTag;
 use tim_store::rotation::RotationStep;
 use tim_telemetry::{attribute, counter, names};
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tracing::Instrument as _;
 
 /// Wait while there is nothing to do, and the longest pause between batches.

@@ -229,8 +229,8 @@ fn row_keys(row: &[Cell]) -> [RowKey; 2] {
 }
 
 pub(crate) fn now_ms() -> i64 {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    i64::try_from(now.unwrap_or_default().as_millis()).unwrap_or(i64::MAX)
+    let now = tim_environment::clock::unix_time();
+    i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
 }
 
 impl Transaction {

@@ -20,8 +20,6 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use tim_core::map::PartitionMap;
 
 use crate::dsn::Engine;
@@ -247,7 +245,7 @@ impl Transaction {
         for statement in [HISTORY].into_iter().chain(step.statements(self.engine())) {
             self.run_plain(summary("MIGRATE", ""), statement).await?;
         }
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let now = tim_environment::clock::unix_time();
         let text = "INSERT INTO tim_migration (version, applied_at) VALUES (?, ?)";
         let values = vec![step.name.into(), now.as_secs().cast_signed().into()];
         self.run(summary("INSERT", "tim_migration"), text, values).await?;

@@ -3,7 +3,7 @@
 pub(crate) mod transfer;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::backoff::Backoff;
 use tim_core::placement::SLOT_COUNT;
@@ -13,7 +13,7 @@ use tim_node_runtime::datacenters::{DataCenters, Member};
 use tim_store::Removal;
 use tim_store::replication::snapshot::{CopyToken, Page, Position, Stage};
 use tim_telemetry::{attribute, counter, names};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::Instrument;
 
 const RETRY: Backoff = Backoff::from_millis(100, 10_000);

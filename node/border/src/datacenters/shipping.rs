@@ -9,7 +9,7 @@ use crate::shared::driver::{self, age, resume_panic};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::border::shipping::{Blockage, Config, Shipper};
 use tim_core::id::{ConversationId, DataCenterNumber, DatabaseName};
@@ -18,6 +18,7 @@ use tim_node_runtime::clock;
 use tim_node_runtime::datacenters::{Backlog, Member, PeerState, PeerStatus};
 use tim_telemetry::{Counter, attribute, counter, names, observe_f64};
 use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::Instant;
 
 /// How often a node checks for which databases it is the gateway.
 const OWNERSHIP_INTERVAL: Duration = Duration::from_millis(200);

@@ -7,7 +7,7 @@ mod server;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::backoff::Backoff;
 use tim_core::border::sweep::{PeerProgress, Step, Sweep, is_synced};
@@ -15,7 +15,7 @@ use tim_core::id::DataCenterNumber;
 use tim_node_runtime::datacenters::{DataCenters, Link, Member, Phase};
 use tim_node_runtime::{Runtime, random};
 use tim_telemetry::{attribute, counter, names};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::Instrument;
 
 pub(crate) use server::service;

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use routes::Routes;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::id::DatabaseName;
 use tim_federation::{Address, ClusterId};
@@ -26,6 +26,7 @@ use tim_telemetry::{counter, names, observe_f64};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::Instant;
 use worker::{Job, Worker};
 
 /// How often a node checks for which databases it is the gateway.

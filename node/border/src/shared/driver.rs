@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::border::shipping::{
     Answer, Blockage, Effect, Event, Owed, RequestId, Scan, Shipment, Shipper, Stream,
@@ -13,6 +13,7 @@ use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
 use tim_store::replication::{self, OwedKind, OwedOrder, OwedPeer, OwedPosition, OwedQuery, Subject};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 /// The longest time before the driver notices that the link is down.
 const SLEEP_MAX: Duration = Duration::from_millis(200);

@@ -5,12 +5,13 @@ mod serve;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tim_wire::extension::TimResponse;
 use tim_wire::{TimAck, TimMessage, TimReq};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 use self::serve::Ended;
 use crate::backoff::{Attempt, Backoff};
@@ -226,7 +227,7 @@ impl Driver {
                     None => return Err(CloseReason::ByApplication),
                 },
                 () = hand_over(&self.events, events), if has_events => {}
-                () = tokio::time::sleep_until(deadline.into()) => self.session.tick(Instant::now()),
+                () = tokio::time::sleep_until(deadline) => self.session.tick(Instant::now()),
             }
         }
     }

@@ -8,14 +8,14 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::SplitSink;
 use futures::{Sink as _, SinkExt as _, StreamExt as _};
 use tim_wire::frame::empty_client_frame;
 use tim_wire::{Command, Encoding};
-use tokio::time::{Sleep, sleep_until, timeout};
+use tokio::time::{Instant, Sleep, sleep_until, timeout};
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::{Error, Message};
 
@@ -80,7 +80,7 @@ impl Driver {
             silent: 0,
             silent_max: self.options.silent_pings_max,
         };
-        let mut alarm = Box::pin(sleep_until(heartbeat.next.into()));
+        let mut alarm = Box::pin(sleep_until(heartbeat.next));
         let mut unflushed = false;
         loop {
             self.set_alarm(alarm.as_mut(), heartbeat.next);
@@ -122,8 +122,7 @@ impl Driver {
         let due = self
             .session
             .deadline()
-            .map_or(heartbeat, |deadline| deadline.min(heartbeat))
-            .into();
+            .map_or(heartbeat, |deadline| deadline.min(heartbeat));
         if alarm.is_elapsed() || due < alarm.deadline() {
             alarm.as_mut().reset(due);
         }

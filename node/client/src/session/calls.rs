@@ -1,7 +1,8 @@
 //! Requests of command 98 that await their responses, which name them by ID and may come in any order.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use tim_wire::extension::TimResponse;
 use tim_wire::{ErrorCode, TimAck};

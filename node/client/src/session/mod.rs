@@ -10,7 +10,7 @@ mod questions;
 mod tests;
 
 use std::collections::VecDeque;
-use std::time::Instant;
+use tokio::time::Instant;
 
 use bytes::Bytes;
 use tim_wire::extension::{self, TimResponse};

@@ -1,11 +1,12 @@
 //! Messages that were sent and have no outcome yet, in the order sent.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tim_wire::{TimAck, TimMessage};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 use tracing::Span;
 
 use crate::{Rejection, SendError, Sent};

@@ -1,9 +1,10 @@
 //! Questions of one kind that wait for their answers. Answers carry no id and come in order.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::{Rejection, RequestError};
 

@@ -9,14 +9,15 @@ use crate::seal::{DATAGRAM_BYTES_MAX, Opener, Rejection, Sealer};
 use arc_swap::ArcSwap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use tim_core::feature::FeatureGate;
 use tim_core::id::{Generation, NodeName};
 use tim_core::time::Moment;
-use tokio::net::{TcpStream, UdpSocket};
+use tim_environment::transport;
+use tokio::net::UdpSocket;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
 /// How often the node looks at its own clock.
 const TICK_INTERVAL: Duration = Duration::from_millis(250);
@@ -316,7 +317,7 @@ impl Agent {
             Effect::Send { to, payload } => match self.sealer.seal(&self.gossip.keys.load(), &payload) {
                 Ok(datagram) => {
                     // Unreachable, refused, full: the protocol allows for loss.
-                    if let Err(error) = self.gossip.socket.send_to(&datagram, to).await {
+                    if let Err(error) = transport::send_to(&self.gossip.socket, &datagram, to).await {
                         tracing::trace!(%error, %to, "gossip not sent");
                     }
                 }
@@ -354,15 +355,13 @@ impl Agent {
 
 /// Gossip (UDP) and peer connections (TCP) share one port number.
 async fn check_port(member: MemberIdentity) -> Option<Event> {
-    let connecting = tokio::time::timeout(PORT_CHECK_TIMEOUT, TcpStream::connect(member.address()));
+    let connecting = tokio::time::timeout(PORT_CHECK_TIMEOUT, transport::connect(member.address()));
     let error = connecting.await.ok()?.err()?;
     (error.kind() == std::io::ErrorKind::ConnectionRefused).then_some(Event::PortClosed(member))
 }
 
 fn unix_ms() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |elapsed| u64::try_from(elapsed.as_millis()).unwrap_or(0))
+    u64::try_from(tim_environment::clock::unix_time().as_millis()).unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use libp2p_identity::PeerId;
 use libp2p_kad::{
     self as kad, GetClosestPeersError, GetClosestPeersOk, GetRecordError, GetRecordOk, QueryResult,
 };
-use std::time::Instant;
+use tokio::time::Instant;
 
 const LOOKUPS_MAX: usize = 32;
 

@@ -12,7 +12,7 @@ use libp2p_kad as kad;
 use libp2p_swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p_swarm::{ConnectionId, DialError};
 use std::collections::BTreeMap;
-use std::time::Instant;
+use tokio::time::Instant;
 
 const DIAL_BACK_ADDRESSES_MAX: usize = 4;
 /// Kademlia draws 16 random keys to hit a bucket, and usually misses all but the farthest four.

@@ -6,7 +6,7 @@
 use super::support::*;
 use crate::*;
 use futures::{StreamExt, stream};
-use std::time::Instant;
+use tokio::time::Instant;
 
 const SWARMS: usize = 200;
 const LIARS: usize = SWARMS * 3 / 10;

@@ -12,7 +12,8 @@ use libp2p_core::transport::{DialOpts, PortUse};
 use libp2p_core::{Endpoint, Transport};
 use libp2p_kad::KBucketKey;
 use libp2p_swarm::ConnectionId;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 const SECOND: Duration = Duration::from_secs(1);
 const A: Sender = Sender::Subnet(Subnet::V4([198, 51, 100]));

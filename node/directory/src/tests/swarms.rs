@@ -4,8 +4,9 @@ use super::support::*;
 use crate::driver::{Driver, Query};
 use crate::*;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 fn knowing(peers: &[&Identity]) -> Config {
     Config {

@@ -2,9 +2,10 @@
 
 use crate::edge::Edge;
 use std::collections::VecDeque;
-use std::time::{Instant, SystemTime};
+use std::time::SystemTime;
 use tim_core::id::MessageKey;
 use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
+use tokio::time::Instant;
 
 /// A delivery that waits for its confirmation.
 #[derive(Debug)]

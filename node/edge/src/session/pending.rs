@@ -2,12 +2,12 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Instant;
 use tim_core::conversation::Operation;
 use tim_core::id::{AccountId, MessageKey, RoomId};
 use tim_node_runtime::backlog::Backlog;
 use tim_telemetry::Span;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 /// A message between its frame and its outcome.
 #[derive(Debug)]

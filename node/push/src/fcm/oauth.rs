@@ -83,7 +83,7 @@ impl AccessTokens {
         if let Some(result) = cached.as_ref().and_then(|cached| cached.get(now)) {
             return result.clone();
         }
-        let started = std::time::Instant::now();
+        let started = tokio::time::Instant::now();
         let (result, seconds) = match self.fetch(client, now).await {
             Ok((token, lifetime)) => (Ok(token), lifetime - MARGIN_SECONDS),
             // Includes the time spent, so that callers who waited for this request do not each repeat it.

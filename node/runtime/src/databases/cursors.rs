@@ -4,10 +4,11 @@ use super::Databases;
 use super::reads::{commits_lost, tell};
 use crate::session::Mailbox;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq};
 use tim_core::session::Event;
 use tim_store::{Advanced, CursorAdvance, PositionQuery};
+use tokio::time::Instant;
 
 /// How long confirmations are gathered. Until then a device that breaks off is given its last messages again, which it
 /// knows by their ids; in return a transaction carries the confirmations of many.

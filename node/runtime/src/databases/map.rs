@@ -8,13 +8,14 @@ use super::Databases;
 use crate::engine::{Engine, Input};
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
 use tim_core::placement::SLOT_COUNT;
 use tim_store::{Fence, FenceState, Store, StoreError};
+use tokio::time::Instant;
 
 /// Fences are read again at most this often.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(20);

@@ -11,7 +11,7 @@ use crate::session::{Input as SessionInput, SessionTable, Traces};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::conversation::{BatchResult, ConversationBatch, ConversationOutcome};
 use tim_core::delivery::{Committed, Push};
 use tim_core::engine::{Effect, PeerMessage, Shard, Sink};
@@ -21,6 +21,7 @@ use tim_core::session;
 use tim_core::submit::Outcome;
 use tim_telemetry::{TraceContext, attribute, names};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 /// Commands handled between two checks of the deadlines.
 const COMMANDS_AT_ONCE: usize = 512;

@@ -5,12 +5,13 @@ use super::server::within;
 use redis::aio::MultiplexedConnection;
 use redis::{FromRedisValue, Pipeline, RedisResult, Value};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::node::REDIS_UNAVAILABLE;
 use tim_core::engine::PeerMessage;
 use tim_core::id::{AccountId, NodeName, SessionId};
 use tim_core::presence::{Config, Registration, SessionEntry, StoreEvent, Written};
 use tim_telemetry::{Histogram, Kind, Span, attribute, histogram, names};
+use tokio::time::Instant;
 
 /// Sessions per step of a sweep or scan.
 const PAGE: usize = 1_000;

@@ -9,15 +9,16 @@
 use super::{deletion, revocation, users};
 use crate::accounts::Accounts;
 use crate::error::Error;
-use moka::sync::Cache;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, NodeName, SessionId};
+use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::peers::Ending;
 use tim_node_runtime::session::Input;
 use tim_node_runtime::{Runtime, clock, random};
 use tim_store::Block;
+use tokio::time::Instant;
 
 /// News that are kept, and for how long: longer than any login takes.
 const NEWS_MAX: u64 = 100_000;
@@ -50,19 +51,18 @@ pub enum BlockError {
 
 /// What this node has been told lately: until when accounts are blocked, and when it was told.
 #[derive(Debug)]
-pub struct BlockNews(Cache<AccountId, (i64, Instant)>);
+pub struct BlockNews(ExpiringCache<AccountId, (i64, Instant)>);
 
 impl Default for BlockNews {
     fn default() -> Self {
-        let news = Cache::builder().max_capacity(NEWS_MAX).time_to_live(NEWS_KEPT);
-        Self(news.build())
+        Self(ExpiringCache::new(NEWS_MAX, NEWS_KEPT))
     }
 }
 
 impl BlockNews {
     /// An account is blocked until a time in Unix milliseconds, as the database says already.
     fn tell(&self, account: &AccountId, until_ms: i64) {
-        self.0.insert(account.clone(), (until_ms, Instant::now()));
+        self.0.insert(account.clone(), (until_ms, clock::ordered_now()));
     }
 
     /// Until when an account is blocked, as far as this node was told since a login began.
@@ -242,10 +242,10 @@ mod tests {
         let news = BlockNews::default();
         let account = AccountId::new("bob").unwrap();
         let until_ms = clock::wall_ms() + 3_600_000;
-        let before = Instant::now();
+        let before = clock::ordered_now();
         news.tell(&account, until_ms);
         assert_eq!(news.until(&account, before), Some(until_ms));
-        let after = Instant::now() + Duration::from_nanos(1);
+        let after = clock::ordered_now();
         assert_eq!(news.until(&account, after), None, "the database was asked since");
         news.tell(&account, 0);
         assert_eq!(news.until(&account, before), None, "lifted");

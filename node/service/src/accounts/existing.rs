@@ -2,11 +2,11 @@
 
 use super::Accounts;
 use crate::error::Error;
-use moka::sync::Cache;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::conversation::SentMessages;
 use tim_core::id::AccountId;
+use tim_node_runtime::expiring::ExpiringCache;
 use tim_store::AccountRow;
 
 /// Accounts known to exist that are remembered, and for how long: a node that was not told of a deletion is wrong for so
@@ -19,28 +19,22 @@ const DELETIONS_TTL_MAX: Duration = Duration::from_secs(10);
 /// What was known of accounts a moment ago.
 #[derive(Debug)]
 pub(super) struct Existing {
-    there: Cache<AccountId, ()>,
+    there: ExpiringCache<AccountId, ()>,
     /// Those that this node was told lately to be deleted: what was read before that must not be remembered after it.
-    deleted: Cache<AccountId, ()>,
+    deleted: ExpiringCache<AccountId, ()>,
     /// The results of [`Accounts::deleted_among`].
-    deletions: Cache<AccountId, Option<SentMessages>>,
+    deletions: ExpiringCache<AccountId, Option<SentMessages>>,
 }
 
 impl Existing {
     pub(super) fn new(config: &tim_config::Deletion) -> Self {
         // A stale result must expire before the deletion task erases what it let through.
         let ttl = DELETIONS_TTL_MAX.min(Duration::from_secs(config.settle_seconds) / 4);
-        let lately = |kept| {
-            let cache = Cache::builder().max_capacity(EXISTING_MAX).time_to_live(kept);
-            cache.build()
-        };
+        let lately = |kept| ExpiringCache::new(EXISTING_MAX, kept);
         Self {
             there: lately(EXISTING_KEPT),
             deleted: lately(2 * EXISTING_KEPT),
-            deletions: Cache::builder()
-                .max_capacity(EXISTING_MAX)
-                .time_to_live(ttl)
-                .build(),
+            deletions: ExpiringCache::new(EXISTING_MAX, ttl),
         }
     }
 }

@@ -1,15 +1,17 @@
 //! The access that this node has granted: the security stamp and login token of each of its sessions.
 
-use moka::sync::Cache;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::id::{AccountId, SessionId};
+use tim_node_runtime::clock;
+use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::random;
 use tim_store::SecurityStamp;
 use tim_wire::LoginToken;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// How many revocations are cached for logins in progress, and for how long: longer than any login takes.
 const REVOCATIONS_MAX: u64 = 100_000;
@@ -23,7 +25,7 @@ pub struct Grants {
     releases: Mutex<HashMap<SessionId, (LoginToken, Instant)>>,
     /// Notified when `releases` grows.
     pub(super) released: Notify,
-    revocations: Cache<AccountId, Instant>,
+    revocations: ExpiringCache<AccountId, Instant>,
 }
 
 #[derive(Debug)]
@@ -57,10 +59,7 @@ impl Default for Grants {
             entries: Mutex::default(),
             releases: Mutex::default(),
             released: Notify::new(),
-            revocations: Cache::builder()
-                .max_capacity(REVOCATIONS_MAX)
-                .time_to_live(REVOCATIONS_TTL)
-                .build(),
+            revocations: ExpiringCache::new(REVOCATIONS_MAX, REVOCATIONS_TTL),
         }
     }
 }
@@ -115,7 +114,7 @@ impl Grants {
 
     /// Records a revocation for the logins that are in progress.
     pub(super) fn note_revocation(&self, account: &AccountId) {
-        self.revocations.insert(account.clone(), Instant::now());
+        self.revocations.insert(account.clone(), clock::ordered_now());
     }
 
     /// Returns whether this node learned of a revocation after a login began.

@@ -8,11 +8,12 @@ use crate::accounts::Accounts;
 use crate::error::Error;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::time::Instant;
 use tim_core::id::{AccountId, DeviceClass};
+use tim_node_runtime::clock;
 use tim_store::SecurityStamp;
 use tim_wire::TimAuth;
 use tim_wire::extension::login;
+use tokio::time::Instant;
 
 /// Who logs in, once that is proved, and what others are told of it.
 #[derive(Debug)]
@@ -127,7 +128,7 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
     if accounts.is_address(&account) && !Box::pin(accounts.has_valid_owner(&account)).await? {
         return Err(Error::WrongToken);
     }
-    let stamp_read = stamp.is_none().then(Instant::now);
+    let stamp_read = stamp.is_none().then(clock::ordered_now);
     let stamp = match stamp {
         Some(stamp) => stamp,
         None => revocation::current_stamp(&accounts.runtime, &account)

@@ -5,7 +5,7 @@ use crate::error::Error;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::error::Error as _;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::border::account::{AccountRecord, LiveAccount};
 use tim_core::id::{AccountId, DataCenterNumber};
@@ -15,7 +15,7 @@ use tim_proto::border::v1::accounts_client::AccountsClient;
 use tim_proto::border::v1::{CreateAccountRequest, CreateAccountResponse, FetchAccountRequest};
 use tim_store::{Account, Created};
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tonic::transport::Channel;
 
 /// How long a creation waits for a connection to the registrar.

@@ -9,14 +9,14 @@ use super::named_devices::LoginDevice;
 use super::{Accounts, Asker};
 use crate::error::Error;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::id::SessionId;
 use tim_node_runtime::databases::token_record::{DeviceDigest, Holder, TokenRecord};
 use tim_node_runtime::session::Input;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::{SecurityStamp, TokenRow};
 use tim_wire::{LoginToken, TimAuth};
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
 /// A holder's node that does not respond within this time counts as failed.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);

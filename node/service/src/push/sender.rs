@@ -6,7 +6,7 @@ use super::positions::{self, Positions, member};
 use super::{POLL, Push};
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::id::DatabaseName;
 use tim_core::push::{Change, Outcome, Provider, Registration};
@@ -14,6 +14,7 @@ use tim_node_runtime::{Runtime, clock};
 use tim_store::Database;
 use tim_store::push::DeviceId;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 /// The most unfinished wakes, unless `push.requests_max` is higher.
 const UNFINISHED_MAX: usize = 512;

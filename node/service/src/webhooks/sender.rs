@@ -7,13 +7,14 @@ use crate::outbox::{Consumer, Delivery, Limits, Waiting, event_id};
 use futures::StreamExt as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::node as causes;
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::webhook::Kind;
 use tim_node_runtime::board::{Effect, Place};
 use tim_node_runtime::{Runtime, clock};
 use tim_store::{Event, Happened, Recipient};
+use tokio::time::Instant;
 
 /// Requests side by side where each holds one event.
 const STATES_AT_ONCE: usize = 8;

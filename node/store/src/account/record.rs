@@ -3,8 +3,6 @@
 //! A record is spread over the account's row, its block row, its keys and the devices in its list. Writers lock the account's
 //! row first. The row of a deleted account holds an encrypted tombstone in place of the profile.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use sea_orm::QueryResult;
 use tim_core::border::account::{AccountRecord, AccountState, CredentialChange, LiveAccount, Stamps, Writer};
 use tim_core::conversation::SentMessages;
@@ -194,7 +192,7 @@ impl Database {
     /// Returns `None` unless changes to accounts are replicated.
     pub(crate) fn account_writer(&self) -> Option<Writer> {
         let data_center = self.topology().filter(|topology| topology.is_active)?.own;
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let now = tim_environment::clock::unix_time();
         let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
         Some(Writer { data_center, now_ms })
     }

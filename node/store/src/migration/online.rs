@@ -8,7 +8,8 @@ mod backfill;
 mod index;
 mod progress;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use tim_core::feature::FeatureLevel;
 use tracing::Instrument as _;

@@ -8,8 +8,6 @@ mod list;
 mod mark;
 mod route;
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use serde::{Deserialize, Serialize};
 use tim_core::id::{ConversationId, DataCenterNumber, Seq, Slot};
 use tim_core::placement;
@@ -168,6 +166,6 @@ impl Database {
 }
 
 fn wall_ns() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = tim_environment::clock::unix_time();
     i64::try_from(now.as_nanos()).unwrap_or(i64::MAX)
 }

@@ -59,7 +59,7 @@ pub async fn dial(
     address: SocketAddr,
 ) -> io::Result<(Dialled, [u8; EXPORTER_BYTES], CancellationToken)> {
     let config = trust.client_config(expected).map_err(io::Error::other)?;
-    let stream = TcpStream::connect(address).await?;
+    let stream = tim_environment::transport::connect(address).await?;
     stream.set_nodelay(true)?;
     let name = ServerName::from(address.ip());
     let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;

@@ -1,7 +1,7 @@
 //! Both ends of the call that carries pages of rows.
 
 use crate::MESSAGE_BYTES_MAX;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::id::Slot;
 use tim_node_runtime::Runtime;
@@ -9,6 +9,7 @@ use tim_node_runtime::datacenters::Member;
 use tim_proto::border::v1::repair_client::RepairClient;
 use tim_proto::border::v1::{ReadSnapshotReply, ReadSnapshotRequest};
 use tim_store::replication::snapshot::{Page, Position};
+use tokio::time::Instant;
 use tonic::Status;
 use tonic::transport::Channel;
 

@@ -2,13 +2,13 @@
 
 use super::arrival::Arrival;
 use crate::Border;
-use moka::sync::Cache;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::border::shipping::Answer;
 use tim_core::conversation::{Operation, Part, RoomOperation, SentMessages, Submission, Write};
 use tim_core::id::{AccountId, ConversationId, RoomId};
+use tim_node_runtime::expiring::ExpiringCache;
 use tim_store::{Listed, ListedConversation, Listing};
 
 const CACHED_MAX: u64 = 100_000;
@@ -20,22 +20,16 @@ type Entries = BTreeSet<(AccountId, ListedConversation)>;
 pub(super) struct Lists {
     /// Direct conversations that are in both lists. An event does not tell whether its accounts are friends, who have the
     /// conversation listed already, so the first message of each conversation writes the lists.
-    listed: Cache<ConversationId, ()>,
+    listed: ExpiringCache<ConversationId, ()>,
     /// Only the event that creates a room names it, and that event may not be committed yet.
-    rooms: Cache<ConversationId, RoomId>,
+    rooms: ExpiringCache<ConversationId, RoomId>,
 }
 
 impl Default for Lists {
     fn default() -> Self {
         Self {
-            listed: Cache::builder()
-                .max_capacity(CACHED_MAX)
-                .time_to_live(CACHED_FOR)
-                .build(),
-            rooms: Cache::builder()
-                .max_capacity(CACHED_MAX)
-                .time_to_live(CACHED_FOR)
-                .build(),
+            listed: ExpiringCache::new(CACHED_MAX, CACHED_FOR),
+            rooms: ExpiringCache::new(CACHED_MAX, CACHED_FOR),
         }
     }
 }

@@ -14,6 +14,7 @@ use tim_core::time::Moment;
 use tim_federation::{Address, MAX_OPEN_REQUESTS};
 use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
+use tim_node_runtime::expiring::ExpiringCache;
 
 const RECENT_FOR_MS: u64 = 60_000;
 /// For this long, further requests to an address that is at the limit cost no query.
@@ -25,7 +26,7 @@ type Recent = BTreeMap<AccountId, Moment>;
 
 pub(super) struct OpenRequests {
     recent: Cache<Address, Arc<Mutex<Recent>>>,
-    full: Cache<Address, ()>,
+    full: ExpiringCache<Address, ()>,
 }
 
 impl Default for OpenRequests {
@@ -35,10 +36,7 @@ impl Default for OpenRequests {
                 .max_capacity(ADDRESSES_MAX)
                 .time_to_idle(Duration::from_millis(RECENT_FOR_MS))
                 .build(),
-            full: Cache::builder()
-                .max_capacity(ADDRESSES_MAX)
-                .time_to_live(FULL_FOR)
-                .build(),
+            full: ExpiringCache::new(ADDRESSES_MAX, FULL_FOR),
         }
     }
 }

@@ -4,7 +4,7 @@ use super::routes::Route;
 use super::worker::Job;
 use super::{Gateway, pause_after};
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::border::shipping::{LogRange, Page};
 use tim_core::conversation::{Operation, RoomOperation};
@@ -12,6 +12,7 @@ use tim_core::id::{ConversationId, Seq};
 use tim_core::inbox::shares_receipts;
 use tim_federation::{Address, ClusterId};
 use tim_store::replication::{Owed, OwedKind, OwedOrder, OwedPeer, Routed, Subject};
+use tokio::time::Instant;
 
 const PAGE_ROWS: usize = 256;
 /// The shortest time between two passes, so that a busy database routes in batches.

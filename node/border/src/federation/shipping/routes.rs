@@ -1,7 +1,6 @@
 //! The holders of a gateway's conversations. They are cached, because a room's take a query over all its members.
 
 use crate::federation::Federation;
-use moka::sync::Cache;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +8,7 @@ use tim_catalogue::Report;
 use tim_core::conversation::ConversationState;
 use tim_core::id::{ConversationId, Seq};
 use tim_federation::{ClusterId, Conversation, Holders};
+use tim_node_runtime::expiring::ExpiringCache;
 
 const PARTICIPANTS_MAX: u64 = 100_000;
 /// Bounds the effect of a changed host record that did not cause an offer.
@@ -28,18 +28,15 @@ type Found = HashMap<ConversationId, Route>;
 
 pub(in crate::federation) struct Routes {
     federation: Federation,
-    cache: Cache<ConversationId, Route>,
+    cache: ExpiringCache<ConversationId, Route>,
 }
 
 impl Routes {
     pub(super) fn new(federation: &Federation) -> Self {
-        let weight = |_: &ConversationId, route: &Route| {
-            u32::try_from(route.holders.participants.len()).unwrap_or(u32::MAX)
-        };
-        let cache = Cache::builder().weigher(weight).max_capacity(PARTICIPANTS_MAX);
+        let weight = |route: &Route| u32::try_from(route.holders.participants.len()).unwrap_or(u32::MAX);
         Self {
             federation: federation.clone(),
-            cache: cache.time_to_live(CACHED_FOR).build(),
+            cache: ExpiringCache::weighted(PARTICIPANTS_MAX, CACHED_FOR, weight),
         }
     }
 

@@ -5,12 +5,12 @@ use crate::connection::Connection;
 use crate::refusal::Refusal;
 use crate::session::frames;
 use std::sync::Arc;
-use std::time::Instant;
 use tim_node_service::accounts::{Asker, blocks};
 use tim_node_service::{Error, messenger};
 use tim_telemetry::{Kind, Span, attribute, names};
 use tim_wire::extension::{TimRequest, TimResponse, op};
 use tim_wire::{ClientFrame, WireStruct};
+use tokio::time::Instant;
 
 /// The size at which a page ends, unless the session's frame limit is lower.
 const PAGE_BYTES_MAX: usize = 1 << 20;

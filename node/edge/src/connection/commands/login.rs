@@ -7,8 +7,8 @@ use crate::connection::Connection;
 use crate::refusal::Refusal;
 use crate::session::{Live, frames};
 use std::sync::Arc;
-use std::time::Instant;
 use tim_core::presence::{Registration, SessionEntry};
+use tim_node_runtime::clock;
 use tim_node_runtime::server_mark;
 use tim_node_runtime::session::{CloseReason, Sender};
 use tim_node_service::Error;
@@ -16,11 +16,12 @@ use tim_node_service::accounts::login;
 use tim_node_service::accounts::login::LoggedIn;
 use tim_telemetry::{attribute, names};
 use tim_wire::{ClientFrame, Command, ConnectionId, Encoding, ErrorCode, Tid, TimAck, TimAuth, WireStruct};
+use tokio::time::Instant;
 
 /// Starts a login.
 pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     let encoding = frame.encoding;
-    let begun = Instant::now();
+    let begun = clock::ordered_now();
     if !connection.edge.runtime.takes_logins() {
         return elsewhere(connection, begun);
     }

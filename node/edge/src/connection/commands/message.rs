@@ -5,7 +5,6 @@ use crate::edge::Edge;
 use crate::refusal::Refusal;
 use crate::session::Pending;
 use std::sync::Arc;
-use std::time::Instant;
 use tim_core::conversation::Operation;
 use tim_node_runtime::clock;
 use tim_node_service::{self as service, Draft, Error, Prepared, Relay, tim};
@@ -13,6 +12,7 @@ use tim_telemetry::{Kind, Span, attribute, names};
 use tim_wire::extension::login::EXTENSIONS;
 use tim_wire::extension::message::{EDIT, REACTION};
 use tim_wire::{Command, TimMessage};
+use tokio::time::Instant;
 
 /// Takes a message.
 pub(super) fn begin(connection: &mut Connection, frame: Command, message: TimMessage) {

@@ -11,7 +11,7 @@ use crate::accounts::passwords::{self, marks};
 use crate::error::Error;
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::{Report, configuration as wrong, node as causes};
 use tim_config::UserDatabase;
 use tim_core::id::AccountId;
@@ -19,6 +19,7 @@ use tim_node_runtime::board::{Board, Effect, Place};
 use tim_node_runtime::log_limit::LogLimit;
 use tim_store::{Foreign, ForeignError, ForeignValue, Reads, StatementError};
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 const LOGIN: &str = "accounts.database.login";
 const EXISTS: &str = "accounts.database.exists";

@@ -3,12 +3,13 @@
 
 use super::directory::{Directory, ROOM_MEMBERS, ROOMS, ROSTER, Statement};
 use crate::error::Error;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::id::{AccountId, RoomId};
 use tim_node_runtime::Runtime;
 use tim_node_runtime::board::{Effect, Place};
 use tim_store::ForeignValue;
+use tokio::time::Instant;
 
 /// An answer that was too large is shown for so long after it was last met, unless the same question has a good one before.
 const SHOWN: Duration = Duration::from_secs(600);

@@ -14,7 +14,6 @@ use super::Accounts;
 use crate::error::Error;
 use crate::listing::list_both;
 use directory::Directory;
-use moka::sync::Cache;
 use rooms::KnownRooms;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +24,7 @@ use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
 use tim_node_runtime::board::Board;
 use tim_node_runtime::clock;
+use tim_node_runtime::expiring::ExpiringCache;
 use tim_store::{Account, Created};
 use tim_wire::TimAuth;
 
@@ -46,12 +46,11 @@ pub enum Users {
 
 /// Who may write to whom, as it was a moment ago; what was refused is remembered as well.
 #[derive(Debug)]
-pub struct Permissions(Cache<(AccountId, AccountId), Option<Error>>);
+pub struct Permissions(ExpiringCache<(AccountId, AccountId), Option<Error>>);
 
 impl Permissions {
     fn kept(kept: Duration) -> Self {
-        let cache = Cache::builder().max_capacity(PERMISSIONS_MAX).time_to_live(kept);
-        Self(cache.build())
+        Self(ExpiringCache::new(PERMISSIONS_MAX, kept))
     }
 }
 

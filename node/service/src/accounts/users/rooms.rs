@@ -8,10 +8,11 @@ use crate::accounts::users::directory::Directory;
 use crate::error::Error;
 use moka::sync::Cache;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::id::{AccountId, RoomId};
 use tim_node_runtime::Runtime;
 use tokio::sync::Mutex;
+use tokio::time::Instant;
 
 /// Rooms about which something is remembered.
 const ROOMS_MAX: u64 = 100_000;

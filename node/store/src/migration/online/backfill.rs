@@ -2,7 +2,8 @@
 //!
 //! They use the pool and its timeouts on purpose: chat waits for the rows that a batch has locked, or on SQLite for the file.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use sea_orm::Value;
 use tim_core::id::Slot;

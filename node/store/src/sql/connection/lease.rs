@@ -1,9 +1,10 @@
 //! One transaction on a pooled connection. The connection is reused only after the server has confirmed the end.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use sea_orm::sea_query::Values;
 use tokio::runtime::Handle;
+use tokio::time::Instant;
 
 use super::handshake::Connection;
 use super::pool::close_later;

@@ -4,10 +4,11 @@
 //! is cancelled never aborts one. MySQL blocks a host after 100 aborted handshakes in a row.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 use tracing::Instrument as _;
 
 use super::handshake::{Connection, Connector};

@@ -1,0 +1,7 @@
+//! The clock and the peer network that a node runs on.
+//!
+//! Both are the system's unless a test replaces them. A replacement applies to one thread, like Tokio's own clock, so several
+//! nodes can share a process if each has a single-threaded runtime.
+
+pub mod clock;
+pub mod transport;
