@@ -1,8 +1,9 @@
 //! Instruments by their entry in [`crate::names`], so that no metric has a name, unit or bucket of its own.
 
 use crate::names::{Attribute, Metric, SCHEMA_URL, SCOPE};
-use opentelemetry::metrics::{AsyncInstrument, Meter};
+use opentelemetry::metrics::{AsyncInstrument, Meter, MeterProvider};
 use opentelemetry::{InstrumentationScope, KeyValue, Value, global};
+use std::cell::OnceCell;
 use std::sync::OnceLock;
 
 /// Counts events.
@@ -14,16 +15,26 @@ pub type Gauge = opentelemetry::metrics::Gauge<f64>;
 /// Counts what comes and goes.
 pub type UpDownCounter = opentelemetry::metrics::UpDownCounter<i64>;
 
-fn meter() -> &'static Meter {
+thread_local! {
+    static THREAD_METER: OnceCell<Meter> = const { OnceCell::new() };
+}
+
+fn scope() -> InstrumentationScope {
+    InstrumentationScope::builder(SCOPE)
+        .with_version(env!("CARGO_PKG_VERSION"))
+        .with_schema_url(SCHEMA_URL)
+        .build()
+}
+
+/// Makes the instruments that this thread creates report to `provider` instead of the global one.
+pub(crate) fn use_on_thread(provider: &impl MeterProvider) {
+    THREAD_METER.with(|meter| drop(meter.set(provider.meter_with_scope(scope()))));
+}
+
+fn meter() -> Meter {
     static METER: OnceLock<Meter> = OnceLock::new();
-    METER.get_or_init(|| {
-        global::meter_with_scope(
-            InstrumentationScope::builder(SCOPE)
-                .with_version(env!("CARGO_PKG_VERSION"))
-                .with_schema_url(SCHEMA_URL)
-                .build(),
-        )
-    })
+    let of_thread = THREAD_METER.with(|meter| meter.get().cloned());
+    of_thread.unwrap_or_else(|| METER.get_or_init(|| global::meter_with_scope(scope())).clone())
 }
 
 /// An attribute by its entry.

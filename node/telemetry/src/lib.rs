@@ -32,4 +32,4 @@ pub use opentelemetry::KeyValue;
 pub use reference::reference_markdown;
 pub use settings::Settings;
 pub use span::{Kind, Span};
-pub use start::{StartError, Telemetry, start};
+pub use start::{StartError, Telemetry, start, start_on_thread};

@@ -1,9 +1,11 @@
 //! Log lines: JSON for collectors, text for people, always on stderr so that stdout stays for results.
 
 use crate::environment::Environment;
+use std::fs::File;
 use std::io::IsTerminal;
 use tracing_subscriber::filter::{Directive, LevelFilter};
 use tracing_subscriber::fmt::time::SystemTime;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{EnvFilter, Layer};
 
@@ -59,13 +61,14 @@ fn directive(written: &str) -> Option<Directive> {
     }
 }
 
-pub(crate) fn layer<S>(json: bool) -> BoxedLayer<S>
+pub(crate) fn layer<S>(json: bool, file: Option<File>) -> BoxedLayer<S>
 where
     S: tracing::Subscriber + for<'span> LookupSpan<'span>,
 {
-    let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
+    let colour = file.is_none() && std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
+    let writer = file.map_or_else(|| BoxMakeWriter::new(std::io::stderr), BoxMakeWriter::new);
     let base = tracing_subscriber::fmt::layer()
-        .with_writer(std::io::stderr)
+        .with_writer(writer)
         .with_timer(SystemTime)
         .with_ansi(colour);
     if json {

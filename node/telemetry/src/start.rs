@@ -2,7 +2,7 @@
 
 use crate::environment::Environment;
 use crate::logs::BoxedLayer;
-use crate::{Settings, exporters, logs, resource, span};
+use crate::{Settings, exporters, instruments, logs, resource, span};
 use opentelemetry::global;
 use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_appender_tracing::layer::OpenTelemetryTracingBridge;
@@ -10,8 +10,10 @@ use opentelemetry_sdk::logs::SdkLoggerProvider;
 use opentelemetry_sdk::metrics::SdkMeterProvider;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::SdkTracerProvider;
+use std::fs::File;
 use std::time::Duration;
 use tim_catalogue::{Report, configuration};
+use tracing::subscriber::DefaultGuard;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry};
@@ -80,6 +82,29 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
     })
 }
 
+/// Gives the current thread metrics and a log file of its own, for one of several nodes in a process. The thread logs to the
+/// file until the guard is dropped. Traces are not recorded.
+///
+/// # Errors
+/// [`StartError::Exporter`].
+pub fn start_on_thread(settings: &Settings, log: File) -> Result<(Telemetry, DefaultGuard), StartError> {
+    let environment = Environment::default();
+    let resource = resource::resource(settings, &environment);
+    let registry = prometheus::Registry::new();
+    let meter = exporters::meter(settings, &environment, resource, &registry)?;
+    instruments::use_on_thread(&meter);
+    let subscriber = tracing_subscriber::registry()
+        .with(logs::filter(&settings.log_filter, &environment))
+        .with(logs::layer(settings.log_json, Some(log)));
+    let telemetry = Telemetry {
+        tracer: None,
+        logger: None,
+        meter,
+        registry,
+    };
+    Ok((telemetry, tracing::subscriber::set_default(subscriber)))
+}
+
 fn layers(
     settings: &Settings,
     filter: EnvFilter,
@@ -87,7 +112,7 @@ fn layers(
     logger: Option<&SdkLoggerProvider>,
 ) -> Vec<BoxedLayer<Registry>> {
     let mut layers: Vec<BoxedLayer<Registry>> =
-        vec![logs::layer(settings.log_json).with_filter(filter).boxed()];
+        vec![logs::layer(settings.log_json, None).with_filter(filter).boxed()];
     if let Some(tracer) = tracer {
         // Where in the code and in which thread is nobody's question, and would be paid for with every span.
         let layer = tracing_opentelemetry::layer()
