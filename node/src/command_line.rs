@@ -1,7 +1,7 @@
 //! `tim-node run | drain --wait | admin-token | admin-password | --dump-config | --version`.
 
+use crate::process;
 use crate::reload::ConfigSource;
-use crate::start;
 use clap::{Args, Parser, Subcommand};
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, Read as _};
@@ -126,7 +126,7 @@ pub fn main() -> ExitCode {
         environment,
     };
     match command_line.command {
-        Some(Command::Run) => match start::run_to_the_end(config, source) {
+        Some(Command::Run) => match process::run(config, source) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => say(&reported(error), EXIT_FAILED),
         },

@@ -18,6 +18,7 @@ mod node;
 mod node_control;
 mod overview;
 mod peer_services;
+mod process;
 mod reload;
 mod repartition;
 mod start;
@@ -26,6 +27,8 @@ mod storage_key;
 mod watchers;
 
 pub use command_line::main;
+pub use reload::ConfigSource;
+pub use start::{Environment, Node, telemetry_settings};
 
 /// The OpenAPI description of the administrators' API, as every node serves it under `/api/v1/openapi.json`.
 pub fn administrators_api() -> String {

@@ -19,9 +19,11 @@ const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Where the configuration comes from.
 #[derive(Debug, Clone)]
-pub(crate) struct ConfigSource {
-    pub(crate) files: Vec<PathBuf>,
-    pub(crate) environment: BTreeMap<String, String>,
+pub struct ConfigSource {
+    /// The configuration files, each overriding the ones before it.
+    pub files: Vec<PathBuf>,
+    /// The environment variables, which override the files.
+    pub environment: BTreeMap<String, String>,
 }
 
 impl ConfigSource {

@@ -1,6 +1,6 @@
 //! From a configuration to a running node, and to its end.
 //!
-//! The order: telemetry, sockets (a port that is taken ends the start), keys and certificates, everything that needs no
+//! The order: sockets (a port that is taken ends the start), keys and certificates, everything that needs no
 //! database, then the databases, the map, the other nodes; only then clients. A database that does not answer, or a
 //! file that is missing, ends nothing: the node stays up, says what it waits for, and goes on when it is there.
 
@@ -11,30 +11,33 @@ mod secrets;
 mod sockets;
 mod tasks;
 
+pub use derived::telemetry_settings;
+
 use crate::admin_port::{self, Probes};
 use crate::drain::Asked;
-use crate::node::Node;
+use crate::node::Node as Layers;
 use crate::overview::Collector;
 use crate::reload::{self, ConfigSource};
-use anyhow::Context;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tim_catalogue::command_line::UNEXPECTED;
 use tim_catalogue::{Report, node as causes};
 use tim_config::NodeConfig;
+use tim_environment::clock::{self, Clock};
+use tim_environment::transport::{self, Transport};
 use tim_node_admin::{Access, AdminState, server_api};
 use tim_node_runtime::board::{Board, Effect, Place};
 use tim_node_runtime::datacenters::Phase;
 use tim_node_runtime::listener;
 use tim_node_runtime::supervisor::Supervisor;
-use tim_telemetry::{Settings, Telemetry};
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tim_node_service::Service;
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
 
 /// How long the tasks may take to end once the node has left.
 const END_LIMIT: Duration = Duration::from_secs(3);
-/// How long telemetry may take to send what is queued.
-const TELEMETRY_LIMIT: Duration = Duration::from_secs(2);
 /// How long the node hands over when it is told to end; a longer drain is asked for before that.
 const LEAVE_LIMIT: Duration = Duration::from_secs(8);
 /// A start that lasts longer is warned of, again and again until it has ended.
@@ -42,53 +45,87 @@ const START_EXPECTED: Duration = Duration::from_secs(30);
 /// How often a drain is asked for again while the process ends.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs a node until a signal ends it.
-///
-/// # Errors
-/// What keeps the node from starting at all: a port that is taken, a data folder that cannot be used.
-pub(crate) fn run_to_the_end(config: NodeConfig, source: ConfigSource) -> anyhow::Result<()> {
-    // Fails only if it was chosen already, which is as good.
-    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .thread_name("tim-node")
-        .build()
-        .context("start the runtime")?;
-    let outcome = runtime.block_on(Box::pin(run(config, source)));
-    // Threads that still compute a password hash are not waited for.
-    runtime.shutdown_timeout(Duration::from_millis(200));
-    outcome
+/// What a node takes from the process that runs it.
+pub struct Environment {
+    /// Replaces the system's wall clock. Needs a single-threaded runtime.
+    pub clock: Option<Arc<dyn Clock>>,
+    /// Replaces the direct route to peers. Needs a single-threaded runtime.
+    pub transport: Option<Arc<dyn Transport>>,
+    /// Renders `/metrics`.
+    pub metrics: Arc<dyn Fn() -> String + Send + Sync>,
+    /// Where to look for changes of the configuration.
+    pub source: ConfigSource,
 }
 
-fn telemetry(config: &NodeConfig) -> anyhow::Result<Telemetry> {
-    let settings = Settings {
-        service_namespace: config.node.cluster_id.clone(),
-        service_instance_id: config.node.name.clone(),
-        otlp_endpoint: config.telemetry.otlp_endpoint.clone(),
-        log_filter: derived::log_filter(&config.telemetry.log_filter),
-        log_json: config.telemetry.log_json,
-        trace_ratio: config.telemetry.trace_ratio,
-        ..Settings::new("tim-node", env!("CARGO_PKG_VERSION"))
-    };
-    tim_telemetry::start(&settings).context("set up telemetry")
+/// A running node. Its tasks belong to the runtime that started it, so dropping that runtime acts as a crash.
+#[derive(Debug)]
+pub struct Node {
+    shutdown: mpsc::Sender<()>,
+    serving: watch::Receiver<Option<Arc<Service>>>,
+    task: JoinHandle<anyhow::Result<()>>,
 }
 
-async fn run(config: NodeConfig, source: ConfigSource) -> anyhow::Result<()> {
-    let telemetry = telemetry(&config)?;
-    let outcome = Box::pin(serve(config, source, &telemetry)).await;
-    telemetry.shutdown(TELEMETRY_LIMIT).await;
-    outcome
+impl Node {
+    /// Binds the node's ports and starts it in the background.
+    ///
+    /// # Errors
+    /// A port cannot be bound, or the environment has replacements and the runtime has several threads.
+    pub async fn start(config: NodeConfig, environment: Environment) -> anyhow::Result<Self> {
+        anyhow::ensure!(
+            (environment.clock.is_none() && environment.transport.is_none())
+                || Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread,
+            "a replaced clock or transport applies to one thread; start the node on a single-threaded runtime"
+        );
+        if let Some(clock) = &environment.clock {
+            clock::install(Arc::clone(clock));
+        }
+        if let Some(transport) = &environment.transport {
+            transport::install(Arc::clone(transport));
+        }
+        // Fails only if a provider is installed already.
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+        let sockets = sockets::bind(&config).await?;
+        sockets.tell();
+        let (shutdown, requests) = mpsc::channel(2);
+        let (ready, serving) = watch::channel(None);
+        let task = tokio::spawn(Box::pin(serve(config, environment, sockets, requests, ready)));
+        Ok(Self {
+            shutdown,
+            serving,
+            task,
+        })
+    }
+
+    /// Waits until the node accepts clients, and returns its service layer. Returns `None` if the node ends first.
+    pub async fn ready(&mut self) -> Option<Arc<Service>> {
+        self.serving.wait_for(Option::is_some).await.ok()?.clone()
+    }
+
+    /// Makes the node hand over its sessions and end. A second call, or dropping the node, skips the handover.
+    pub fn drain(&self) {
+        let _ = self.shutdown.try_send(());
+    }
+
+    /// Waits until the node has ended. Cancel safe; do not call it again after it has returned.
+    ///
+    /// # Errors
+    /// Why the node ended without [`Self::drain`]: an unusable configuration or data directory, or a failed task.
+    pub async fn ended(&mut self) -> anyhow::Result<()> {
+        (&mut self.task).await?
+    }
 }
 
-async fn serve(config: NodeConfig, source: ConfigSource, telemetry: &Telemetry) -> anyhow::Result<()> {
-    let mut signals = Signals::new()?;
+async fn serve(
+    config: NodeConfig,
+    environment: Environment,
+    sockets: sockets::Sockets,
+    mut shutdown: mpsc::Receiver<()>,
+    ready: watch::Sender<Option<Arc<Service>>>,
+) -> anyhow::Result<()> {
     let mut supervisor = Supervisor::default();
     let board = starting();
     supervisor.run("start", warn_of_a_long_start(Arc::clone(&board)));
-    let sockets = sockets::bind(&config).await?;
-    sockets.tell();
-    let shown: Arc<OnceLock<Arc<Node>>> = Arc::default();
-    let scrape = telemetry.scrape();
+    let shown: Arc<OnceLock<Arc<Layers>>> = Arc::default();
     let access = administrators(&config, &board, &mut supervisor);
     let tls = listener::ListenersTls::new(&config.listeners);
     let admin_door = listener::Door {
@@ -104,7 +141,7 @@ async fn serve(config: NodeConfig, source: ConfigSource, telemetry: &Telemetry) 
     let probes = Probes {
         board: Arc::clone(&board),
         node: Arc::clone(&shown),
-        metrics: Arc::new(scrape),
+        metrics: environment.metrics,
     };
     let admin = admin_port::router(probes, apis.clone());
     supervisor.run(
@@ -122,7 +159,7 @@ async fn serve(config: NodeConfig, source: ConfigSource, telemetry: &Telemetry) 
     };
     let node = tokio::select! {
         built = Box::pin(build::build(config, parts, Arc::clone(&board), (&tls, &mut supervisor))) => built?,
-        () = signals.end() => return Ok(()),
+        _ = shutdown.recv() => return Ok(()),
     };
     let _ = apis.overview.set(Box::new(Collector::new(Arc::clone(&node))));
     let _ = apis.service.set(Arc::clone(&node.service));
@@ -139,12 +176,15 @@ async fn serve(config: NodeConfig, source: ConfigSource, telemetry: &Telemetry) 
             tasks::in_phase(&node, |phase| phase == Phase::Active, serve),
         );
     }
-    supervisor.run("configuration", reload::follow(Arc::clone(&node), source));
+    supervisor.run(
+        "configuration",
+        reload::follow(Arc::clone(&node), environment.source),
+    );
     let outcome = tokio::select! {
-        outcome = Box::pin(go(&node, sockets.client, &mut supervisor)) => outcome,
-        () = signals.end() => Ok(()),
+        outcome = Box::pin(go(&node, sockets.client, &mut supervisor, &ready)) => outcome,
+        _ = shutdown.recv() => Ok(()),
     };
-    leave(&node, &mut signals).await;
+    leave(&node, &mut shutdown).await;
     supervisor.end(END_LIMIT).await;
     node.databases.store().close().await;
     tracing::info!("ended");
@@ -186,9 +226,10 @@ async fn warn_of_a_long_start(board: Arc<Board>) {
 
 /// Waits for certificate, databases, map and members, then serves clients until something fails.
 async fn go(
-    node: &Arc<Node>,
+    node: &Arc<Layers>,
     client: listener::BoundListener,
     supervisor: &mut Supervisor,
+    ready: &watch::Sender<Option<Arc<Service>>>,
 ) -> anyhow::Result<()> {
     // Before it joins the others: they must not count on a node that no client can reach.
     if let Some(tls) = &node.tls.client {
@@ -214,6 +255,7 @@ async fn go(
         listener::serve(client, tim_node_edge::router(Arc::clone(&node.edge)), door, stop),
     );
     tracing::info!(node = %node.name, "serving");
+    ready.send_replace(Some(Arc::clone(&node.service)));
     let fault = supervisor.watch().await;
     tracing::error!(
         code = UNEXPECTED.code,
@@ -223,8 +265,8 @@ async fn go(
     anyhow::bail!("{fault}")
 }
 
-/// Hands over in bounded time; a second signal cuts it short.
-async fn leave(node: &Arc<Node>, signals: &mut Signals) {
+/// Hands over in bounded time; a second request cuts it short.
+async fn leave(node: &Arc<Layers>, shutdown: &mut mpsc::Receiver<()>) {
     tracing::info!("leaving");
     let drained = async {
         loop {
@@ -243,30 +285,8 @@ async fn leave(node: &Arc<Node>, signals: &mut Signals) {
     };
     tokio::select! {
         _ = tokio::time::timeout(LEAVE_LIMIT, drained) => {}
-        () = signals.end() => tracing::warn!("immediate shutdown requested"),
+        _ = shutdown.recv() => tracing::warn!("immediate shutdown requested"),
     }
     let _ = tokio::time::timeout(END_LIMIT, node.control.stop()).await;
     let _ = tokio::time::timeout(Duration::from_secs(1), node.membership.leave()).await;
-}
-
-/// The signals that end the process.
-struct Signals {
-    terminate: Signal,
-    interrupt: Signal,
-}
-
-impl Signals {
-    fn new() -> anyhow::Result<Self> {
-        Ok(Self {
-            terminate: signal(SignalKind::terminate()).context("listen for SIGTERM")?,
-            interrupt: signal(SignalKind::interrupt()).context("listen for SIGINT")?,
-        })
-    }
-
-    async fn end(&mut self) {
-        tokio::select! {
-            _ = self.terminate.recv() => {}
-            _ = self.interrupt.recv() => {}
-        }
-    }
 }

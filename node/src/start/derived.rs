@@ -7,6 +7,7 @@ use tim_config::{AccountIds, Cursors, NodeConfig};
 use tim_core::cursor_sets::CursorSets;
 use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
+use tim_telemetry::Settings;
 use tim_wire::IdScheme;
 
 /// The number of engine shards. A DSN that cannot be read yet counts as a database server.
@@ -71,8 +72,21 @@ pub(super) fn config_hash(config: &NodeConfig) -> String {
         .collect()
 }
 
+/// Returns the telemetry settings of a node with this configuration.
+pub fn telemetry_settings(config: &NodeConfig) -> Settings {
+    Settings {
+        service_namespace: config.node.cluster_id.clone(),
+        service_instance_id: config.node.name.clone(),
+        otlp_endpoint: config.telemetry.otlp_endpoint.clone(),
+        log_filter: log_filter(&config.telemetry.log_filter),
+        log_json: config.telemetry.log_json,
+        trace_ratio: config.telemetry.trace_ratio,
+        ..Settings::new("tim-node", env!("CARGO_PKG_VERSION"))
+    }
+}
+
 /// Extends each directive for a module of `tim_node` to the node's other crates, so that `tim_node::accounts=debug` finds its module.
-pub(super) fn log_filter(filter: &str) -> String {
+fn log_filter(filter: &str) -> String {
     let mut extended = filter.to_owned();
     for directive in filter
         .split(',')
