@@ -34,8 +34,6 @@ mod roster;
 mod service;
 mod signal_queue;
 mod submit;
-#[cfg(test)]
-mod tests;
 pub mod tim;
 mod transient;
 pub mod webhooks;

@@ -143,7 +143,7 @@ async fn respond(cluster: &mut Cluster, background: &mut Background, request: Re
             cluster.kill(node);
             cluster.see_each_other(cluster.nodes.len() - 1).await;
         }
-        Request::Stall(node) => cluster.signal(node, "STOP"),
+        Request::Stall(node) => cluster.pause(node),
         Request::StartOlder(node) => background._older = Some(OlderNode::join(cluster, node).await),
         Request::Chat(nodes) => {
             let pair = Pair::bound(cluster, nodes, 0, Duration::from_millis(20)).await;

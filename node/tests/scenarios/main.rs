@@ -1,34 +1,41 @@
-//! What users, administrators and operators do with real node processes. One program, since what the scenarios share takes longer to
-//! build than they do, and since most of a scenario's time is waiting: the next begins when another ends.
+//! What users, administrators and operators do with real nodes. One binary, because the shared support takes long to build.
 //!
 //! ```text
-//! cargo test -p tim-node --test scenarios conversations::rooms    # what contains these words
+//! cargo test -p tim-node --test scenarios conversations::rooms    # filter by name
 //! ```
 
 #[path = "../support/mod.rs"]
 mod support;
 
 /// Makes a test for one node and one for three out of an asynchronous function that takes their number.
-/// The single-node variant exercises a subset of the same code, so only `e2e/test-all.sh --full` runs it.
+/// The single-node variant exercises a subset of the same code.
 macro_rules! on_one_node_and_on_three {
     ($($test:ident),+ $(,)?) => {
-        mod one_node { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        mod full_one_node { $(#[tokio::test(start_paused = true)]
             async fn $test() { super::$test(1).await; })+ }
-        mod three_nodes { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        mod three_nodes { $(#[tokio::test(start_paused = true)]
             async fn $test() { super::$test(3).await; })+ }
     };
 }
 
-/// Repeats tests with Redis as the presence store, in a module whose name says whether only `--full` runs them.
-/// `test(3)` names an asynchronous function that takes the number of nodes.
+/// Makes two tests out of each asynchronous function: `embedded` in process, and `$name` on processes with Redis as the
+/// presence store. `test(3)` passes a number of nodes, and makes only the second.
 macro_rules! on_redis {
-    (@run $test:ident) => { super::$test() };
-    (@run $test:ident $nodes:literal) => {
-        tokio::runtime::Runtime::new().unwrap().block_on(super::$test($nodes))
+    (@embedded $test:ident) => {
+        #[tokio::test(start_paused = true)]
+        async fn embedded() { super::$test().await; }
     };
-    ($module:ident: $($test:ident $(($nodes:literal))?),+ $(,)?) => {
-        mod $module { $(#[test]
-            fn $test() { crate::support::redis::select(|| on_redis!(@run $test $($nodes)?)); })+ }
+    (@embedded $test:ident $nodes:literal) => {};
+    ($name:ident: $($test:ident $(($nodes:literal))?),+ $(,)?) => {
+        $(mod $test {
+            on_redis!(@embedded $test $($nodes)?);
+
+            #[test]
+            fn $name() {
+                let runtime = tokio::runtime::Runtime::new().unwrap();
+                crate::support::redis::select(|| runtime.block_on(super::$test($($nodes)?)));
+            }
+        })+
     };
 }
 
@@ -114,6 +121,8 @@ mod operation {
 mod browser;
 mod client_examples;
 mod datacenters;
+mod service;
+mod test_cluster;
 
 mod federation {
     //! Independent clusters in one network.

@@ -165,7 +165,7 @@ impl Deployment {
     /// Starts the nodes of a data centre that are not running.
     pub fn spawn(&mut self, site: usize) {
         for index in 0..self[site].nodes.len() {
-            if self[site].nodes[index].process.is_none() {
+            if self[site].nodes[index].running.is_none() {
                 self[site].spawn(index);
             }
         }
@@ -267,7 +267,7 @@ impl Deployment {
     fn running(&self, site: usize) -> Vec<usize> {
         let nodes = &self[site].nodes;
         (0..nodes.len())
-            .filter(|index| nodes[*index].process.is_some())
+            .filter(|index| nodes[*index].running.is_some())
             .collect()
     }
 

@@ -6,7 +6,7 @@ mod proxy;
 pub mod test_peer;
 pub mod users;
 
-use super::datacenters::backup::{await_stop, copy_files};
+use super::datacenters::backup::copy_files;
 use super::datacenters::proxy::Mode;
 use super::{Cluster, authority, replace_file};
 use proxy::{Links, Proxy};
@@ -195,7 +195,7 @@ impl Federation {
     /// Starts the nodes of a cluster that are not running.
     pub fn spawn(&mut self, site: usize) {
         for index in 0..self[site].nodes.len() {
-            if self[site].nodes[index].process.is_none() {
+            if self[site].nodes[index].running.is_none() {
                 self[site].spawn(index);
             }
         }
@@ -249,11 +249,10 @@ impl Federation {
     pub fn backup(&self, site: usize) -> Backup {
         let (running, directory) = (self.running(site), TempDir::new().unwrap());
         for index in &running {
-            self[site].signal(*index, "STOP");
-            await_stop(self[site].pid(*index));
+            self[site].pause(*index);
         }
         copy_files(&self[site].directory.path().join("data"), directory.path());
-        running.iter().for_each(|index| self[site].signal(*index, "CONT"));
+        running.iter().for_each(|index| self[site].resume(*index));
         Backup(directory)
     }
 
@@ -328,7 +327,7 @@ impl Federation {
     fn running(&self, site: usize) -> Vec<usize> {
         let nodes = &self[site].nodes;
         (0..nodes.len())
-            .filter(|index| nodes[*index].process.is_some())
+            .filter(|index| nodes[*index].running.is_some())
             .collect()
     }
 

@@ -51,6 +51,7 @@ async fn send(
     body: &[u8],
 ) -> io::Result<Answer> {
     let stream = TcpStream::connect(("127.0.0.1", port)).await?;
+    stream.set_nodelay(true)?;
     send_on(stream, (method, path), headers, body)
         .await
         .map_err(io::Error::other)

@@ -1,4 +1,7 @@
-//! Real node processes on loopback, with SQLite in a temporary folder, for the tests of this crate.
+//! Clusters of real nodes on loopback, with SQLite in a temporary directory.
+//!
+//! In a test with `#[tokio::test(start_paused = true)]`, the nodes run in the test's process on [`virtual_time`]. In any other
+//! test they are processes on real time, which a test needs if it starts a database server or another program.
 #![allow(
     dead_code,
     unreachable_pub,
@@ -18,8 +21,10 @@ pub mod databases;
 pub mod datacenters;
 pub mod federation;
 pub mod http;
+mod in_process;
 pub mod load;
 pub mod messenger;
+mod network;
 pub mod nginx;
 pub mod older_node;
 pub mod operator;
@@ -30,25 +35,34 @@ pub mod receiver;
 pub mod redis;
 pub mod reference;
 pub mod repartition;
+mod running;
 pub mod socket;
 pub mod split_network;
 pub mod stream;
 pub mod talking_room;
 pub mod thrift_client;
+pub mod virtual_time;
 
 use authority::Authority;
+use datacenters::proxy::Mode;
+use in_process::{InProcess, Order};
+use network::{Interface, Network};
+use running::Running;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
 use tempfile::TempDir;
 pub use tim_test_support::{database, free_port};
+use tokio::time::Instant;
+use virtual_time::WallClock;
 
 /// How long anything may take that a test waits for: far more than needed, so that a busy machine fails no test.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 pub const CLUSTER: &str = "chat";
 
-/// One node: its files, its ports, and its process while it runs.
+/// One node: its files, its ports, and the node while it runs.
 pub struct Node {
     pub name: String,
     pub directory: PathBuf,
@@ -58,15 +72,19 @@ pub struct Node {
     pub peer_port: u16,
     pub border_port: u16,
     pub directory_port: u16,
-    process: Option<Child>,
+    /// How far its wall clock is ahead from its next start.
+    pub clock_offset: Duration,
+    running: Option<Running>,
 }
 
-/// A cluster in a temporary folder. Dropping it ends its processes.
+/// A cluster in a temporary folder. Dropping it ends its nodes.
 pub struct Cluster {
     pub directory: TempDir,
     pub databases: Vec<String>,
     pub authority: Authority,
     pub nodes: Vec<Node>,
+    /// Present if the nodes run in process.
+    network: Option<Arc<Network>>,
     /// Sections added to every node's configuration.
     pub extra: String,
     /// The section `[data_center]`, or nothing.
@@ -120,6 +138,7 @@ pub fn loud_lines(log: &str) -> Vec<&str> {
 impl Cluster {
     /// Files and ports of `count` nodes over SQLite databases; nothing runs yet.
     pub fn prepare(count: usize, databases: &[&str]) -> Self {
+        let in_process = virtual_time::enter();
         let directory = TempDir::new().unwrap();
         let root = directory.path();
         std::fs::create_dir_all(root.join("data")).unwrap();
@@ -138,6 +157,7 @@ impl Cluster {
             authority: Authority::new(),
             databases: databases.iter().map(ToString::to_string).collect(),
             nodes: Vec::new(),
+            network: in_process.then(Arc::default),
             directory,
             extra: String::new(),
             data_center: String::new(),
@@ -179,7 +199,8 @@ impl Cluster {
             peer_port: free_port().unwrap(),
             border_port: free_port().unwrap(),
             directory_port: free_port().unwrap(),
-            process: None,
+            clock_offset: Duration::ZERO,
+            running: None,
         });
     }
 
@@ -196,8 +217,11 @@ impl Cluster {
     }
 
     /// For tests that kill and stop no node: a pause of the machine takes none of them out of the cluster, with what is not stored.
+    /// Nodes on virtual time notice no such pause, and keep the default timeouts.
     pub fn steady(mut self) -> Self {
-        self.membership = STEADY;
+        if self.network.is_none() {
+            self.membership = STEADY;
+        }
         self
     }
 
@@ -225,13 +249,20 @@ impl Cluster {
         self.see_each_other(self.nodes.len()).await;
     }
 
-    /// Starts one node's process.
+    /// Starts one node.
     pub fn spawn(&mut self, index: usize) {
-        let mut command = Command::new(node_binary());
-        command
-            .args(["run", "--config"])
-            .arg(self.nodes[index].directory.join("node.toml"));
-        self.spawn_as(index, command);
+        let config = self.nodes[index].directory.join("node.toml");
+        let Some(network) = self.network.clone() else {
+            let mut command = Command::new(node_binary());
+            command.args(["run", "--config"]).arg(config);
+            return self.spawn_as(index, command);
+        };
+        self.write_config(index);
+        let node = &mut self.nodes[index];
+        let log = std::fs::File::create(node.directory.join("log")).unwrap();
+        let transport = Arc::new(Interface(network, node.peer_port));
+        let running = InProcess::start(config, log, WallClock(node.clock_offset), transport);
+        node.running = Some(Running::InProcess(running));
     }
 
     /// Starts one node's process on a disk of its own of so many MiB, in place of the folder of the databases. The disk is
@@ -251,16 +282,21 @@ impl Cluster {
 
     /// Starts one node with a command of the caller's.
     pub fn spawn_as(&mut self, index: usize, mut command: Command) {
+        assert!(self.network.is_none(), "a process cannot follow paused time");
         self.write_config(index);
         let node = &mut self.nodes[index];
         let log = std::fs::File::create(node.directory.join("log")).unwrap();
         let process = command
+            .env(
+                "TIM_TEST_CLOCK_OFFSET_SECONDS",
+                node.clock_offset.as_secs().to_string(),
+            )
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)
             .spawn()
             .unwrap();
-        node.process = Some(process);
+        node.running = Some(Running::Process(process));
     }
 
     fn certificate_lines(&self, tls: bool) -> String {
@@ -362,34 +398,66 @@ log_filter = "info,tim_node=debug"
         replace_file(&node.directory.join("node.toml"), &(sections + &text));
     }
 
-    /// Ends a node without a chance to say anything.
+    /// Crashes a node. [`Self::spawn`] restarts it.
     pub fn kill(&mut self, index: usize) {
-        let mut process = self.nodes[index].process.take().unwrap();
-        process.kill().unwrap();
-        process.wait().unwrap();
+        self.nodes[index].running.take().unwrap().crash();
     }
 
-    /// Asks a node to end, and waits until it has.
+    /// Asks a node to hand over and end, as SIGTERM does.
+    pub fn drain(&self, index: usize) {
+        self.running(index).order(Order::Drain);
+    }
+
+    /// [`Self::drain`] and [`Self::ended`].
     pub async fn terminate(&mut self, index: usize) {
-        let process = self.nodes[index].process.take().unwrap();
-        signal(&process, "TERM");
-        wait_for_end(process).await;
+        self.drain(index);
+        self.ended(index).await;
     }
 
-    /// Sends a signal by its name.
-    pub fn signal(&self, index: usize, name: &str) {
-        signal(self.nodes[index].process.as_ref().unwrap(), name);
+    /// Freezes a node, as SIGSTOP does. Its sockets stay open.
+    pub fn pause(&self, index: usize) {
+        self.running(index).order(Order::Pause);
     }
 
-    /// Waits until a node's process has ended by itself; its exit code.
+    pub fn resume(&self, index: usize) {
+        self.running(index).order(Order::Resume);
+    }
+
+    /// Waits until a node has ended by itself, and returns its exit code.
     pub async fn ended(&mut self, index: usize) -> Option<i32> {
-        let process = self.nodes[index].process.take().unwrap();
-        wait_for_end(process).await
+        let running = &mut self.nodes[index].running;
+        running.as_mut().unwrap().until_ended().await;
+        running.take().unwrap().exit_code()
     }
 
     /// The process id of a node.
     pub fn pid(&self, index: usize) -> u32 {
-        self.nodes[index].process.as_ref().unwrap().id()
+        self.running(index).pid()
+    }
+
+    fn running(&self, index: usize) -> &Running {
+        self.nodes[index].running.as_ref().unwrap()
+    }
+
+    /// Silently stops all traffic between two nodes. Needs paused time.
+    pub fn cut(&self, one: usize, other: usize) {
+        self.set_link(one, other, Mode::BlackHole);
+    }
+
+    pub fn heal(&self, one: usize, other: usize) {
+        self.set_link(one, other, Mode::OPEN);
+    }
+
+    fn set_link(&self, one: usize, other: usize, mode: Mode) {
+        let network = self.network.as_ref().expect("cutting links needs paused time");
+        let link = network.link(self.nodes[one].peer_port, self.nodes[other].peer_port);
+        link.send_replace(mode);
+    }
+
+    /// Lets time pass, with all timers firing in order. Needs paused time.
+    pub async fn advance(&self, duration: Duration) {
+        assert!(self.network.is_some(), "advancing needs paused time");
+        tokio::time::sleep(duration).await;
     }
 
     /// What a node has logged.
@@ -436,7 +504,7 @@ log_filter = "info,tim_node=debug"
     /// Waits until every running node has so many nodes in its view.
     pub async fn see_each_other(&self, count: usize) {
         for index in 0..self.nodes.len() {
-            if self.nodes[index].process.is_some() {
+            if self.nodes[index].running.is_some() {
                 self.see_each_other_at(index, count).await;
             }
         }
@@ -494,6 +562,7 @@ log_filter = "info,tim_node=debug"
 
     /// Waits until an account has confirmed everything, durably.
     pub async fn nothing_waits(&self, name: &str) {
+        let deadline = Instant::now() + PATIENCE;
         loop {
             let mut client = self.login(0, name).await;
             let waited = client.offline().await;
@@ -501,6 +570,7 @@ log_filter = "info,tim_node=debug"
             if waited.is_empty() {
                 return;
             }
+            assert!(Instant::now() < deadline, "still waiting for {name}: {waited:?}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -509,9 +579,8 @@ log_filter = "info,tim_node=debug"
 impl Drop for Cluster {
     fn drop(&mut self) {
         for node in &mut self.nodes {
-            if let Some(mut process) = node.process.take() {
-                let _ = process.kill();
-                let _ = process.wait();
+            if let Some(running) = node.running.take() {
+                running.crash();
             }
             if std::thread::panicking() {
                 let log = std::fs::read_to_string(node.directory.join("log")).unwrap_or_default();
@@ -522,29 +591,6 @@ impl Drop for Cluster {
         }
         self.assert_redis_was_used();
     }
-}
-
-fn signal(process: &Child, name: &str) {
-    let sent = Command::new("kill")
-        .arg(format!("-{name}"))
-        .arg(process.id().to_string())
-        .status()
-        .unwrap();
-    assert!(sent.success());
-}
-
-async fn wait_for_end(mut process: Child) -> Option<i32> {
-    let ended = tokio::task::spawn_blocking(move || {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            if let Some(status) = process.try_wait().unwrap() {
-                return status.code();
-            }
-            assert!(Instant::now() < deadline, "the process has not ended");
-            std::thread::sleep(Duration::from_millis(20));
-        }
-    });
-    ended.await.unwrap()
 }
 
 /// Folder helper for tests that change files under a running node.

@@ -17,6 +17,7 @@ pub struct Operators {
 impl Operators {
     /// Of a server of a kind, or a file of SQLite.
     pub fn new(kind: Option<Kind>) -> Self {
+        super::virtual_time::enter();
         let directory = tempfile::tempdir().unwrap();
         let server = kind.map(|kind| Server::start(kind).unwrap());
         let dsn = match &server {

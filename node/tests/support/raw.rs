@@ -74,7 +74,9 @@ impl Raw {
 
     pub async fn connect_at(port: u16, path: &str) -> Self {
         let url = format!("ws://127.0.0.1:{port}{path}");
-        let (socket, _) = tokio_tungstenite::connect_async(url).await.unwrap();
+        let (socket, _) = tokio_tungstenite::connect_async_with_config(url, None, true)
+            .await
+            .unwrap();
         Self::on(socket)
     }
 

@@ -7,7 +7,8 @@ use axum::routing::post;
 use serde_json::Value;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// A request as it came.
 #[derive(Debug, Clone)]

@@ -3,13 +3,13 @@
 use super::raw::Raw;
 use super::{Cluster, PATIENCE};
 use bytes::Bytes;
-use std::time::Instant;
 use tim_core::id::{Generation, NodeName, VirtualRoomId};
 use tim_core::placement;
 use tim_core::view::{NodeInfo, View};
 use tim_wire::frame::BigData;
 use tim_wire::structs::virtual_room;
 use tim_wire::{Command, TimAck, TimReq, TimStream, WireStruct};
+use tokio::time::Instant;
 
 /// One piece of a stream, however it came.
 #[derive(Debug, PartialEq, Eq)]

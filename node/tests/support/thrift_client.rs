@@ -170,6 +170,7 @@ pub type Answer = Result<Value, String>;
 fn stream(port: u16) -> TcpStream {
     let stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+    stream.set_nodelay(true).unwrap();
     stream
 }
 
@@ -258,7 +259,7 @@ impl ThriftClient {
 
     pub fn try_call(&mut self, method: &str, arguments: &Value) -> thrift::Result<Answer> {
         // What waits is done on a thread of its own, and other tasks of the test go on.
-        tokio::task::block_in_place(|| {
+        super::virtual_time::block_in_place(|| {
             self.sequence += 1;
             let head = TMessageIdentifier::new(method, TMessageType::Call, self.sequence);
             self.output.write_message_begin(&head)?;

@@ -14,7 +14,7 @@ use crate::support::databases::Databases;
 use crate::support::raw::{self, Raw};
 use crate::support::{Cluster, PATIENCE, operator};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::conversation::Standing;
 use tim_core::id::{AccountId, ConversationId, NodeName, RoomId, Seq};
 use tim_core::placement;
@@ -24,6 +24,7 @@ use tim_proto::control::v1::{
 use tim_store::{EntriesAfter, PositionQuery};
 use tim_wire::structs::{business, message_kind, node_kind, operation};
 use tim_wire::{Command, Encoding, Tid, TimMessage, TimNodes, TimReq, TimUserBean, WireStruct};
+use tokio::time::Instant;
 
 const MORE: &str =
     "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n[accounts.deletion]\nsettle_seconds = 8";
@@ -275,7 +276,7 @@ async fn an_account_goes_while_a_node_dies(kind: Option<Kind>) {
     is_refused(it.cluster.nodes[victim].client_port).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_account_goes_while_a_node_dies_over_sqlite() {
     an_account_goes_while_a_node_dies(None).await;
 }
@@ -290,7 +291,7 @@ async fn an_account_goes_while_a_node_dies_over_mariadb() {
     an_account_goes_while_a_node_dies(Some(Kind::MariaDb)).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_account_goes_while_its_range_is_split() {
     let layout = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
     let it = Administered::start(1, &format!("{MORE}\n{layout}")).await;

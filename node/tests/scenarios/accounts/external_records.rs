@@ -55,7 +55,7 @@ async fn node(operators: &Operators, statements: &str) -> Cluster {
     cluster
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn imported_hashes_of_every_variant_log_in() {
     let it = Administered::start(1, MANY_SESSIONS).await;
     for (number, hash) in HASHES.iter().enumerate() {
@@ -71,7 +71,7 @@ async fn imported_hashes_of_every_variant_log_in() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_unusable_row_fails_only_its_own_login() {
     let operators = Operators::new(None);
     let mut usable = HASHES.map(str::to_owned).to_vec();

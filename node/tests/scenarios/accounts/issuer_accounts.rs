@@ -95,7 +95,7 @@ async fn change_password(cluster: &Cluster, name: &str, old: &str, new: &str) {
     assert!(client.ack(Command::Business).await.ok);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_issuer_disables_registration_and_takes_over_older_accounts() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = MANY_SESSIONS.to_owned();
@@ -129,9 +129,9 @@ async fn an_issuer_disables_registration_and_takes_over_older_accounts() {
     assert_eq!(log_in(&cluster, &carol).await, id);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_token_login_locks_every_password_but_an_administrators() {
-    let cluster = Cluster::prepare(2, &["d0"]).steady();
+    let cluster = Cluster::prepare(2, &["d0"]);
     let more = format!(
         "{NAMES}{MANY_SESSIONS}{}allow_registration = true",
         issuer(&cluster)
@@ -182,7 +182,7 @@ async fn a_token_login_locks_every_password_but_an_administrators() {
     assert!(log_in(cluster, &password("registered", "changed")).await.is_ok());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_callback_sees_only_verified_tokens() {
     let receiver = Receiver::start().await;
     receiver.says(b"\x01");
@@ -209,7 +209,7 @@ async fn the_callback_sees_only_verified_tokens() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn every_subject_has_its_own_account_and_large_tokens_fit_the_limit() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     let limits = "[limits]\nlogin_frame_bytes_max = 16384\n";
@@ -267,7 +267,7 @@ fn signed_by(algorithm: &str, key_id: &str, sign: impl Fn(&[u8]) -> Vec<u8>) -> 
     with_token(format!("{message}.{signature}"))
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn key_sets_are_read_as_providers_publish_them() {
     let rsa = RsaKeyPair::generate(KeySize::Rsa2048).unwrap();
     let edwards = Ed25519KeyPair::generate().unwrap();

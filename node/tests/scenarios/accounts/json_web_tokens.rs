@@ -12,9 +12,10 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::Duration;
 use tim_wire::extension::{TimRequest, op};
 use tim_wire::{Command, TimAck, TimAuth, Token};
+use tokio::time::Instant;
 
 /// Another user system: it signs, and publishes its keys as long as it is up.
 #[derive(Clone)]
@@ -43,7 +44,7 @@ impl Signer {
     }
 
     fn token(&self, name: &str, lasts_seconds: i64) -> String {
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs().cast_signed();
+        let now = tim_environment::clock::unix_time().as_secs().cast_signed();
         let claims = json!({"iss": "https://id.example.org", "aud": "chat", "sub": name, "org": "tlnet.top",
             "exp": now + lasts_seconds});
         let header = Header {
@@ -103,7 +104,7 @@ fn code(ack: &TimAck) -> Option<i32> {
     ack.error.as_ref().and_then(|error| error.code)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_has_a_token_of_the_issuer_is_in_and_nobody_else() {
     let (issuer, signer) = (Issuer::start().await, Signer::new("one"));
     issuer.publishes(&signer);
@@ -173,7 +174,7 @@ async fn only_the_own_token_confirms_a_deletion(mut client: Raw, signer: &Signer
     client.ack(Command::Logout).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn keys_that_come_late_and_change_are_found() {
     let issuer = Issuer::start().await;
     let mut cluster = Cluster::prepare(1, &["d0"]);

@@ -19,7 +19,7 @@ fn code(ack: &TimAck) -> Option<i32> {
     ack.error.as_ref().and_then(|error| error.code)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_is_asked_decides_and_the_password_as_well() {
     let receiver = Receiver::start().await;
     let mut cluster = Cluster::prepare(1, &["d0"]);
@@ -61,7 +61,7 @@ async fn who_is_asked_decides_and_the_password_as_well() {
     assert!(!cluster.status(0).await.to_string().contains("TIM-N124"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn nobody_gets_a_token_round_who_is_asked() {
     let receiver = Receiver::start().await;
     let mut cluster = Cluster::prepare(1, &["d0"]);

@@ -34,7 +34,7 @@ fn by_number(given: &Value) -> TimAuth {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn imported_users_get_tokens_and_other_passwords() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     let port = it.cluster.nodes[0].client_port;
@@ -71,7 +71,7 @@ async fn imported_users_get_tokens_and_other_passwords() {
     assert!(token_for(&it, "carol", "new one").await["ok"].as_bool().unwrap());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_backend_without_a_password_names_the_account_or_its_login() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     let port = it.cluster.nodes[0].client_port;
@@ -88,7 +88,7 @@ async fn a_backend_without_a_password_names_the_account_or_its_login() {
     assert_eq!(refused["error"]["code"], 4106, "{refused}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_password_is_looked_at_however_a_backend_writes_it() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     it.register("alice").await;
@@ -105,7 +105,7 @@ async fn a_password_is_looked_at_however_a_backend_writes_it() {
     assert!(!it.cluster.log(0).contains("mistyped"), "queries are in no log");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn users_of_a_database_get_tokens_by_their_names() {
     let operators = Operators::new(None);
     for statement in [
@@ -143,7 +143,7 @@ async fn users_of_a_database_get_tokens_by_their_names() {
     assert_eq!(ack.n.as_deref(), Some("person-8"), "{ack:?}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_login_by_token_is_shown_with_what_the_token_was_asked_for_with() {
     let it = Administered::start(2, "tim_2_0_api = true").await;
     let alice = it.register("alice").await;
@@ -167,7 +167,7 @@ async fn a_login_by_token_is_shown_with_what_the_token_was_asked_for_with() {
     assert_eq!(it.post("/timOnline", JSON, "").await.1, json!([device]));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_login_that_names_somebody_else_uses_no_token_up() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\ntoken_lifetime_seconds = 600\n".to_owned();
@@ -187,7 +187,7 @@ async fn a_login_that_names_somebody_else_uses_no_token_up() {
     assert_eq!(ack.n, Some(alice), "{:?}", ack.error);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_token_of_an_earlier_login_is_in_no_passwords_way() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;

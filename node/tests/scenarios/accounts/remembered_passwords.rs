@@ -8,11 +8,12 @@ use crate::support::older_node::OlderNode;
 use crate::support::raw::{self, Raw, auth};
 use crate::support::{Cluster, http};
 use serde_json::json;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::id::{AccountId, Generation, NodeName};
 use tim_core::placement::shard_owners_of;
 use tim_core::view::{NodeInfo, View};
 use tim_wire::{Command, Encoding, TimAck};
+use tokio::time::Instant;
 
 /// Enough that each pair of nodes owns some.
 const ACCOUNTS: usize = 24;
@@ -122,7 +123,7 @@ async fn known_by_owners(cluster: &Cluster, node: usize, name: &str) -> (bool, D
     (known, took)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_comes_back_from_a_killed_node_costs_no_hash() {
     let mut cluster = Cluster::start_for_many_devices(3, &["d0"]).await;
     let (mut accounts, mut sessions) = (Vec::new(), Vec::new());
@@ -158,7 +159,7 @@ async fn who_comes_back_from_a_killed_node_costs_no_hash() {
     assert!(late < asked / 2, "{late} of {asked} answers came too late");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn new_owners_are_told_of_live_sessions() {
     let mut cluster = Cluster::start(3, &["d0"]).await;
     let mut sessions = Vec::new();
@@ -173,9 +174,9 @@ async fn new_owners_are_told_of_live_sessions() {
     kept_by_owners(&cluster, &[2], ACCOUNTS as u64).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn what_live_sessions_logged_in_with_is_not_forgotten() {
-    let mut cluster = Cluster::prepare(3, &["d0"]).steady();
+    let mut cluster = Cluster::prepare(3, &["d0"]);
     cluster.passwords = "remembered_seconds = 15\n".to_owned();
     let cluster = cluster.run_for_many_devices().await;
     let (mut registered, mut kept_elsewhere) = (0, None);
@@ -198,7 +199,7 @@ async fn what_live_sessions_logged_in_with_is_not_forgotten() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_old_or_wrong_password_gets_in_nowhere() {
     let it = Administered::start_steady(3, "").await;
     let cluster = &it.cluster;
@@ -231,7 +232,7 @@ async fn an_old_or_wrong_password_gets_in_nowhere() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn owners_are_not_asked_for_whoever_has_guessed_too_often() {
     let mut cluster = Cluster::prepare(3, &["d0"]);
     cluster.extra = "[limits]\nfailed_logins_per_address_per_minute = 1\n".to_owned();
@@ -262,7 +263,7 @@ async fn owners_are_not_asked_for_whoever_has_guessed_too_often() {
     assert!(in_time.is_ok(), "whoever guesses has no end of tries");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_older_node_costs_a_hash_and_nothing_else() {
     let mut cluster = Cluster::prepare(2, &["d0"]);
     cluster.spawn(0);

@@ -42,9 +42,9 @@ async fn change_password(session: &mut Raw, old: &str, new: &str) {
     assert!(session.ack(Command::Business).await.ok);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn every_kind_of_password_change_ends_sessions_on_all_nodes() {
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]).steady();
+    let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
     cluster.server_api = "enabled = true\nidle_timeout_millis = 60000".to_owned();
     let more = "tim_2_0_api = true\n[sessions]\nper_account_max = 9\nper_device_class_max = 9";
     let it = Administered::start_on(cluster, more).await;
@@ -87,7 +87,7 @@ async fn every_kind_of_password_change_ends_sessions_on_all_nodes() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn full_node_finds_a_revocation_that_it_was_not_notified_of() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let alice = AccountId::new(cluster.register(0, "alice").await).unwrap();

@@ -9,13 +9,14 @@ use crate::support::databases::Databases;
 use crate::support::raw::{self, Raw};
 use crate::support::stream::big_frame;
 use crate::support::{Cluster, operator};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use tim_core::id::AccountId;
 use tim_proto::control::v1::{
     BlockAccountRequest, ListBlockedAccountsReply, ListBlockedAccountsRequest, UnblockAccountRequest,
 };
 use tim_store::Block;
 use tim_wire::{Command, Encoding, TimAck, TimAuth, Token};
+use tokio::time::Instant;
 
 on_redis!(on_redis:
     the_oldest_session_yields_and_is_told(3),
@@ -224,7 +225,7 @@ async fn logins_at_once_end_within_the_limit(nodes: usize) {
     assert_eq!(stayed, 2);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_sends_no_ping_is_out_whatever_else_it_sends() {
     let cluster = cluster(1, "ping_timeout_seconds = 10").await;
     cluster.register(0, "alice").await;
@@ -248,7 +249,6 @@ async fn who_sends_no_ping_is_out_whatever_else_it_sends() {
     pinging.ping().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_on_a_dead_node_keeps_nobody_from_logging_in() {
     let mut cluster = cluster(3, "login_interval_seconds = 600").await;
     cluster.register(0, "bob").await;
@@ -262,7 +262,6 @@ async fn a_session_on_a_dead_node_keeps_nobody_from_logging_in() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nobody_yields_to_a_session_that_is_no_more() {
     let limits = "per_account_max = 2\nper_device_class_max = 2\nlogin_interval_seconds = 600";
     let mut cluster = cluster(3, limits).await;
@@ -283,7 +282,7 @@ async fn nobody_yields_to_a_session_that_is_no_more() {
     assert_eq!(refusal(&ack).0, 4111, "there are two again");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn ids_come_from_the_seed_or_are_the_names() {
     let with = async |accounts: &str| {
         let mut cluster = Cluster::prepare(1, &["d0"]);
@@ -317,7 +316,7 @@ async fn ids_come_from_the_seed_or_are_the_names() {
 }
 
 fn unix_ms() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+    let now = tim_environment::clock::unix_time();
     i64::try_from(now.as_millis()).unwrap()
 }
 
@@ -378,7 +377,7 @@ async fn a_blocked_account_is_out_everywhere_until_its_time(nodes: usize) {
     assert_eq!(unknown.unwrap_err().code(), tonic::Code::NotFound);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_could_not_be_told_of_a_block_finds_out() {
     let cluster = cluster(3, "").await;
     let bob = cluster.register(0, "bob").await;
@@ -390,14 +389,14 @@ async fn a_node_that_could_not_be_told_of_a_block_finds_out() {
         until_ms: unix_ms() + 3_600_000,
     };
     let reply = loop {
-        cluster.signal(2, "STOP");
+        cluster.pause(2);
         match control.block_account(block.clone()).await {
             Ok(reply) if !reply.get_ref().untold_nodes.is_empty() => break reply.into_inner(),
             Ok(_) => {}
             // Stopped while it wrote, it keeps the lock of a file that all nodes share.
             Err(status) => assert_eq!(status.code(), tonic::Code::Cancelled, "{status}"),
         }
-        cluster.signal(2, "CONT");
+        cluster.resume(2);
         // Meanwhile the others may have taken it for dead, and would not try to tell it.
         cluster.see_each_other(3).await;
     };
@@ -405,11 +404,11 @@ async fn a_node_that_could_not_be_told_of_a_block_finds_out() {
         (reply.done, reply.untold_nodes),
         (true, vec!["chat-2".to_owned()])
     );
-    cluster.signal(2, "CONT");
+    cluster.resume(2);
     is_out(&mut client).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_could_not_be_told_that_a_block_was_lifted_lets_in() {
     let cluster = cluster(1, "").await;
     let bob = cluster.register(0, "bob").await;
@@ -481,7 +480,7 @@ async fn a_token_works_once_in_the_whole_cluster(nodes: usize) {
     };
     assert_eq!(refusal(&log_in(&cluster, 0, &with_a_name).await.1).0, 4115);
     let (late, _) = ask().await;
-    tokio::time::sleep(Duration::from_millis(10_100)).await;
+    cluster.advance(Duration::from_millis(10_100)).await;
     let (_, ack) = log_in(&cluster, 1, &by(Token::Number(late))).await;
     assert_eq!(refusal(&ack).0, 4115, "it lives for ten seconds here");
 }

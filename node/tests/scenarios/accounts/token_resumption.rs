@@ -52,7 +52,7 @@ async fn lose_connection(it: &Administered, account: &str, client: Raw) {
     tokio::time::timeout(PATIENCE, noticed).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn session_resumes_on_another_node_after_a_kill_until_logout() {
     let mut it = Administered::start(3, "[sessions]\ntoken_lifetime_seconds = 600").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
@@ -100,7 +100,7 @@ async fn session_resumes_on_another_node_after_a_kill_until_logout() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn administrators_revoke_used_and_unused_tokens() {
     let it = start(1, "").await;
     let cluster = &it.cluster;
@@ -135,7 +135,7 @@ async fn administrators_revoke_used_and_unused_tokens() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn evicted_session_does_not_resume() {
     let it = start(1, "login_interval_seconds = 0").await;
     it.register("alice").await;
@@ -146,7 +146,7 @@ async fn evicted_session_does_not_resume() {
     assert_eq!(log_in(&it.cluster, 0, &auth).await.err(), Some(4115));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn each_time_limit_ends_resumption() {
     let refuses = async |limit: &str, wait_ms: u64| {
         let it = start(1, limit).await;
@@ -163,7 +163,7 @@ async fn each_time_limit_ends_resumption() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn guessing_stops_resumption_but_no_other_login() {
     let it = start(1, "[limits]\nfailed_logins_per_address_per_minute = 1").await;
     let alice = it.register("alice").await;
@@ -180,7 +180,7 @@ async fn guessing_stops_resumption_but_no_other_login() {
     log_in(&it.cluster, 0, &fresh).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn token_stored_by_the_previous_release_logs_in_and_resumes() {
     let it = start(1, "").await;
     let alice = it.register("alice").await;
@@ -198,20 +198,20 @@ async fn token_stored_by_the_previous_release_logs_in_and_resumes() {
 }
 
 /// The session outlives its first lease, and then its client stops responding without closing the connection.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn full_renewed_session_resumes_after_a_network_change() {
     let it = start(2, "token_resume_seconds = 15").await;
     it.register("alice").await;
     let auth = token_login(&it.cluster, "alice").await;
     let mut old = log_in(&it.cluster, 0, &auth).await.unwrap();
-    tokio::time::sleep(Duration::from_secs(16)).await;
+    it.cluster.advance(Duration::from_secs(16)).await;
     let replay = while_there(&mut [&mut old], log_in(&it.cluster, 1, &auth)).await;
     assert_eq!(replay.err(), Some(4115), "the client responds");
     log_in(&it.cluster, 1, &auth).await.unwrap();
     assert_eq!(old.closed().await, Some(1001));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn full_session_on_a_frozen_node_ends_after_a_takeover() {
     let it = start(
         2,
@@ -221,9 +221,9 @@ async fn full_session_on_a_frozen_node_ends_after_a_takeover() {
     it.register("alice").await;
     let auth = token_login(&it.cluster, "alice").await;
     let mut old = log_in(&it.cluster, 1, &auth).await.unwrap();
-    it.cluster.signal(1, "STOP");
+    it.cluster.pause(1);
     let mut resumed = log_in(&it.cluster, 0, &auth).await.unwrap();
-    it.cluster.signal(1, "CONT");
+    it.cluster.resume(1);
     old.ack(Command::Logout).await;
     resumed.ping().await;
     // The end of the old session leaves the new one's lease alone.

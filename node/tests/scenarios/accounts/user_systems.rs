@@ -15,10 +15,11 @@ use crate::support::operators::Operators;
 use crate::support::raw::{self, DOMAIN, Raw};
 use crate::support::{Cluster, PATIENCE, reference};
 use serde_json::json;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::id::AccountId;
 use tim_wire::structs::business;
 use tim_wire::{Command, Encoding, Tid, TimAuth, TimMessage, TimNodes, TimPresence, TimReq, WireStruct};
+use tokio::time::Instant;
 
 fn named(name: &str, password: Option<&str>) -> TimAuth {
     TimAuth {
@@ -61,7 +62,7 @@ async fn ask(client: &mut Raw, rtype: i32, node: &str) {
     client.send_struct(Command::Business, &request).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn anyone_logs_in_and_writes_to_anyone() {
     let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
     cluster.extra = "[accounts]\nids = \"names\"\nusers = \"anyone\"\n".to_owned();
@@ -284,7 +285,7 @@ async fn users_of_a_database(kind: Option<Kind>) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn users_of_a_database_over_sqlite() {
     users_of_a_database(None).await;
 }
@@ -347,7 +348,7 @@ async fn deleted_and_back(it: &Administered, anna: &TimAuth, otto: &TimAuth) {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn anyone_who_is_deleted_may_come_back() {
     let more = "[accounts]\nids = \"names\"\nusers = \"anyone\"\n[accounts.deletion]\nsettle_seconds = 8";
     let it = Administered::start(1, more).await;
@@ -371,7 +372,7 @@ async fn node_with_users_of(operators: &Operators) -> Administered {
     Administered::start_on(cluster, &more).await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_deleted_user_of_a_database_may_come_back() {
     let operators = Operators::new(None);
     let it = node_with_users_of(&operators).await;
@@ -407,7 +408,7 @@ async fn is_named_before_its_first_login(it: &Administered, account: &str) {
     assert_eq!(told["nickname"], "Annie", "the login leaves it as it is");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_has_never_been_here_can_be_named() {
     let operators = Operators::new(None);
     let it = node_that_knows_who_exists(&operators).await;
@@ -423,7 +424,7 @@ async fn who_has_never_been_here_can_be_named() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_has_never_been_here_can_be_blocked() {
     let operators = Operators::new(None);
     let it = node_that_knows_who_exists(&operators).await;
@@ -443,7 +444,7 @@ async fn who_has_never_been_here_can_be_blocked() {
     assert_eq!((code, told["code"].as_str()), (404, Some("TIM-A105")));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_comes_under_a_name_reads_nothing_of_two_who_were_deleted() {
     let operators = Operators::new(None);
     let it = node_with_users_of(&operators).await;
@@ -475,7 +476,7 @@ async fn stored_hash(cluster: &Cluster, account: &AccountId) -> String {
     found.unwrap().password_hash
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn hashes_of_the_reference_engine_are_taken_and_replaced() {
     let it = Administered::start(1, "[sessions]\nper_account_max = 10\nper_device_class_max = 10").await;
     let (id, hash) = reference::account("bob", "old one");
@@ -534,7 +535,7 @@ async fn hashes_of_the_reference_engine_are_taken_and_replaced() {
     assert_eq!(profile["nickname"], "Bobby");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn strangers_may_write_where_that_is_said() {
     let mut cluster = Cluster::prepare(2, &["d0", "d1"]);
     cluster.extra = "[accounts]\nstrangers_may_write = true\n".to_owned();

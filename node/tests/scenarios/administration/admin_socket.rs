@@ -138,7 +138,7 @@ impl Console {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn it_is_off_unless_it_is_switched_on_and_strangers_only_ping() {
     let off = Administered::start(1, "").await;
     let url = format!("ws://127.0.0.1:{}/tim", off.cluster.nodes[0].admin_port);
@@ -173,7 +173,6 @@ async fn it_is_off_unless_it_is_switched_on_and_strangers_only_ping() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_comes_and_goes_is_told_whatever_node_it_is_on() {
     let it = Administered::start_steady(3, "tim_2_1_websocket = true").await;
     let mut accounts = BTreeMap::new();
@@ -221,7 +220,7 @@ async fn who_comes_and_goes_is_told_whatever_node_it_is_on() {
     assert_eq!(first.news().await, (accounts["alice"].clone(), HAS_GONE));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn console_users_push_into_virtual_rooms() {
     let it = Administered::start(3, "tim_2_1_websocket = true").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
@@ -280,6 +279,7 @@ async fn come_and_go(port: u16, guest: usize, stop: Arc<AtomicBool>) -> Vec<Stri
     come
 }
 
+/// On real time, which the kernel's flow control follows.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_does_not_read_is_closed_and_the_others_hear_everything() {
     let more =
@@ -333,7 +333,7 @@ async fn who_does_not_read_is_closed_and_the_others_hear_everything() {
         .expect("the end in time");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn open_connections_end_when_their_credential_is_removed() {
     let server_api = "enabled = true\nidle_timeout_millis = 60000";
     let it =

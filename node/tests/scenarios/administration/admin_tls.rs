@@ -7,11 +7,12 @@ use crate::support::thrift_client::{ThriftClient, Value, only};
 use crate::support::{CLUSTER, Cluster, PATIENCE, http};
 use std::process::Command as Process;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_cluster::tls::{Material, PeerIdentity, Trust};
 use tim_core::id::NodeName;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 /// Whoever has the cluster's authority, and expects the node's name.
@@ -105,7 +106,7 @@ async fn the_admin_port_speaks_tls_and_a_drain_still_finds_it() {
     assert_eq!(status.code, 503, "it has left: {status:?}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_server_api_speaks_tls_with_the_thrift_crate() {
     let it = Administered::start_with_server_api(1, "", "enabled = true\ntls = true").await;
     let port = it.cluster.nodes[0].server_api_port;

@@ -58,7 +58,7 @@ impl People {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn friends_are_made_and_unmade_as_by_their_clients() {
     let mut people = People::online("").await;
     let [alice, bob, _] = people.ids.clone();
@@ -124,7 +124,7 @@ async fn friends_are_made_and_unmade_as_by_their_clients() {
     assert_eq!(people.sees(&blocked, "accounts").await, json!([]));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn rooms_are_founded_filled_handed_over_and_ended() {
     let mut people = People::online("").await;
     let [alice, bob, carol] = people.ids.clone();
@@ -203,7 +203,7 @@ async fn rooms_are_founded_filled_handed_over_and_ended() {
     assert_eq!((code, &problem["code"]), (404, &json!("TIM-A120")));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_rights_are_those_of_the_account() {
     let people = People::online("").await;
     let [alice, bob, carol] = people.ids.clone();
@@ -244,7 +244,7 @@ async fn the_rights_are_those_of_the_account() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn backends_of_2_0_keep_rooms_and_rosters() {
     let mut people = People::online("tim_2_0_api = true").await;
     let [alice, bob, carol] = people.ids.clone();

@@ -6,8 +6,9 @@ use crate::support::administered::{Administered, FORM, JSON, make_token};
 use crate::support::raw::{self, DOMAIN, Raw};
 use crate::support::{Cluster, PATIENCE, http, replace_file};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_wire::{Command, TimAuth, TimReq, Token};
+use tokio::time::Instant;
 
 on_redis!(full_on_redis:
     blocks_and_forced_logouts_reach_every_node,
@@ -25,7 +26,7 @@ fn told(problem: &Value) -> (&str, &str) {
     (text("code"), text("detail"))
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn without_tokens_nobody_is_let_in_and_is_told_how() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].admin_port;
@@ -52,7 +53,7 @@ async fn without_tokens_nobody_is_let_in_and_is_told_how() {
     assert_eq!((code, described["openapi"].as_str()), (200, Some("3.1.0")));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_token_that_was_made_with_the_cluster_opens_every_interface() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     let file = cluster.directory.path().join("administrator.token");
@@ -89,7 +90,7 @@ async fn the_token_that_was_made_with_the_cluster_opens_every_interface() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_token_that_somebody_has_chosen_waits_with_the_wrong_ones() {
     let cluster = Cluster::prepare(1, &["d0"]);
     let file = cluster.directory.path().join("administrator.token");
@@ -115,7 +116,7 @@ async fn a_token_that_somebody_has_chosen_waits_with_the_wrong_ones() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn wrong_tokens_roles_fields_and_sizes_are_told() {
     let it = Administered::start(
         1,
@@ -190,7 +191,7 @@ async fn wrong_tokens_roles_fields_and_sizes_are_told() {
 }
 
 /// The log names whom a call concerned, by a hash.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_log_tells_whom_a_call_concerned_and_who_was_refused() {
     let it = Administered::start(1, "").await;
     let [alice, bob] = [it.register("alice").await, it.register("bob").await];
@@ -232,7 +233,7 @@ async fn the_log_tells_whom_a_call_concerned_and_who_was_refused() {
 }
 
 /// Somebody whose client does not even answer a ping of WebSocket, as one whose connection is dead.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn dead_connections_surface_when_they_are_looked_for() {
     let it = Administered::start(2, "tim_2_0_api = true").await;
     let ids = [it.register("alice").await, it.register("bob").await];
@@ -259,7 +260,7 @@ async fn dead_connections_surface_when_they_are_looked_for() {
     assert!(!reads.is_finished());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn clients_are_asked_for_a_sign_of_life_whoever_else_is_named() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
@@ -299,7 +300,7 @@ async fn is_audited(it: &Administered, alice: &str) {
     assert!(counted, "{metrics}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn accounts_are_made_changed_and_logged_in_by_token() {
     let it = Administered::start(3, "").await;
     let alice = it.register("alice").await;
@@ -375,7 +376,6 @@ async fn other_ends_are_refused(it: &Administered, block: &str) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn blocks_and_forced_logouts_reach_every_node() {
     let it = Administered::start(3, "[sessions]\nper_account_max = 3\nper_device_class_max = 3").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
@@ -446,7 +446,6 @@ async fn blocks_and_forced_logouts_reach_every_node() {
     other_ends_are_refused(&it, &block).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_is_online_is_listed_page_by_page_over_all_nodes() {
     let it = Administered::start(3, "").await;
     let mut clients = Vec::new();
@@ -478,7 +477,7 @@ async fn who_is_online_is_listed_page_by_page_over_all_nodes() {
     assert_eq!(full["next"], Value::Null, "everybody was on it");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn virtual_rooms_are_made_and_removed_for_their_owner() {
     let it = Administered::start(3, "").await;
     // Nodes that see others than their neighbours do look for a room elsewhere, for a moment.
@@ -518,7 +517,7 @@ async fn virtual_rooms_are_made_and_removed_for_their_owner() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_token_that_is_taken_out_of_the_file_stops_counting() {
     let it = Administered::start(1, "").await;
     let file = it.cluster.directory.path().join("administrators.toml");
@@ -548,7 +547,7 @@ async fn a_token_that_is_taken_out_of_the_file_stops_counting() {
     assert_eq!((code, told(&problem).0), (403, "TIM-A101"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_token_may_stand_in_the_configuration_itself() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     let (token, lines) = make_token("ops", "read");
@@ -642,7 +641,7 @@ async fn what_is_not_there_is_said(it: &Administered) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn backends_of_2_0_find_their_interface() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     let port = it.cluster.nodes[0].admin_port;
@@ -696,7 +695,7 @@ fn port_of_clients(it: &Administered) -> u16 {
     it.cluster.nodes[0].client_port
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_body_that_does_not_arrive_takes_a_place_for_a_limited_time() {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     let it = Administered::start(1, "request_timeout_millis = 5000\nrequests_max = 1").await;
@@ -724,7 +723,7 @@ async fn a_body_that_does_not_arrive_takes_a_place_for_a_limited_time() {
     assert_eq!(code, 200);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn backends_of_2_0_get_the_tokens_of_all_their_users_at_once() {
     const USERS: usize = 30;
     let it = Administered::start(1, "requests_max = 2\ntim_2_0_api = true").await;

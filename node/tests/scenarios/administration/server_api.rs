@@ -8,8 +8,9 @@ use crate::support::PATIENCE;
 use crate::support::administered::Administered;
 use crate::support::raw::Raw;
 use crate::support::thrift_client::{ThriftClient, Value, only, texts};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_wire::{Command, ConnectionId, TimAck, TimAuth, TimStream, Token, WireStruct};
+use tokio::time::Instant;
 
 const DOMAIN: &str = "tlnet.top";
 
@@ -51,7 +52,7 @@ fn register(client: &mut ThriftClient, name: &str) -> String {
     named(&client.done("Register", only(bean)))
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn strangers_get_no_further_than_ping() {
     let served = Served::start(1, "").await;
     let mut client = ThriftClient::connect(served.ports[0]);
@@ -80,7 +81,7 @@ async fn strangers_get_no_further_than_ping() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn guesses_of_passwords_are_counted_by_address() {
     let served = Served::start(1, "failed_authentications_per_address_per_minute = 2").await;
     let mut client = ThriftClient::connect(served.ports[0]);
@@ -94,7 +95,7 @@ async fn guesses_of_passwords_are_counted_by_address() {
     assert_eq!(codes, [4105, 4105, 5104]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn connections_that_say_nothing_are_closed_and_too_many_are_not_taken() {
     use tokio::io::AsyncReadExt as _;
     let served = Served::start_with(1, "", "idle_timeout_millis = 5000\nconnections_max = 1").await;
@@ -113,7 +114,7 @@ async fn connections_that_say_nothing_are_closed_and_too_many_are_not_taken() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn accounts_are_made_changed_and_logged_in_by_token() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
@@ -171,7 +172,7 @@ async fn accounts_are_made_changed_and_logged_in_by_token() {
     assert!(audited.contains("administrator=\"console\""), "{audited}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_is_online_and_who_is_blocked_concerns_all_nodes() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
@@ -223,7 +224,7 @@ async fn who_is_online_and_who_is_blocked_concerns_all_nodes() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_account_that_is_not_there_keeps_no_other_from_being_blocked() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
@@ -242,7 +243,7 @@ async fn an_account_that_is_not_there_keeps_no_other_from_being_blocked() {
     assert_eq!(blocked, [&Value::from(&mallory)]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn messages_and_presence_reach_accounts_on_other_nodes() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
@@ -317,7 +318,7 @@ async fn messages_and_presence_reach_accounts_on_other_nodes() {
 }
 
 /// As backends of 2.1 send: they name the account, and no connection.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn messages_are_sent_for_accounts_that_are_away() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
@@ -362,7 +363,7 @@ async fn messages_are_sent_for_accounts_that_are_away() {
     assert_eq!(client.refused("ProxyMessage", of_nobody), 4104);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn what_waits_is_read_and_confirmed_as_by_a_device() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
@@ -421,7 +422,7 @@ async fn what_waits_is_read_and_confirmed_as_by_a_device() {
     assert_eq!(phone.offline().await, []);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn rosters_are_kept() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
@@ -453,7 +454,7 @@ async fn rosters_are_kept() {
     assert!(refused.starts_with("4106"), "{refused}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn rooms_are_kept() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
@@ -523,7 +524,7 @@ async fn rooms_are_kept() {
     assert_eq!(client.refused("AddRoom", own(&bob)), 4108);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn virtual_rooms_are_made_subscribed_to_and_removed() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
@@ -575,7 +576,7 @@ async fn virtual_rooms_are_made_subscribed_to_and_removed() {
     assert_ne!(named(&made), room);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn what_is_not_a_call_ends_the_connection_and_nothing_else() {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     let served = Served::start(1, "").await;

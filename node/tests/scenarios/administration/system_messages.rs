@@ -42,7 +42,7 @@ fn is_from_the_system(message: &TimMessage, to: &str, text: &str) {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_system_tells_who_is_here_and_who_comes_later() {
     let it = Administered::start(3, "").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
@@ -109,7 +109,7 @@ async fn is_in_no_history(client: &mut Raw, peer: &str) {
     assert_eq!(page.message_list.unwrap_or_default().len(), 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn what_was_told_survives_the_node_that_took_it() {
     let mut it = Administered::start(3, "").await;
     let bob = it.register("bob").await;
@@ -126,7 +126,7 @@ async fn what_was_told_survives_the_node_that_took_it() {
     assert_eq!(texts, ["0", "1", "2", "3", "4"]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn wrong_messages_and_connections_are_told() {
     let it = Administered::start(1, "").await;
     let alice = it.register("alice").await;
@@ -181,7 +181,7 @@ fn json_frame(to: &str, text: &str) -> Vec<u8> {
     frame
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_backend_of_2_0_speaks_for_the_system_and_for_a_connection() {
     let it = Administered::start(3, "tim_2_0_api = true").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);
@@ -253,7 +253,7 @@ async fn a_backend_of_2_0_speaks_for_the_system_and_for_a_connection() {
     assert!(his.silent(Command::Message, SOON).await);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn without_a_connection_the_system_speaks_as_with_the_first_2_0() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
     let bob = it.register("bob").await;

@@ -76,7 +76,6 @@ async fn friends(cluster: &Cluster, nodes: [usize; 2]) -> (Raw, Raw, [String; 2]
     (alice, bob, ids)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn messages_and_who_comes_and_goes_are_told() {
     let receiver = Receiver::start().await;
     let port = receiver.port;
@@ -124,7 +123,6 @@ async fn messages_and_who_comes_and_goes_are_told() {
     drop(bob);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_goes_is_told_outside_also_where_friends_are_not_to_know() {
     /// Friends are told together with those outside.
     const TOGETHER: Duration = Duration::from_millis(500);
@@ -160,7 +158,7 @@ async fn new_room(founder: &mut Raw, members: &[&str]) -> String {
     room
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn rooms_tell_who_comes_and_what_is_said() {
     let receiver = Receiver::start().await;
     let mut cluster = prepare(1, &receiver, "include_content = true");
@@ -189,7 +187,7 @@ async fn rooms_tell_who_comes_and_what_is_said() {
     assert!(of_type(&receiver, "room.changed").iter().any(created));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn rooms_tell_that_an_account_was_deleted() {
     let receiver = Receiver::start().await;
     let cluster = prepare(1, &receiver, "events = [\"room.changed\"]");
@@ -230,7 +228,6 @@ fn count_of(receiver: &Receiver, kind: &str, account: &str) -> usize {
     ids.len()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sessions_of_a_killed_node_are_told_to_have_gone() {
     let receiver = Receiver::start().await;
     let mut cluster = prepare(3, &receiver, "events = [\"account.online\", \"account.offline\"]");
@@ -264,7 +261,6 @@ async fn sessions_of_a_killed_node_are_told_to_have_gone() {
     drop(alice);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_does_not_come_back_after_everything_has_died_is_told_to_have_gone() {
     let receiver = Receiver::start().await;
     let mut cluster = prepare(1, &receiver, "");
@@ -301,7 +297,7 @@ async fn is_told_by_a_node(cluster: &Cluster) {
     told.expect("no node says that events are not accepted");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn what_was_stored_is_told_though_its_nodes_are_killed() {
     let receiver = Receiver::start().await;
     receiver.answers(503);
@@ -342,7 +338,7 @@ async fn what_was_stored_is_told_though_its_nodes_are_killed() {
     drop((alice, bob));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn no_more_events_wait_than_are_allowed_and_the_newest_are_kept() {
     const WAITING_MAX: i64 = 1_000;
     const SENT: i64 = WAITING_MAX + 60;

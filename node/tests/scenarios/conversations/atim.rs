@@ -32,7 +32,7 @@ async fn log_in(cluster: &Cluster, name: &str, headers: [&str; 2]) -> Raw {
     client
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn oversized_frames_are_truncated_or_reported_whatever_the_login_length() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
@@ -78,7 +78,7 @@ async fn query(client: &mut Raw, id: &str) -> TimNodes {
     TimNodes::decode_payload(&client.frame(Command::Nodes).await.payload, Encoding::Thrift).unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn profile_requests_without_a_type_are_inferred_from_their_content() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let account = cluster.register(0, "alice").await;

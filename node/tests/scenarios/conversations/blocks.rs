@@ -29,7 +29,7 @@ async fn next_status(client: &mut Raw) -> String {
     presence.unwrap().status.unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn rooms_carry_no_invitation_or_request_text_past_a_block() {
     let mut people = People::online(2, &["alice", "bob", "carol"]).await;
     block(&mut people, "bob", "alice").await;
@@ -79,7 +79,7 @@ async fn rooms_carry_no_invitation_or_request_text_past_a_block() {
         .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn nothing_addressed_to_the_blocker_arrives_where_non_friends_may_write() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = "[accounts]\nallow_non_friend_messages = true\n".to_owned();
@@ -128,7 +128,7 @@ async fn nothing_addressed_to_the_blocker_arrives_where_non_friends_may_write() 
     assert_eq!(next_status(people.at("bob")).await, "of carol");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn backend_acting_for_a_blocked_account_is_blocked_too() {
     let it = Administered::start_with_server_api(1, "", "enabled = true").await;
     let (alice, bob) = (it.register("alice").await, it.register("bob").await);

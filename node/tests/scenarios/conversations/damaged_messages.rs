@@ -8,13 +8,14 @@ use crate::support::raw::Raw;
 use crate::support::{Cluster, PATIENCE};
 use bytes::Bytes;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use tim_core::conversation::{ConversationBatch, ConversationOutcome, Operation, Submission};
 use tim_core::id::{AccountId, DeviceClass, MessageKey};
 use tim_core::placement;
 use tim_peer::envelope::Envelope;
 use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding, Tid, TimMessage, TimMessageList, TimReq, WireStruct};
+use tokio::time::Instant;
 
 /// What a message says that will be damaged.
 const DAMAGED: &[u8] = b"damaged";
@@ -68,7 +69,7 @@ async fn store(cluster: &Cluster, [from, to]: &[AccountId; 2], texts: &[&str]) {
         encrypted_members_max: 1,
         submissions: submissions.collect(),
     };
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+    let now = tim_environment::clock::unix_time();
     let now_ns = i64::try_from(now.as_nanos()).unwrap();
     let outcome = database.append(&[batch], now_ns).await.unwrap().remove(0);
     assert!(matches!(outcome, ConversationOutcome::Done { .. }), "{outcome:?}");
@@ -102,7 +103,7 @@ async fn nothing_waits(cluster: &Cluster) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_damaged_message_holds_up_nothing() {
     let mut cluster = Cluster::start(1, &["d0"]).await;
     let (alice, bob_id) = cluster.friends("alice", "bob").await;

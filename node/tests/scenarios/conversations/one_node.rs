@@ -9,7 +9,7 @@ use tim_wire::frame::{client_frame, empty_client_frame};
 use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding, TimAck, TimAuth, TimMessage, TimMessageList, TimReq, Token, WireStruct};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_users_chat_in_both_encodings() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
@@ -46,7 +46,7 @@ async fn two_users_chat_in_both_encodings() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn registration_token_and_login_of_both_generations() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;
@@ -93,7 +93,7 @@ async fn registration_token_and_login_of_both_generations() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn wrong_logins_are_refused_and_strangers_are_cut_off() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\nlogin_timeout_millis = 5000\n".to_owned();
@@ -120,7 +120,7 @@ async fn wrong_logins_are_refused_and_strangers_are_cut_off() {
     assert!(silent.next().await.is_none(), "closed without a login");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn messages_wait_for_who_is_away_and_come_in_order() {
     let cluster = Cluster::start(1, &["d0", "d1"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
@@ -149,7 +149,7 @@ async fn messages_wait_for_who_is_away_and_come_in_order() {
     cluster.nothing_waits("bob").await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_backlog_is_pushed_to_clients_that_do_not_ask() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\noffline_grace_millis = 300\n".to_owned();
@@ -163,7 +163,7 @@ async fn a_backlog_is_pushed_to_clients_that_do_not_ask() {
     assert_eq!(pushed.data_string.as_deref(), Some("are you there?"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_is_not_confirmed_is_sent_again_under_a_new_number() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\nconfirm_timeout_millis = 300\n".to_owned();
@@ -189,7 +189,7 @@ async fn what_is_not_confirmed_is_sent_again_under_a_new_number() {
     assert!(receiver.offline().await.is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_was_taken_back_before_its_confirmation_is_not_sent_again() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -209,7 +209,7 @@ async fn what_was_taken_back_before_its_confirmation_is_not_sent_again() {
     assert!(receiver.silent(Command::Message, Duration::from_secs(12)).await);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_clients_own_retry_is_recognised() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -228,7 +228,7 @@ async fn a_clients_own_retry_is_recognised() {
     assert_eq!(receiver.message().await.data_string.as_deref(), Some("next"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn friendship_is_asked_granted_and_told() {
     let cluster = Cluster::start(1, &["d0", "d1"]).await;
     let (alice, bob) = (
@@ -269,7 +269,7 @@ async fn friendship_is_asked_granted_and_told() {
     assert_eq!(one.ack(Command::Business).await.error.unwrap().code, Some(4105));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[allow(clippy::too_many_lines, reason = "a table of cases")]
 async fn wrong_frames_are_answered_with_what_is_wrong_and_the_connection_stays() {
     let cluster = Cluster::start(1, &["d0"]).await;
@@ -347,7 +347,7 @@ async fn wrong_frames_are_answered_with_what_is_wrong_and_the_connection_stays()
     client.ping().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_refusal_names_its_message_and_a_message_too_large_is_in_nobodys_way() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = "[limits]\nframe_bytes_max = 16777216\n".to_owned();
@@ -388,7 +388,7 @@ async fn a_refusal_names_its_message_and_a_message_too_large_is_in_nobodys_way()
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn history_is_paged_from_the_newest() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -426,7 +426,7 @@ async fn history_is_paged_from_the_newest() {
     assert_eq!(pull(1_000_000, 1_000).await.len(), 12);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn ports_say_what_they_are() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let node = &cluster.nodes[0];

@@ -12,9 +12,10 @@ use crate::support::database::{Kind, Server};
 use crate::support::raw::Raw;
 use crate::support::{Cluster, PATIENCE, http};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_wire::structs::{message_kind, operation};
 use tim_wire::{Command, Tid, TimMessage, TimMessageList, TimReq, WireStruct};
+use tokio::time::Instant;
 
 /// What a client is shown of its chat with an account.
 async fn history(client: &mut Raw, peer: &str) -> Vec<String> {
@@ -35,7 +36,7 @@ async fn history(client: &mut Raw, peer: &str) -> Vec<String> {
         .collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn what_is_too_much_goes_and_chat_goes_on() {
     let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
     cluster.extra =
@@ -146,7 +147,7 @@ async fn only_one_kind_goes(server: Option<&Server>, kind: &str, key: &str) {
         .call(0, &it.operate, ("POST", "/system-messages"), telling)
         .await;
     assert_eq!(code, 200, "{told}");
-    let said = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs_f64();
+    let said = tim_environment::clock::unix_time().as_secs_f64();
     // A walk that began when it was old enough has ended, and one more.
     let deadline = Instant::now() + PATIENCE;
     while walks(&it).await < said + 6.0 {
@@ -187,7 +188,7 @@ async fn each_kind_has_its_time(engine: Option<Kind>) {
     futures::future::join_all(kinds).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn each_kind_has_its_time_over_sqlite() {
     each_kind_has_its_time(None).await;
 }

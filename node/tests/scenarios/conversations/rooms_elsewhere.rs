@@ -14,11 +14,12 @@ use crate::support::database::Kind;
 use crate::support::raw::Raw;
 use crate::support::{Cluster, PATIENCE};
 use serde_json::json;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tables::{NOT_REMEMBERED, ROOM_MEMBERS, Tables};
 use talk::*;
 use tim_wire::structs::{business, node_kind, operation};
 use tim_wire::{Command, Tid, TimMessageList, TimNodes, TimRoomBean, WireStruct};
+use tokio::time::Instant;
 
 const EVERYBODY: [&str; 4] = ["anna", "eva", "ida", "otto"];
 
@@ -211,7 +212,7 @@ async fn many_who_use_a_room_at_once_take_everybody_in_once(count: usize) {
     assert_eq!(members(&mut clients[0], "crowd").await, expected);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn what_is_remembered_goes_on_without_the_database() {
     let tables = Tables::with(&[("tea", &["anna", "otto"]), ("sun", &["anna"])]).await;
     let cluster = tables.cluster(1, "remembered_millis = 600000").await;
@@ -243,7 +244,7 @@ async fn what_is_remembered_goes_on_without_the_database() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_part_of_the_members_is_never_taken_for_all() {
     let tables = Tables::with(&[("tea", &["anna", "otto", "zoe"]), ("sun", &["anna"])]).await;
     let more = format!("{NOT_REMEMBERED}\nrows_max = 3");
@@ -278,7 +279,7 @@ async fn a_part_of_the_members_is_never_taken_for_all() {
     assert!(!told.contains("rows_max"), "{told}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_room_larger_than_rooms_may_be_is_told() {
     let tables = Tables::with(&[("tea", &EVERYBODY)]).await;
     let more = format!("{NOT_REMEMBERED}\n[limits]\nroom_members_max = 3");
@@ -292,7 +293,7 @@ async fn a_room_larger_than_rooms_may_be_is_told() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_statement_of_no_use_ends_the_start() {
     let tables = Tables::with(&[]).await;
     let mut cluster = Cluster::prepare(1, &["d0", "d1"]);
@@ -318,7 +319,7 @@ async fn a_statement_of_no_use_ends_the_start() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn administrators_see_what_stands_there_and_change_it_there() {
     let tables = Tables::with(&[("tea", &["anna", "otto"])]).await;
     let cluster = Cluster::prepare(1, &["d0", "d1"]);

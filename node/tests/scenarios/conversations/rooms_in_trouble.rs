@@ -14,7 +14,7 @@ use tim_wire::structs::business;
 /// Between two messages of one member.
 const PAUSE: Duration = Duration::from_millis(5);
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn killed_nodes_lose_double_and_reorder_nothing_of_a_room() {
     let mut cluster = Cluster::prepare(3, &["d0", "d1"]).sharded();
     cluster.run_all().await;
@@ -41,7 +41,7 @@ async fn more(rooms: &[TalkingRoom], count: usize) {
     futures::future::join_all(rooms.iter().map(|room| room.more(count))).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn rooms_move_with_a_split_while_people_talk() {
     let mut cluster = Cluster::prepare(1, &["d0", "d1"]);
     cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();

@@ -61,7 +61,7 @@ async fn read_all(cluster: &Cluster, class: i8) -> Vec<String> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn what_somebody_wrote_before_closing_politely_has_not_waited() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
@@ -159,12 +159,12 @@ async fn a_laptop_misses_nothing(nodes: usize) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_laptop_misses_nothing_on_one_node() {
     a_laptop_misses_nothing(1).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_laptop_misses_nothing_on_three_nodes() {
     a_laptop_misses_nothing(3).await;
 }
@@ -263,7 +263,7 @@ async fn reads_up_to(socket: &mut Socket, command: Command) {
     while socket.frame().await.1.first() != Some(&command.number()) {}
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn what_a_device_has_not_read_of_another_one_waits_for_it() {
     let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
     let (alice, _) = cluster.friends("alice", "bob").await;
@@ -284,7 +284,7 @@ async fn what_a_device_has_not_read_of_another_one_waits_for_it() {
     assert_eq!(visit(&cluster, TELEPHONE).await, ["a picture"]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn what_a_device_has_read_of_another_one_is_not_given_again() {
     let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
     let (alice, _) = cluster.friends("alice", "bob").await;

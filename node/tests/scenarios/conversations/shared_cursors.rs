@@ -43,7 +43,7 @@ async fn is_durable(cluster: &Cluster, class: i8) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn classes_of_a_set_get_everything_once_together() {
     let cluster = cluster("shared_cursors = [[1, 2]]").await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -85,7 +85,7 @@ async fn classes_of_a_set_get_everything_once_together() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn all_devices_of_an_account_may_share_one() {
     let cluster = cluster("cursors = \"per_account\"").await;
     let (_, bob) = cluster.friends("alice", "bob").await;

@@ -7,10 +7,11 @@ use crate::support::raw::Raw;
 use crate::support::stream::{Heard, big_frame, owners, room_with_relay};
 use crate::support::{Cluster, http};
 use bytes::Bytes;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_client::{Client, Credentials, Event, Events, Options, RequestError, Server, StreamForm};
 use tim_wire::structs::virtual_room;
 use tim_wire::{Command, Encoding, TimReq, TimStream};
+use tokio::time::Instant;
 
 on_redis!(full_on_redis:
     streams_and_big_data_cross_nodes,
@@ -71,7 +72,7 @@ async fn all_forms(cluster: &Cluster, owner: &str, pusher: usize, subscribers: u
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn all_forms_combine() {
     let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
     let owner = cluster.register(0, "owner").await;
@@ -79,7 +80,7 @@ async fn all_forms_combine() {
     all_forms(&cluster, &owner, 0, 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn bad_requests_are_answered_by_field() {
     let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
     cluster.register(0, "owner").await;
@@ -147,7 +148,7 @@ async fn bad_requests_are_answered_by_field() {
     client.ping().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rights_are_granted_and_withdrawn_and_rooms_end() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\nvirtual_room_idle_seconds = 10\n".to_owned();
@@ -206,7 +207,7 @@ async fn rights_are_granted_and_withdrawn_and_rooms_end() {
         .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_subscriber_that_does_not_read_loses_the_oldest_and_delays_nobody() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = "[limits]\nstream_bytes_per_session_max = 65536\n".to_owned();
@@ -250,7 +251,7 @@ async fn a_subscriber_that_does_not_read_loses_the_oldest_and_delays_nobody() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn big_data_in_all_forms_and_pieces() {
     let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
@@ -306,7 +307,7 @@ async fn big_data_in_all_forms_and_pieces() {
     one.ping().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn big_data_in_pieces_that_announces_too_much_is_refused_and_passed_over() {
     const LENGTH_MAX: usize = 5_000;
     let mut cluster = Cluster::prepare(1, &["d0"]);
@@ -330,7 +331,7 @@ async fn big_data_in_pieces_that_announces_too_much_is_refused_and_passed_over()
     assert_eq!(other.big(Command::BigBinary).await, (alice, b"after".to_vec()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nobody_without_login_makes_the_node_keep_a_beginning() {
     let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
     let mut stranger = Raw::connect(cluster.nodes[0].client_port).await;
@@ -338,7 +339,6 @@ async fn nobody_without_login_makes_the_node_keep_a_beginning() {
     assert_eq!(stranger.closed().await, Some(1008));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_and_big_data_cross_nodes() {
     let cluster = Cluster::prepare(3, &["d0", "d1"]).steady();
     let cluster = cluster.run_for_many_devices().await;
@@ -455,11 +455,11 @@ impl Streaming {
 
     /// A process that is stopped says nothing and breaks nothing.
     async fn is_stopped_and_back(&mut self) {
-        self.cluster.signal(1, "STOP");
+        self.cluster.pause(1);
         self.push_and_check(100).await;
         // Failover did not wait for the failure detector: the stalled node is still a member.
         self.cluster.see_each_other_at(0, 3).await;
-        self.cluster.signal(1, "CONT");
+        self.cluster.resume(1);
         self.cluster.see_each_other(3).await;
         self.push_and_check(50).await;
     }
@@ -478,7 +478,7 @@ impl Streaming {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_stream_goes_on_when_the_node_of_its_relay_is_killed_or_stopped() {
     let mut streaming = Streaming::begin(true).await;
     streaming.push_and_check(100).await;
@@ -492,7 +492,7 @@ async fn a_stream_goes_on_when_the_node_of_its_relay_is_killed_or_stopped() {
     streaming.is_stopped_and_back().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_stream_goes_on_when_the_node_of_its_relay_leaves() {
     let mut streaming = Streaming::begin(false).await;
     streaming.leaves().await;
@@ -510,7 +510,7 @@ async fn a_stream_goes_on_when_the_node_of_its_relay_leaves() {
     assert_eq!(owner.refusal(Command::Stream).await.0, 4105);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_client_library_streams() {
     let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
     let (owner_id, friend_id) = cluster.friends("owner", "friend").await;
@@ -576,7 +576,7 @@ async fn next(events: &mut Events) -> Event {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stream_with_every_byte_comes_through_json() {
     let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
     let owner_id = cluster.register(0, "owner").await;

@@ -14,10 +14,11 @@ use crate::support::raw::{self, DOMAIN, Raw};
 use crate::support::receiver::Receiver;
 use crate::support::{PATIENCE, http};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::border::account::DUPLICATE_BLOCKED_UNTIL_MS;
 use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding, TimAck, TimAuth, Token};
+use tokio::time::Instant;
 
 const CONFIG: &str = "[sessions]\nper_account_max = 20\nper_device_class_max = 20\n\
                       [accounts.deletion]\nsettle_seconds = 2\n";
@@ -117,7 +118,7 @@ fn is_empty(list: &Value) -> bool {
     list.as_array().is_some_and(Vec::is_empty)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn one_registration_wins_and_changes_hold_everywhere() {
     let sites = Sites::start(&[1, 2, 1]).await;
     let attempts = [(EAST, "east"), (WEST, "west"), (NORTH, "north")];
@@ -208,7 +209,7 @@ async fn one_registration_wins_and_changes_hold_everywhere() {
     assert_eq!(code(&sites.register(WEST, "alice", "again").await), Some(4101));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn unreachable_registrar_stops_only_registrations() {
     let mut sites = Sites::start(&[1, 1]).await;
     let (_, bob) = sites.all[WEST].friends("alice", "bob").await;
@@ -277,7 +278,7 @@ async fn unreachable_registrar_stops_only_registrations() {
     assert!(sites.register(WEST, "dave", "secret").await.ok);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn name_created_twice_is_blocked_until_it_gets_a_new_password() {
     let mut sites = Sites::start(&[1, 1]).await;
     let backup = sites.all.backup(EAST);
@@ -324,7 +325,7 @@ async fn name_created_twice_is_blocked_until_it_gets_a_new_password() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn deleted_account_stays_detached_and_its_room_gets_one_founder() {
     let mut sites = Sites::prepare(&[1, 1]);
     let webhooks = [Receiver::start().await, Receiver::start().await];

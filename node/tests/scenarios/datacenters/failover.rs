@@ -5,10 +5,11 @@ use crate::support::load::at;
 use crate::support::raw::DOMAIN;
 use crate::support::{Cluster, PATIENCE};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_client::{Client, Credentials, Event, Events, Options};
 use tim_wire::TimMessage;
 use tim_wire::structs::operation;
+use tokio::time::Instant;
 
 const EARLY: usize = 20;
 const ALL: usize = 200;
@@ -56,6 +57,7 @@ async fn history(client: &Client, peer: &str) -> BTreeSet<(i64, usize)> {
     }
 }
 
+/// Kills real processes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_of_a_killed_data_center_fail_over_and_lose_nothing() {
     let mut deployment = Deployment::start(&[1, 1]).await;

@@ -4,7 +4,7 @@ use crate::support::administered::make_token;
 use crate::support::authority::base64_key;
 use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, NORTH, WEST};
-use crate::support::{Cluster, PATIENCE, http, node_binary, operator, replace_file};
+use crate::support::{Cluster, PATIENCE, http, operator, replace_file};
 use serde_json::Value;
 use std::time::Duration;
 use tim_core::id::DataCenterNumber;
@@ -33,7 +33,7 @@ async fn owed_rows(cluster: &Cluster, site: usize) -> u64 {
     database.backlog(peer).await.unwrap().rows
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn joiner_is_refused_with_the_reason_until_it_is_corrected() {
     let mut sites = Deployment::prepare(&[1, 1]);
     sites.run(EAST).await;
@@ -84,7 +84,7 @@ async fn joiner_is_refused_with_the_reason_until_it_is_corrected() {
     sites[WEST].login(0, "alice").await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn lost_data_centre_is_retired_for_good() {
     let mut sites = Deployment::prepare(&[1, 2, 1]);
     let (token, lines) = make_token("read", "read");
@@ -149,15 +149,10 @@ async fn lost_data_centre_is_retired_for_good() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn wrong_clock_is_reported_and_keeps_causal_order() {
     let mut sites = Deployment::prepare(&[1, 1]);
-    let mut command = std::process::Command::new(node_binary());
-    command
-        .args(["run", "--config"])
-        .arg(sites[EAST].nodes[0].directory.join("node.toml"));
-    command.env("TIM_TEST_CLOCK_OFFSET_SECONDS", "3600");
-    sites[EAST].spawn_as(0, command);
+    sites[EAST].nodes[0].clock_offset = Duration::from_hours(1);
     sites.run_all().await;
     let is_reported = |peer: &Value| peer["cause"]["code"] == "TIM-N159";
     sites.until_peer_where(WEST, EAST, "ahead", is_reported).await;
@@ -184,7 +179,7 @@ async fn wrong_clock_is_reported_and_keeps_causal_order() {
     assert!(acceptance.mid > request.mid, "{request:?} {acceptance:?}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn full_replication_begins_only_when_every_node_is_configured() {
     let mut sites = Deployment::default();
     sites.adopt(Cluster::start(2, &["d0", "d1"]).await);

@@ -7,11 +7,12 @@ use crate::support::raw::{Raw, auth};
 use crate::support::{CLUSTER, Cluster, PATIENCE, http};
 use std::path::Path;
 use std::process::Command as Process;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::placement::{self, SLOT_COUNT};
 use tim_wire::frame::empty_client_frame;
 use tim_wire::structs::business;
 use tim_wire::{Command, TimAuth, TimMessage, TimNodes, TimReq, WireStruct};
+use tokio::time::Instant;
 
 /// Texts with their `mid`s.
 type Texts = Vec<(i64, String)>;
@@ -182,7 +183,7 @@ impl Released {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn released_cluster_gains_a_data_center_under_load() {
     let released = Released::unpack();
     let mut east = released.filled_cluster();
@@ -338,7 +339,7 @@ async fn backup_is_restored(engine: Option<Kind>) {
     assert!(is_refilled(west, &chats).await);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn restored_sqlite_is_refilled() {
     backup_is_restored(None).await;
 }
@@ -353,7 +354,7 @@ async fn full_restored_mariadb_is_refilled() {
     backup_is_restored(Some(Kind::MariaDb)).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn list_is_refilled_when_only_its_database_loses_commits() {
     let mut deployment = Deployment::prepare(&[1]);
     deployment.adopt(Cluster::prepare(1, &["d0", "d1"]).steady());

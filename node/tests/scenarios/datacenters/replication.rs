@@ -10,7 +10,7 @@ use crate::support::raw::Raw;
 use crate::support::repartition::{self, await_control_group};
 use crate::support::{Cluster, PATIENCE, http, operator};
 use std::sync::Arc;
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 use tim_core::conversation::{ConversationBatch, ConversationOutcome, Operation, Submission};
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, MessageKey, Version};
 use tim_core::placement;
@@ -19,6 +19,7 @@ use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepart
 use tim_store::replication::Topology;
 use tim_wire::structs::{business, operation};
 use tim_wire::{Command, Tid, TimMessage, TimNodes, TimReq, WireStruct};
+use tokio::time::Instant;
 
 /// `rtype` of a history request.
 const DIRECT: i32 = 1;
@@ -198,7 +199,7 @@ async fn start_on(engine: Option<Kind>, mut deployment: Deployment) -> Deploymen
     deployment
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn clients_in_different_data_centres_chat_and_move() {
     let deployment = Deployment::start(&[1, 1]).await;
     let mut alice = User::new(&deployment, EAST, "alice").await;
@@ -302,7 +303,7 @@ async fn one_trace_follows_a_message_across_data_centres() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn question_is_relayed_before_its_answer_around_a_cut_link() {
     let deployment = Deployment::start(&[1, 1, 1]).await;
     let mut alice = User::new(&deployment, EAST, "alice").await;
@@ -406,7 +407,7 @@ async fn revoke_across(mut clients: [(&mut User, Option<i64>); 2], peer: &str) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn both_sides_of_a_cut_merge_on_sqlite() {
     Box::pin(both_sides_of_a_cut_merge(None)).await;
 }
@@ -418,7 +419,7 @@ async fn full_both_sides_of_a_cut_merge_on_postgresql_and_mariadb() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn retention_keeps_owed_entries_and_a_baseline_replaces_deleted_ones() {
     let mut deployment = Deployment::prepare(&[1, 1]);
     deployment[EAST].extra =
@@ -514,7 +515,7 @@ fn accounts(number: usize) -> [AccountId; 2] {
     ["from", "to"].map(|name| AccountId::new(format!("{name}{number}")).unwrap())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn malformed_event_blocks_only_its_conversation() {
     let deployment = Deployment::start(&[1, 1]).await;
     let conversation = ConversationId([7; 16]);
@@ -538,7 +539,7 @@ async fn malformed_event_blocks_only_its_conversation() {
     assert!(metric(&deployment[EAST], "tim_border_blocked_total").await >= 1.0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn full_backlog_of_many_conversations_is_shipped_over_a_slow_link() {
     const CONVERSATIONS: usize = 5_000;
     const MESSAGES: u128 = 20;
@@ -601,7 +602,7 @@ async fn split_while_replicating(engine: Option<Kind>) {
     deployment.in_sync().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn split_while_replicating_on_sqlite() {
     Box::pin(split_while_replicating(None)).await;
 }

@@ -64,7 +64,7 @@ impl Sites {
     async fn await_sessions(&self, at: (usize, usize), account: &str, sites: &[usize]) {
         let mut wanted: Vec<&str> = sites.iter().map(|site| NAMES[*site]).collect();
         wanted.sort_unstable();
-        let deadline = std::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + PATIENCE;
         loop {
             let body = self.sessions(at, "GET", account).await;
             let sessions = body["sessions"].as_array().into_iter().flatten();
@@ -76,7 +76,7 @@ impl Sites {
                 return;
             }
             assert!(
-                std::time::Instant::now() < deadline,
+                tokio::time::Instant::now() < deadline,
                 "{at:?}: {body}, not {wanted:?}"
             );
             tokio::time::sleep(POLL).await;
@@ -219,7 +219,7 @@ async fn transient_frames_cross_and_an_account_is_offline_only_without_any_sessi
     assert_eq!(sites.presence_events(EAST, &bob.id), [""; 0]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn killed_data_center_is_routed_last_and_its_users_go_offline_once() {
     let mut sites = Sites::start(Deployment::prepare(&[1, 1, 1]), 3).await;
     let mut alice = sites.online((EAST, 0), "alice").await;
@@ -249,7 +249,7 @@ async fn killed_data_center_is_routed_last_and_its_users_go_offline_once() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn foreign_sessions_stay_online_when_the_gateway_stops() {
     let mut sites = Sites::start(Deployment::prepare(&[1, 2]), 2).await;
     let mut alice = sites.online((EAST, 0), "alice").await;
@@ -269,7 +269,7 @@ async fn foreign_sessions_stay_online_when_the_gateway_stops() {
     exchange_transient_frames(&mut bob, &mut alice).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn route_is_empty_without_data_centers() {
     let cluster = Cluster::start(1, &["d0"]).await;
     assert_eq!(route(&cluster, "?account=alice").await, [""; 0]);

@@ -31,7 +31,7 @@ fn contains(haystack: &[u8], needle: &str) -> bool {
         .any(|window| window == needle.as_bytes())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn users_of_the_same_name_chat_across_clusters() {
     let mut net = Federation::start(&[1, 1]).await;
     let (owner, mut one) = join(&net, ALPHA, "alice", Master(1)).await;
@@ -232,7 +232,7 @@ async fn block(one: &mut User, other: &mut User) {
     assert_error(again.error, "blocked");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn addresses_are_kept_apart_from_local_accounts_and_end_with_their_owner() {
     let mut net = Federation::prepare(&[1]);
     let (token, lines) = make_token("admin", "admin");
@@ -350,7 +350,7 @@ async fn refuse_mixed_and_unsupported(local: &mut Raw, user: &mut User, friend: 
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn account_named_like_an_address_works_locally_and_prevents_federation() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = "[accounts]\nids = \"names\"\n".to_owned();

@@ -48,7 +48,7 @@ async fn lookup(channel: &Channel, master: Master) -> Result<Bytes, tonic::Statu
     Ok(reply?.into_inner().host_record)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn bare_addresses_are_found_after_the_bootstrap_peer_stops_and_the_others_restart() {
     let mut net = Federation::start(&[1, 2, 1]).await;
     // Beta's second node forwards its lookups and publications to the first.
@@ -90,7 +90,7 @@ async fn bare_addresses_are_found_after_the_bootstrap_peer_stops_and_the_others_
     until_found(&mut bob.client, Master(4), net.id(GAMMA)).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn chat_needs_no_directory_and_guard_bootstrap_and_deny_reload() {
     let mut net = Federation::prepare(&[1, 1]);
     net.configure(BETA, |settings| {
@@ -141,7 +141,7 @@ async fn chat_needs_no_directory_and_guard_bootstrap_and_deny_reload() {
         .unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn clusters_reach_each_other_by_host_name() {
     let mut net = Federation::prepare(&[1, 1]);
     for site in [ALPHA, BETA] {
@@ -154,7 +154,7 @@ async fn clusters_reach_each_other_by_host_name() {
     befriend(&mut alice, &mut bob).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn peers_update_only_known_records_and_read_only_those_of_hosts() {
     let net = Federation::start(&[1, 1]).await;
     let invitation = host(&net, BETA, Master(1)).await;
@@ -187,7 +187,7 @@ async fn peers_update_only_known_records_and_read_only_those_of_hosts() {
     assert_eq!(lookup(&peer, Master(2)).await.unwrap(), "");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn ports_are_closed_without_the_section() {
     let mut cluster = crate::support::Cluster::prepare(1, &["d0"]);
     let ports = [cluster.nodes[0].border_port, cluster.nodes[0].directory_port];

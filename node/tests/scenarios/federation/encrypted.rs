@@ -87,7 +87,7 @@ impl Device {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn content_is_unreadable_on_the_link_and_in_both_databases() {
     let net = Federation::start(&[1, 1]).await;
     let mut one = Box::pin(Device::join(&net, ALPHA)).await;

@@ -9,12 +9,13 @@ use crate::support::raw::Raw;
 use futures::{Stream, StreamExt as _, stream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::conversation::EventRef;
 use tim_federation::{Conversation, Scope};
 use tim_proto::border::v1::shipment_result::Status;
 use tim_proto::federation::v1::ShipRequest;
 use tim_proto::federation::v1::events_client::EventsClient;
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 const ALICE: Master = Master(1);
@@ -87,7 +88,7 @@ async fn start_with_quota(events_per_second: u64) -> Federation {
     net
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn flooding_peer_is_held_to_its_quota_while_local_chat_continues() {
     const QUOTA: u64 = 20;
     let net = start_with_quota(QUOTA).await;
@@ -133,7 +134,7 @@ async fn full_measure_local_latency_during_a_flood() {
             let count = (quota * (PHASE.as_secs() + 3) * u64::from(*factor))
                 .min(quota * (PHASE.as_secs() + 3) + BUFFERED);
             let requests = messages(&peer, heads, count);
-            let (start, rate) = (tokio::time::Instant::now(), quota as f64 * f64::from(*factor));
+            let (start, rate) = (Instant::now(), quota as f64 * f64::from(*factor));
             let paced = stream::iter(requests).then(move |request| async move {
                 tokio::time::sleep_until(start + Duration::from_secs_f64(request.id as f64 / rate)).await;
                 request

@@ -74,7 +74,7 @@ async fn found_room(honest: &TestPeer, liar: &TestPeer, alice: &mut User, name: 
     second.id
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn forged_events_in_a_room_have_no_effect() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
@@ -194,7 +194,7 @@ async fn signal_typing(peer: &TestPeer, sender: Master) {
         .unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn former_host_and_blocked_sender_cannot_reach_a_direct_conversation() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
@@ -219,6 +219,7 @@ async fn former_host_and_blocked_sender_cannot_reach_a_direct_conversation() {
     );
 
     let conversation = Conversation::Direct(ALICE.address(), MALLORY.address());
+    net[ALPHA].advance(std::time::Duration::from_millis(100)).await;
     block(&mut alice, &mallory).await;
     let after = liar.heads_after(conversation, &before).await;
     let mut backdated = liar.draft(MALLORY, to_alice, &before).message("backdated");
@@ -261,7 +262,7 @@ async fn check_sizes(liar: &TestPeer) {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn strangers_are_limited_in_size_and_open_requests() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;

@@ -83,7 +83,7 @@ async fn own_record(user: &mut User) -> Option<String> {
     Some(String::from_utf8(record.to_vec()).unwrap())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn move_while_a_contact_writes_loses_and_duplicates_nothing() {
     let net = Federation::start(&[1, 1, 1]).await;
     let (mut old, mut alice, mut bob, rooms) = acquainted(&net).await;
@@ -157,7 +157,7 @@ async fn move_while_a_contact_writes_loses_and_duplicates_nothing() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn standby_takes_over_and_a_restored_host_gives_the_address_up() {
     let mut net = Federation::start(&[1, 1, 1]).await;
     let (first, mut at_first, mut bob, rooms) = acquainted(&net).await;
@@ -208,7 +208,7 @@ async fn standby_takes_over_and_a_restored_host_gives_the_address_up() {
     exchange(&mut alice, &mut bob, Some(&rooms[0]), "last").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn forced_move_recovers_history_and_deletion_withdraws_it() {
     let mut net = Federation::start(&[1, 1, 1]).await;
     let (_, alice, mut bob, rooms) = acquainted(&net).await;
@@ -263,7 +263,7 @@ async fn forced_move_recovers_history_and_deletion_withdraws_it() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn adding_an_unnamed_contact_after_a_forced_move_keeps_the_history() {
     let mut net = Federation::start(&[1, 1, 1]).await;
     let (_, _, mut bob, rooms) = acquainted(&net).await;
@@ -293,7 +293,7 @@ async fn adding_an_unnamed_contact_after_a_forced_move_keeps_the_history() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn contacts_host_restates_after_a_move_and_shares_no_account() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;

@@ -25,7 +25,7 @@ async fn reopen(net: &Federation, site: usize, (name, id): (&str, &str)) -> User
     Owner::log_in(net, site, (name, id)).await.open("phone").await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn events_survive_a_restart_a_restore_and_the_expiry_of_their_rows() {
     let mut net = Federation::start(&[1, 1]).await;
     let (alice_owner, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
@@ -78,7 +78,8 @@ async fn events_survive_a_restart_a_restore_and_the_expiry_of_their_rows() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+/// Kills real processes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn owed_events_follow_a_split_and_outlast_their_gateway() {
     let mut net = Federation::default();
     let mut cluster = Cluster::prepare(2, &["d0", "d3"]).steady();

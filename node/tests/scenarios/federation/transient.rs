@@ -73,10 +73,10 @@ async fn check_attachment(net: &Federation, alice: &mut User, bob: &mut User) {
     assert_eq!(http::request(beta, "GET", &foreign, &[]).await.unwrap().0, 404);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn typing_presence_and_attachments_reach_a_friend_on_another_cluster() {
     let mut net = Federation::default();
-    net.adopt(Cluster::prepare(1, &["d0"]).steady().with_attachments(""));
+    net.adopt(Cluster::prepare(1, &["d0"]).with_attachments(""));
     net.add(1);
     net.run_all().await;
     let (_alice, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;

@@ -22,7 +22,7 @@ fn linked(path: &str, text: &str) -> Vec<String> {
     paths.filter(|path| path.contains('.')).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_page_and_all_it_links_to_come_with_type_policy_and_tag() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;
@@ -92,7 +92,7 @@ async fn the_page_and_all_it_links_to_come_with_type_policy_and_tag() {
     assert_eq!(post.code, 405);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn it_is_told_whether_people_may_register_what_nodes_are_called_and_its_version() {
     let cluster = Cluster::start(2, &["d0"]).await;
     let about = async |port| {
@@ -117,7 +117,7 @@ async fn it_is_told_whether_people_may_register_what_nodes_are_called_and_its_ve
     assert_eq!(about(closed.nodes[0].client_port).await["registration"], false);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn it_can_be_switched_off() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.listeners = "chat_page = false\n".to_owned();

@@ -120,7 +120,7 @@ fn wrong_requests(bob: &str, stranger: &str) -> Vec<Mistake> {
     ]
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn common_mistakes_are_understood_from_their_answers_alone() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra = format!("[limits]\nframe_bytes_max = {FRAME_BYTES_MAX}\n");

@@ -66,7 +66,7 @@ fn close_code(bytes: &[u8]) -> Option<u16> {
     Some(u16::from_be_bytes([frame[2], frame[3]]))
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn nothing_but_login_and_ping_is_taken_before_a_login() {
     let mut peaceful = Peaceful::begin("").await;
     let port = peaceful.port();
@@ -84,7 +84,7 @@ async fn nothing_but_login_and_ping_is_taken_before_a_login() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn broken_frames_are_cut_off_and_half_ones_hold_up_nobody() {
     let mut peaceful = Peaceful::begin("[sessions]\nlogin_timeout_millis = 5000\n").await;
     let port = peaceful.port();
@@ -117,7 +117,7 @@ async fn broken_frames_are_cut_off_and_half_ones_hold_up_nobody() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_frame_that_is_too_large_is_refused_before_it_is_read() {
     let limits = "[limits]\nframe_bytes_max = 4096\nlogin_frame_bytes_max = 4096\n";
     let mut peaceful = Peaceful::begin(limits).await;
@@ -194,7 +194,7 @@ fn nonsense() -> Vec<(Encoding, Vec<u8>)> {
     ]
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn payloads_that_make_no_sense_are_answered() {
     let mut peaceful = Peaceful::begin("[limits]\nlogin_frame_bytes_max = 262144\n").await;
     let mut client = peaceful.cluster.login(0, "mallory").await;
@@ -250,7 +250,7 @@ async fn payloads_that_make_no_sense_are_answered() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_message_of_too_many_entries_is_refused_and_the_next_one_arrives() {
     const ENTRIES: usize = 330_000;
     let mut peaceful = Peaceful::begin("[sessions]\nlogin_interval_seconds = 0\n").await;
@@ -278,7 +278,7 @@ async fn a_message_of_too_many_entries_is_refused_and_the_next_one_arrives() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn hundreds_who_never_log_in_keep_nobody_out() {
     let mut peaceful = Peaceful::begin("[sessions]\nlogin_timeout_millis = 4000\n").await;
     let port = peaceful.port();
@@ -306,7 +306,7 @@ async fn hundreds_who_never_log_in_keep_nobody_out() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn silent_strangers_yield_to_newcomers() {
     let limits = "[limits]\nunauthenticated_max = 20\n[sessions]\nlogin_timeout_millis = 300000\n";
     let mut peaceful = Peaceful::begin(limits).await;
@@ -337,7 +337,7 @@ async fn silent_strangers_yield_to_newcomers() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_waits_for_its_login_yields_to_nobody() {
     let (asked, mut waiting) = mpsc::unbounded_channel::<oneshot::Sender<()>>();
     let answer = move |body: String| async move {
@@ -386,7 +386,7 @@ async fn who_waits_for_its_login_yields_to_nobody() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn more_sessions_than_there_is_room_for_are_turned_away() {
     let mut peaceful = Peaceful::begin("[limits]\nconnections_max = 30\n").await;
     let port = peaceful.port();
@@ -426,7 +426,7 @@ async fn upgrade(port: u16) -> (u16, String) {
 }
 
 /// One and a half frames come in the same packet as the request, before they are asked for.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_does_not_wait_for_the_upgrade_loses_nothing() {
     const PING: u8 = 0x89;
     const PONG: u8 = 0x8a;
@@ -442,7 +442,7 @@ async fn who_does_not_wait_for_the_upgrade_loses_nothing() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_request_that_does_not_arrive_is_given_up() {
     let mut peaceful = Peaceful::begin("").await;
     let mut idle = Socket::plain(peaceful.port()).await;
@@ -462,7 +462,7 @@ async fn a_request_that_does_not_arrive_is_given_up() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_flood_is_refused_with_the_time_to_wait_and_is_in_nobodys_way() {
     const BURST: usize = 50;
     const FLOOD: usize = 2_000;
@@ -511,7 +511,7 @@ async fn a_flood_is_refused_with_the_time_to_wait_and_is_in_nobodys_way() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn many_questions_at_once_are_all_answered() {
     const FRIENDS: usize = 40;
     let peaceful = Peaceful::begin("[limits]\nsession_requests_per_second = 20\n").await;
@@ -534,7 +534,7 @@ async fn many_questions_at_once_are_all_answered() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_question_that_would_wait_too_long_is_refused() {
     const DEVICES: usize = 12;
     let mut cluster = Cluster::prepare(1, &["d0"]);
@@ -575,7 +575,7 @@ async fn a_question_that_would_wait_too_long_is_refused() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn all_sessions_of_an_account_share_its_rate() {
     let extra = "[limits]\naccount_requests_per_second = 40\n[sessions]\nper_account_max = 4\nper_device_class_max = 4\n";
     let peaceful = Peaceful::begin(extra).await;
@@ -605,7 +605,7 @@ async fn all_sessions_of_an_account_share_its_rate() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_does_not_read_its_answers_is_not_read_either() {
     let mut peaceful =
         Peaceful::begin("[limits]\noutbound_bytes_max = 65536\nframe_bytes_max = 1024\nsession_requests_per_second = 0\naccount_requests_per_second = 0\n").await;
@@ -641,7 +641,7 @@ async fn who_does_not_read_its_answers_is_not_read_either() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_found_a_session_guesses_its_password_no_faster_than_others() {
     let mut peaceful = Peaceful::begin("[limits]\nfailed_logins_per_address_per_minute = 1\n").await;
     let found = &mut peaceful.alice;
@@ -666,7 +666,7 @@ async fn who_found_a_session_guesses_its_password_no_faster_than_others() {
     peaceful.nothing_is_logged();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn guessing_passwords_is_slowed_down_and_switched_off_commands_are_told() {
     let extra = "[limits]\nfailed_logins_per_address_per_minute = 10\nregistrations_per_address_per_minute = 5\n\
                  [sessions]\ncommands_off = [15, 21, 42, 95]\n";

@@ -5,17 +5,18 @@
 use crate::support::raw::{self, Raw};
 use crate::support::socket::{self, Socket};
 use crate::support::{Cluster, http};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_wire::structs::{business, node_kind, operation};
 use tim_wire::{
     Command, Encoding, TimAck, TimMessage, TimMessageList, TimNodes, TimReq, TimUserBean, WireStruct,
 };
+use tokio::time::Instant;
 
 const KIB: usize = 1 << 10;
 /// Largest frame that some clients take.
 const SMALL_FRAME: usize = 8 * KIB;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_login_is_small_and_what_follows_it_may_be_large() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;
@@ -47,7 +48,7 @@ async fn a_login_is_small_and_what_follows_it_may_be_large() {
     assert!(said.contains("limits.login_frame_bytes_max is 8192"), "{said}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_frame_that_stands_still_is_given_up() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;
@@ -95,7 +96,7 @@ async fn talk(cluster: &Cluster, kibibytes: &[usize]) -> String {
     alice_id
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_message_of_any_length_comes_in_a_frame_that_browsers_take() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
@@ -111,7 +112,7 @@ async fn a_message_of_any_length_comes_in_a_frame_that_browsers_take() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn what_waited_comes_in_frames_that_every_client_takes() {
     let cluster = Cluster::start(1, &["d0"]).await;
     talk(&cluster, &[1, 2, 3, 3, 20, 1, 1]).await;
@@ -160,7 +161,7 @@ async fn read_in_small_frames(cluster: &Cluster, frame_bytes_max: usize) -> Vec<
     panic!("nothing comes behind the large one: {sizes:?}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_has_closed_over_a_large_frame_gets_the_message_truncated() {
     let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
     let alice_id = talk(&cluster, &[3, 20, 2]).await;
@@ -179,7 +180,7 @@ async fn who_has_closed_over_a_large_frame_gets_the_message_truncated() {
     assert_eq!(page.len(), 3);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_closes_over_it_again_gets_what_follows() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.extra =
@@ -191,7 +192,7 @@ async fn who_closes_over_it_again_gets_what_follows() {
     assert_eq!(sizes, [1, 2]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_page_of_history_is_bounded_and_every_message_is_reached() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let alice_id = talk(&cluster, &[700, 1, 700, 1, 3_000, 700, 1, 1]).await;
@@ -225,7 +226,7 @@ async fn a_page_of_history_is_bounded_and_every_message_is_reached() {
     assert_eq!(sizes, [1, 1, 700, 3_000, 1, 700, 1, 700]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_profiles_of_any_number_are_answered_in_small_frames() {
     const NAMES: usize = 150;
     let cluster = Cluster::start(1, &["d0"]).await;
@@ -286,7 +287,7 @@ async fn like_atim(cluster: &Cluster, name: &str) -> Raw {
     client
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_takes_only_small_frames_stays_connected_whatever_others_write() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let alice_id = talk(&cluster, &[1, 20, 2]).await;
@@ -337,7 +338,7 @@ async fn who_takes_only_small_frames_stays_connected_whatever_others_write() {
     assert_eq!((alice.name.as_deref(), &alice.cover), (Some("Alice"), &None));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_list_of_any_length_is_answered_in_small_frames() {
     const NAMES: usize = 300;
     let mut cluster = Cluster::prepare(1, &["d0"]);
@@ -371,7 +372,7 @@ async fn a_list_of_any_length_is_answered_in_small_frames() {
     assert_eq!(listed, blocked);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_client_that_reads_slowly_gets_a_large_message_once() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
@@ -383,7 +384,7 @@ async fn a_client_that_reads_slowly_gets_a_large_message_once() {
     let mut bob = cluster.login(0, "bob").await;
     bob.ask_offline().await;
     // Longer than a node waits for a confirmation, twice: more than its socket takes is still on the way.
-    tokio::time::sleep(Duration::from_secs(22)).await;
+    cluster.advance(Duration::from_secs(22)).await;
     let frame = bob.frame(Command::OfflineMessages).await;
     bob.confirm(frame.sync_id.unwrap()).await;
     let next = bob.frame_where(|_| true).await;
@@ -395,7 +396,7 @@ async fn a_client_that_reads_slowly_gets_a_large_message_once() {
     bob.ping().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn files_reach_whole_who_reads_slower_than_they_are_sent() {
     /// Together more than a socket holds, and less than may wait for a session.
     const PIECES: u8 = 120;

@@ -9,7 +9,7 @@ use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::{People, to_room};
 use crate::support::raw::Raw;
 use crate::support::repartition::{await_control_group, start, until};
-use crate::support::{Cluster, PATIENCE, http, node_binary, operator, replace_file};
+use crate::support::{Cluster, PATIENCE, http, operator, replace_file};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
@@ -135,12 +135,8 @@ async fn response(mut socket: TcpStream) -> String {
 /// Kills the only node and starts it two hours later, when all paths and pending uploads have expired.
 async fn crash_and_restart_later(cluster: &mut Cluster) {
     cluster.kill(0);
-    let mut command = std::process::Command::new(node_binary());
-    command
-        .args(["run", "--config"])
-        .arg(cluster.nodes[0].directory.join("node.toml"));
-    command.env("TIM_TEST_CLOCK_OFFSET_SECONDS", "7200");
-    cluster.spawn_as(0, command);
+    cluster.nodes[0].clock_offset = Duration::from_hours(2);
+    cluster.spawn(0);
     cluster.ready(0).await;
 }
 
@@ -162,7 +158,7 @@ async fn check_downloads(ports: [u16; 2], path: &str, content: &[u8]) {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_members_download_a_file_until_its_message_is_revoked() {
     let mut cluster = Cluster::prepare(2, &["d0", "d1"]).steady().with_attachments("");
     cluster.run_all().await;
@@ -225,7 +221,7 @@ async fn room_members_download_a_file_until_its_message_is_revoked() {
     assert_eq!(used_bytes(people.at("alice")).await, 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn failed_uploads_are_explained_and_leave_nothing_behind() {
     let limits = "file_bytes_max = 500000\nquota_bytes = 600000\nidle_timeout_millis = 2000";
     let mut cluster = Cluster::prepare(1, &["d0"]).with_attachments(limits);
@@ -281,7 +277,7 @@ async fn failed_uploads_are_explained_and_leave_nothing_behind() {
     eventually("the interrupted upload is deleted", is_clean).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn files_survive_a_repartition_and_the_sweep_follows_crashes_and_account_deletion() {
     let mut cluster = Cluster::prepare(1, &["d0", "d1"]).with_attachments("sweep_interval_seconds = 1");
     cluster.attachments += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
@@ -349,7 +345,7 @@ async fn files_survive_a_repartition_and_the_sweep_follows_crashes_and_account_d
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_data_center_streams_a_file_from_its_origin() {
     let mut sites = Deployment::default();
     for _ in [EAST, WEST] {

@@ -62,11 +62,9 @@ impl User {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn messenger_calls_work_against_a_node() {
-    let mut cluster = Cluster::prepare(1, &["d0"])
-        .steady()
-        .with_attachments("file_bytes_max = 1000000");
+    let mut cluster = Cluster::prepare(1, &["d0"]).with_attachments("file_bytes_max = 1000000");
     cluster.run_all().await;
     let mut people = People::online_at(cluster, &["alice", "bob"]).await;
     let room = people.room("alice", OPEN).await;

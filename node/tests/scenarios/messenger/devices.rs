@@ -63,7 +63,7 @@ async fn changed(client: &mut Raw, peer_or_room: &str) {
         .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn each_device_receives_every_message_until_it_is_removed() {
     let sessions = "[sessions]\nper_account_max = 2\nlogin_interval_seconds = 600\ncursors = \"per_device\"\n\
                     token_lifetime_seconds = 600";
@@ -144,7 +144,7 @@ async fn token_is_bound_to_its_device(it: &Administered) {
     assert_eq!(log_in(cluster, 0, &on("web")).await.err(), Some(4115));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn events_reach_opted_in_sessions_whose_view_changes() {
     let it = Administered::start_steady(2, "[sessions]\nper_account_max = 9").await;
     let (port, bearer) = (it.cluster.nodes[0].admin_port, format!("Bearer {}", it.admin));
@@ -217,7 +217,7 @@ async fn events_reach_opted_in_sessions_whose_view_changes() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn devices_and_events_cross_data_centers() {
     let sites = Deployment::start(&[1, 1]).await;
     let (east, west) = (&sites[EAST], &sites[WEST]);
@@ -262,7 +262,7 @@ async fn devices_and_events_cross_data_centers() {
 }
 
 async fn cluster_with_webhook() -> (Receiver, Cluster) {
-    let (receiver, mut cluster) = (Receiver::start().await, Cluster::prepare(1, &["d0"]).steady());
+    let (receiver, mut cluster) = (Receiver::start().await, Cluster::prepare(1, &["d0"]));
     let secret = cluster.directory.path().join("webhook.secret");
     std::fs::write(&secret, "only the two of us know").unwrap();
     cluster.extra = format!(
@@ -275,7 +275,7 @@ async fn cluster_with_webhook() -> (Receiver, Cluster) {
     (receiver, cluster)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn webhooks_name_offline_recipients_and_report_changes_to_messages() {
     let (receiver, cluster) = cluster_with_webhook().await;
     let mut people = People::online_at(cluster, &["alice", "bob", "carol", "dave"]).await;

@@ -11,7 +11,7 @@ use crate::support::raw::Raw;
 use crate::support::repartition::{await_control_group, start, until};
 use crate::support::{Cluster, PATIENCE, http, operator};
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::id::{AccountId, Seq};
 use tim_core::placement;
 use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
@@ -19,15 +19,14 @@ use tim_store::Annotated;
 use tim_wire::extension::{TimConversation, TimEvent, TimHistoryItem, TimRequest, event, message, op};
 use tim_wire::structs::{business, operation};
 use tim_wire::{Command, Encoding, TimMessage, TimReq};
+use tokio::time::Instant;
 
 const CONTENT: &[u8] = b"the content of the file";
 /// A data centre may not know yet that a session in the other one has ended.
 const SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
 
 fn one_node(databases: &[&str]) -> Cluster {
-    Cluster::prepare(1, databases)
-        .steady()
-        .with_attachments("sweep_interval_seconds = 1")
+    Cluster::prepare(1, databases).with_attachments("sweep_interval_seconds = 1")
 }
 
 fn data_center() -> Cluster {
@@ -233,7 +232,7 @@ async fn chat(alice: &mut User, bob: &mut User) -> i64 {
     mid
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn messenger_state_survives_a_split() {
     let mut cluster = one_node(&["d0", "d1"]);
     cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
@@ -268,7 +267,7 @@ async fn messenger_state_survives_a_split() {
     assert_eq!(alice.history().await, "moved +2");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn messenger_state_joins_merges_and_is_restored_across_data_centers() {
     let mut deployment = Deployment::default();
     assert_eq!(deployment.adopt(data_center()), EAST);
@@ -320,7 +319,7 @@ async fn messenger_state_joins_merges_and_is_restored_across_data_centers() {
     eventually("second, east west".to_owned(), async || bob.history().await).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn retention_and_account_deletion_remove_messenger_state() {
     let sections = "[storage.retention]\nentries_per_conversation_max = 6\ninterval_seconds = 1\n\
                     [accounts.deletion]\nsettle_seconds = 1";

@@ -130,9 +130,9 @@ async fn administer(site: &Administered, method: &str, path: &str, body: Value) 
     response
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn list_follows_contacts_messages_and_rooms() {
-    let cluster = Cluster::prepare(1, &["d0", "d1"]).steady();
+    let cluster = Cluster::prepare(1, &["d0", "d1"]);
     let site = Administered::start_on(
         cluster,
         "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]",

@@ -10,10 +10,11 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use std::path::PathBuf;
 use std::process::Command as Process;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_client::wire::Encoding;
 use tim_client::{Client, Credentials, Event, Events, Options, Server};
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 const NAME: &str = "localhost";
@@ -104,7 +105,7 @@ async fn answers((client, events): &mut (Client, Events)) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn clients_of_a_public_authority_log_in_and_a_renewal_is_taken_up_while_they_talk() {
     let mut it = Public::prepare();
     it.issue(false);
@@ -150,7 +151,7 @@ async fn clients_of_a_public_authority_log_in_and_a_renewal_is_taken_up_while_th
     it.log_in("bob").await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_without_its_certificate_takes_no_client_and_says_which_file_it_waits_for() {
     let mut it = Public::prepare();
     it.cluster.spawn(0);

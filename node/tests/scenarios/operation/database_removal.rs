@@ -82,7 +82,7 @@ fn lose_volume(cluster: &Cluster, index: usize) {
     std::fs::remove_dir_all(cluster.nodes[index].directory.join("state")).unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unused_database_is_closed_and_one_in_use_is_kept() {
     let mut cluster = Cluster::start(1, &["d0"]).await;
     await_control_group(&cluster).await;
@@ -114,7 +114,7 @@ async fn unused_database_is_closed_and_one_in_use_is_kept() {
     cluster.login(0, "alice").await.ping().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn new_cluster_is_founded_once_an_unusable_database_is_removed() {
     let mut cluster = Cluster::prepare(1, &["d0", "d1"]);
     replace_file(&cluster.directory.path().join("dsn/d0"), "");
@@ -149,7 +149,7 @@ async fn replace_first_database(cluster: &mut Cluster) {
     pair.check_stored(cluster, 0).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn full_cluster_survives_the_removal_of_its_first_database() {
     let mut cluster = Cluster::prepare(3, &["d0"]);
     cluster.run_all().await;

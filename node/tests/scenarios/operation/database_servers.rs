@@ -4,8 +4,9 @@
 use crate::support::database::{Kind, Server};
 use crate::support::raw::while_there;
 use crate::support::{Cluster, PATIENCE, replace_file};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_test_support::Proxy;
+use tokio::time::Instant;
 
 fn set_dsn(cluster: &Cluster, database: &str, dsn: &str) {
     replace_file(&cluster.directory.path().join("dsn").join(database), dsn);

@@ -36,11 +36,10 @@ fn rename_databases(cluster: &Cluster, from: &str, to: &str) {
     replace_file(&file, &text.replace(from, to));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_database_that_is_added_is_taken_up_and_a_split_waits_for_it() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
-    let pid = cluster.pid(0);
     let mut control = operator::connect(&cluster, 0).await;
     let request = |id: &str| StartRepartitionRequest {
         operation_id: id.to_owned(),
@@ -94,10 +93,9 @@ async fn a_database_that_is_added_is_taken_up_and_a_split_waits_for_it() {
     let mut sender = cluster.login(0, "alice").await;
     sender.say(&bob, "still here").await;
     assert_eq!(sender.message().await.data_string.as_deref(), Some("still here"));
-    assert_eq!(cluster.pid(0), pid, "the process has gone on");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_database_that_holds_nothing_yet_is_not_missed_in_lists() {
     let it = Administered::start(1, "").await;
     let dsn = it.cluster.directory.path().join("dsn").join("d2");
@@ -115,7 +113,7 @@ async fn a_database_that_holds_nothing_yet_is_not_missed_in_lists() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn accounts_that_have_their_ids_by_another_rule_are_left_alone() {
     let mut cluster = Cluster::start(1, &["d0"]).await;
     cluster.register(0, "alice").await;
@@ -149,7 +147,7 @@ async fn accounts_that_have_their_ids_by_another_rule_are_left_alone() {
     cluster.login(0, "alice").await.ping().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_configuration_that_becomes_wrong_is_told_and_changes_nothing() {
     let cluster = Cluster::start(1, &["d0"]).await;
     rename_databases(&cluster, "databases = [\"d0\"]", "database = [\"d0\"]");
@@ -227,7 +225,7 @@ async fn outcome(client: &mut raw::Raw, to: &str, text: &str) -> Result<(), (i32
     Err((error.code.unwrap(), error.info.unwrap()))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_database_that_is_away_withholds_only_what_it_holds() {
     let mut cluster = Cluster::start(1, &["d0", "d1"]).await;
     let people = people(&cluster).await;
@@ -285,12 +283,12 @@ async fn starts_without_a_database(lose_the_control_group: bool) {
     assert_eq!(outcome(&mut sender, &people.far.1, "far").await, Ok(()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_database_that_is_away_at_the_start_keeps_nobody_from_the_others() {
     starts_without_a_database(false).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nor_when_the_map_has_to_be_read_from_the_fences() {
     starts_without_a_database(true).await;
 }

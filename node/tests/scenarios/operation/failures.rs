@@ -22,7 +22,7 @@ async fn told(cluster: &Cluster, index: usize, code: &str) -> String {
     body
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_missing_or_wrong_dsn_keeps_the_node_up_and_heals() {
     let mut cluster = Cluster::prepare(1, &["d0", "d1"]);
     let file = cluster.directory.path().join("dsn").join("d1");
@@ -68,7 +68,7 @@ async fn a_port_in_use_ends_the_start_and_names_who_has_it() {
     assert!(log.contains(&expected), "{log}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_cluster_secret_keeps_a_node_apart() {
     let mut cluster = Cluster::prepare(2, &["d0"]);
     cluster.spawn(0);
@@ -96,7 +96,7 @@ async fn another_cluster_secret_keeps_a_node_apart() {
     cluster.see_each_other(2).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_expired_certificate_is_told_and_heals_without_a_restart() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     let tls = cluster.directory.path().join("tls");
@@ -113,7 +113,7 @@ async fn an_expired_certificate_is_told_and_heals_without_a_restart() {
         .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn files_that_are_missing_are_waited_for() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     let key = cluster.directory.path().join("storage.key");
@@ -136,7 +136,7 @@ async fn files_that_are_missing_are_waited_for() {
     cluster.ready(0).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_storage_key_is_refused() {
     let mut cluster = Cluster::start(1, &["d0"]).await;
     cluster.terminate(0).await;
@@ -179,7 +179,7 @@ async fn a_full_disk_refuses_writes_while_reads_go_on() {
     assert!(!receiver.offline().await.is_empty());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_two_second_stall_under_load_ejects_no_node_by_default() {
     let cluster = Cluster::start(3, &["d0", "d1"]).await;
     let mut pairs = Vec::new();
@@ -189,10 +189,10 @@ async fn a_two_second_stall_under_load_ejects_no_node_by_default() {
     let changes = || [0, 1, 2].map(|node| cluster.log(node).matches("members changed").count());
     let before = changes();
     assert!(!before.contains(&0), "membership changes are logged");
-    cluster.signal(1, "STOP");
+    cluster.pause(1);
     // The length of the stall is the input.
     tokio::time::sleep(Duration::from_secs(2)).await;
-    cluster.signal(1, "CONT");
+    cluster.resume(1);
     for pair in pairs {
         pair.more(200).await;
         pair.check().await;
@@ -210,13 +210,13 @@ async fn a_crashed_node_is_ejected_before_the_suspicion_timeout() {
     cluster.see_each_other(1).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stopped_node_comes_back_and_goes_on() {
     let cluster = Cluster::start(2, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
-    cluster.signal(1, "STOP");
+    cluster.pause(1);
     cluster.see_each_other_at(0, 1).await;
-    cluster.signal(1, "CONT");
+    cluster.resume(1);
     cluster.see_each_other(2).await;
     let mut sender = cluster.login(1, "alice").await;
     let mut receiver = cluster.login(0, "bob").await;
@@ -225,7 +225,7 @@ async fn a_stopped_node_comes_back_and_goes_on() {
     assert_eq!(receiver.message().await.data_string.as_deref(), Some("back"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn nodes_that_lose_sight_of_each_other_for_a_moment_leave_no_message_waiting() {
     let cluster = Cluster::start(2, &["d0", "d1"]).await;
     let mut pairs = Vec::new();
@@ -237,9 +237,9 @@ async fn nodes_that_lose_sight_of_each_other_for_a_moment_leave_no_message_waiti
         for pair in &pairs {
             pair.more(20).await;
         }
-        cluster.signal(stopped, "STOP");
+        cluster.pause(stopped);
         cluster.see_each_other_at(1 - stopped, 1).await;
-        cluster.signal(stopped, "CONT");
+        cluster.resume(stopped);
         cluster.see_each_other(2).await;
     }
     for pair in pairs {
@@ -256,12 +256,12 @@ async fn a_node_told_to_end_closes_with_restart_and_ends_well() {
     client.ping().await;
     let pid = cluster.pid(0);
     assert!(pid > 0);
-    cluster.signal(0, "TERM");
+    cluster.drain(0);
     assert_eq!(client.closed().await, Some(1012));
     assert_eq!(cluster.ended(0).await, Some(0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn who_logs_in_at_a_node_that_leaves_is_sent_elsewhere_without_a_no() {
     let cluster = Cluster::start(1, &["d0"]).await;
     cluster.register(0, "alice").await;

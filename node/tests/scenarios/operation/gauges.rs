@@ -16,7 +16,7 @@ async fn await_age(cluster: &Cluster, what: &str, fits: fn(f64) -> bool) {
         .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn undelivered_age_grows_until_the_client_confirms_or_disconnects() {
     let cluster = Cluster::start(1, &["d0"]).await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;

@@ -5,7 +5,8 @@
 use crate::support::database::{Kind, Server};
 use crate::support::raw::Raw;
 use crate::support::{Cluster, PATIENCE};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 const TABLES: [&str; 3] = ["tim_conversation", "tim_message", "tim_member"];
 

@@ -9,9 +9,10 @@ use crate::support::raw::Raw;
 use crate::support::receiver::Receiver;
 use crate::support::{Cluster, PATIENCE, free_port, http, replace_file};
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_wire::structs::operation;
 use tim_wire::{Command, TimMessage};
+use tokio::time::Instant;
 
 const POLL: Duration = Duration::from_millis(50);
 
@@ -238,9 +239,9 @@ async fn full_sessions_expire_from_redis_when_their_heartbeats_stop() {
         registered
     );
     // The stopped node stays in the view.
-    chat.admin.cluster.signal(0, "STOP");
+    chat.admin.cluster.pause(0);
     await_account_keys(&redis, 1).await;
-    chat.admin.cluster.signal(0, "CONT");
+    chat.admin.cluster.resume(0);
     await_account_keys(&redis, 2).await;
     chat.recovers("after the stall").await;
 }

@@ -12,13 +12,14 @@ use crate::support::{Cluster, PATIENCE, operator, replace_file};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::id::AccountId;
 use tim_core::placement::{self, SLOT_COUNT};
 use tim_proto::control::v1::{
     CancelRepartitionRequest, Repartition, RepartitionOperation as Operation, RepartitionPhase as Phase,
     StartRepartitionRequest as Start, UpdateRepartitionRequest as Update,
 };
+use tokio::time::Instant;
 
 const NODES: usize = 3;
 const DATABASES: [&str; 4] = ["d0", "d1", "d2", "d3"];

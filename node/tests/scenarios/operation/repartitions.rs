@@ -93,7 +93,8 @@ async fn replace_endless_split(control: &mut Control) -> Repartition {
     .await
 }
 
-#[tokio::test]
+/// On real time, because a cutover takes no virtual time and would meet its limit.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn split_honours_its_parameters_and_reports_measurements() {
     let cluster = cluster(1).await;
     cluster.friends("alice", "bob").await;
@@ -136,6 +137,7 @@ async fn split_honours_its_parameters_and_reports_measurements() {
     );
 }
 
+/// On real time, because a cutover takes no virtual time and would meet its limit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_running_split_survives_recovery_of_the_quorum() {
     let mut cluster = cluster(3).await;
@@ -207,7 +209,7 @@ async fn unknown_table_refuses_a_new_split_and_rolls_back_a_running_one() {
     cluster.friends("alice", "bob").await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn held_feature_level_allows_only_a_plain_split() {
     let mut cluster = Cluster::prepare(1, &["d0", "d1"]);
     cluster.extra = "[upgrade]\nhold_feature_level = 1\n".to_owned();
@@ -248,7 +250,7 @@ async fn held_feature_level_allows_only_a_plain_split() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn estimate_changes_nothing_and_invalid_requests_name_their_cause() {
     let cluster = cluster(1).await;
     cluster.friends("alice", "bob").await;

@@ -16,10 +16,10 @@ use crate::support::raw::DOMAIN;
 use crate::support::{Cluster, PATIENCE, http, operator};
 use futures::{StreamExt as _, stream};
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_client::{Client, Credentials, Options};
 use tim_proto::control::v1::DrainRequest;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 const NODES: usize = 16;
 const CONCURRENT_LOOKUPS: usize = 8;
@@ -48,7 +48,7 @@ struct Scaling {
 
 impl Scaling {
     async fn start() -> Self {
-        let mut cluster = Cluster::prepare(NODES, &["d0", "d1"]).steady();
+        let mut cluster = Cluster::prepare(NODES, &["d0", "d1"]);
         let (token, lines) = make_token("test", "admin");
         let tokens = lines.replace("[[tokens]]", "[[admin.tokens]]");
         cluster.extra = format!("[limits]\nregistrations_per_address_per_minute = 0\n{tokens}");
@@ -210,7 +210,7 @@ impl Scaling {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn full_scaling_to_16_nodes_and_back_moves_no_data_and_loses_nothing() {
     let mut scaling = Scaling::start().await;
     let map = scaling.admin.cluster.status(0).await["partitions"]["ranges"].take();

@@ -4,9 +4,9 @@
 
 use crate::support::Cluster;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn gauges_add_up_over_the_configured_shards() {
-    let mut cluster = Cluster::prepare(1, &["d0"]).steady().sharded();
+    let mut cluster = Cluster::prepare(1, &["d0"]).sharded();
     cluster.run_all().await;
     let log = std::fs::read_to_string(cluster.nodes[0].directory.join("log")).unwrap();
     assert!(

@@ -158,7 +158,8 @@ async fn the_stages_of_a_message_fill_the_time_to_its_acknowledgement() {
     assert!((0.0..MILLISECOND).contains(&smallest), "{smallest} s");
 }
 
-#[tokio::test]
+/// Only a process exports telemetry.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_collector_that_is_down_holds_nothing_up() {
     let mut cluster = Cluster::prepare(1, &["d0"]);
     cluster.telemetry = "otlp_endpoint = \"http://127.0.0.1:9\"\ntrace_ratio = 1.0\n".to_owned();

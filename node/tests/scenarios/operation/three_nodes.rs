@@ -26,7 +26,6 @@ on_redis!(full_on_redis:
 
 const PAUSE: Duration = Duration::from_millis(3);
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_of_different_nodes_chat() {
     let cluster = Cluster::start_for_many_devices(3, &["d0", "d1"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
@@ -63,7 +62,6 @@ async fn users_of_different_nodes_chat() {
     assert_eq!(heard.data_string.as_deref(), Some("to both"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_node_loses_doubles_and_reorders_nothing() {
     let mut cluster = Cluster::prepare(3, &["d0", "d1"]).sharded();
     cluster.run_all().await;
@@ -86,7 +84,6 @@ async fn a_killed_node_loses_doubles_and_reorders_nothing() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_drained_node_hands_over_and_may_serve_again() {
     let mut cluster = Cluster::prepare(3, &["d0", "d1"]).sharded();
     cluster.run_all().await;
@@ -139,7 +136,7 @@ async fn a_drained_node_hands_over_and_may_serve_again() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_drain_asked_for_before_a_stop_is_not_called_off_by_the_operator() {
     let cluster = Cluster::start(3, &["d0", "d1"]).await;
     let pair = Pair::begin(&cluster, 0, PAUSE).await;
@@ -167,7 +164,7 @@ async fn a_drain_asked_for_before_a_stop_is_not_called_off_by_the_operator() {
     pair.check().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_session_of_a_drain_that_is_called_off_is_delivered_to_as_before() {
     let cluster = Cluster::start_for_many_devices(3, &["d0"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
@@ -194,7 +191,6 @@ async fn a_session_of_a_drain_that_is_called_off_is_delivered_to_as_before() {
     receiver.confirm(unconfirmed.unwrap()).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn messages_go_on_arriving_at_a_node_that_waits_for_load_balancers_to_leave_it() {
     let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
     // As by default on Kubernetes, and longer than this takes on a busy machine.
@@ -260,7 +256,7 @@ async fn succeeded(control: &mut NodeControlClient<Channel>) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_split_under_load_and_a_killed_coordinator_lose_nothing() {
     let mut cluster = Cluster::prepare(3, &["d0", "d1"]).sharded();
     // All data begins in one database; the other one is there and empty.

@@ -7,10 +7,11 @@ use crate::support::load::Pair;
 use crate::support::{Cluster, PATIENCE, http, operator, replace_file};
 use serde_json::Value;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::feature::FeatureLevel;
 use tim_proto::control::v1::StartRepartitionRequest;
 use tim_wire::{TimMessage, TimReq};
+use tokio::time::Instant;
 
 const NEWEST: u8 = FeatureLevel::SUPPORTED.0;
 

@@ -159,10 +159,10 @@ async fn record(target: u16, recording: Arc<Mutex<Vec<u8>>>) -> u16 {
     port
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn devices_exchange_content_that_the_server_never_sees() {
     let hook = Receiver::start().await;
-    let cluster = Cluster::prepare(3, &["d0", "d1"]).steady().with_attachments("");
+    let cluster = Cluster::prepare(3, &["d0", "d1"]).with_attachments("");
     let secret = cluster.directory.path().join("webhook.secret");
     std::fs::write(&secret, "only the two of us know").unwrap();
     let config = format!(
@@ -355,7 +355,7 @@ async fn rooms(alice: &mut Device, bob: &mut Device) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn messages_arrive_once_and_in_order_across_a_rekey_and_a_killed_node() {
     let mut cluster = Cluster::prepare(2, &["d0"]);
     SESSIONS.clone_into(&mut cluster.extra);
@@ -388,12 +388,12 @@ async fn messages_arrive_once_and_in_order_across_a_rekey_and_a_killed_node() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn device_in_another_data_center_is_woken_and_reads_a_session_from_a_cut() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut deployment = Deployment::default();
     for _ in [EAST, WEST] {
-        let mut cluster = Cluster::prepare(1, &["d0"]).steady();
+        let mut cluster = Cluster::prepare(1, &["d0"]);
         cluster.extra = format!("{SESSIONS}[push]\ndelay_millis = 100\n{}", receiver.config());
         deployment.adopt(cluster);
     }

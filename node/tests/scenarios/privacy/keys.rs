@@ -11,7 +11,7 @@ use crate::support::raw::{Raw, auth};
 use crate::support::repartition::{await_control_group, start, until};
 use crate::support::{Cluster, PATIENCE, operator};
 use bytes::Bytes;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_core::account_keys::KeysUpdate;
 use tim_core::id::AccountId;
 use tim_core::placement;
@@ -21,6 +21,7 @@ use tim_wire::extension::{TimKeyBox, TimRequest, TimResponse, TimSessionName, op
 use tim_wire::structs::business;
 use tim_wire::structs::operation::NORMAL;
 use tim_wire::{Command, Encoding, TimAck, TimError, TimMessage, TimReq, WireStruct};
+use tokio::time::Instant;
 
 /// A data centre may not know yet that a session in the other one has ended.
 const SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
@@ -262,7 +263,7 @@ async fn friends(cluster: &Cluster) -> (User, User) {
     )
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn direct_conversation_from_setup_to_account_deletion() {
     let mut cluster = Cluster::prepare(1, &["d0", "d1"]).steady();
     cluster.extra = format!("{SESSIONS}[accounts.deletion]\nsettle_seconds = 1\n");
@@ -414,7 +415,7 @@ async fn deletion_removes_keys_and_grants(cluster: &Cluster, mut alice: User, mu
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn epoch_changes_lose_nothing_during_a_split_with_a_killed_node() {
     Box::pin(epoch_changes_lose_nothing(&[])).await;
 }
@@ -523,7 +524,7 @@ fn data_center() -> Cluster {
     cluster
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn keys_join_merge_and_are_restored_across_data_centers() {
     let mut deployment = Deployment::default();
     deployment.adopt(data_center());

@@ -105,10 +105,10 @@ async fn settled(cluster: &Cluster, receiver: &PushReceiver, deferred: usize) ->
     woken
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn only_devices_that_missed_an_unmuted_message_of_another_account_are_woken_once() {
     let receiver = PushReceiver::start().await.unwrap();
-    let mut cluster = Cluster::prepare(1, &["d0"]).steady();
+    let mut cluster = Cluster::prepare(1, &["d0"]);
     // Nothing is checked until the restart, so the outcome does not depend on the machine's speed.
     cluster.extra = config(&receiver, 60_000);
     cluster.run_all().await;
@@ -158,10 +158,10 @@ async fn only_devices_that_missed_an_unmuted_message_of_another_account_are_woke
     assert_eq!(settled(&cluster, &receiver, 0).await, ["in-a-room", "offline"]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn registration_follows_its_device_and_the_responses_of_its_provider() {
     let receiver = PushReceiver::start().await.unwrap();
-    let it = Administered::start_on(Cluster::prepare(1, &["d0"]).steady(), &config(&receiver, 0)).await;
+    let it = Administered::start_on(Cluster::prepare(1, &["d0"]), &config(&receiver, 0)).await;
     let cluster = &it.cluster;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
     let mut alice = caught_up(cluster, "alice", "sender").await;
@@ -231,7 +231,7 @@ async fn registration_follows_its_device_and_the_responses_of_its_provider() {
     assert!(log.contains("push_rejected") && !log.contains(&receiver.endpoint("phone")));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn another_node_sends_the_wake_of_a_killed_one() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut cluster = Cluster::prepare(2, &["d0"]);
@@ -257,12 +257,12 @@ async fn another_node_sends_the_wake_of_a_killed_one() {
     assert!(settled(&cluster, &receiver, 1).await.len() <= 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn message_from_a_data_center_without_push_wakes_a_device_in_another() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut deployment = Deployment::default();
     for extra in [SESSIONS.to_owned(), config(&receiver, 0)] {
-        let mut cluster = Cluster::prepare(1, &["d0"]).steady();
+        let mut cluster = Cluster::prepare(1, &["d0"]);
         cluster.extra = extra;
         deployment.adopt(cluster);
     }

@@ -91,7 +91,7 @@ async fn rotation_under_load_survives_failures_and_leaves_no_old_key() {
     })
     .await;
     cluster.kill(leader);
-    cluster.signal(paused, "CONT");
+    cluster.resume(paused);
     for node in [paused, third] {
         until(&cluster, node, "the rotation is complete", |status| {
             status["storageKey"]["completed"] == 2

@@ -16,8 +16,7 @@ impl Deployment {
     pub fn backup(&self, site: usize) -> Backup {
         let running = self.running(site);
         for index in &running {
-            self[site].signal(*index, "STOP");
-            await_stop(self[site].pid(*index));
+            self[site].pause(*index);
         }
         let backup = match &self.sites[site].server {
             None => {
@@ -32,7 +31,7 @@ impl Deployment {
                     .collect(),
             ),
         };
-        running.iter().for_each(|index| self[site].signal(*index, "CONT"));
+        running.iter().for_each(|index| self[site].resume(*index));
         backup
     }
 
@@ -57,26 +56,6 @@ impl Deployment {
                 }
             }
         }
-    }
-}
-
-/// Waits until every thread of a process has stopped.
-pub fn await_stop(pid: u32) {
-    let runs = |thread: std::fs::DirEntry| {
-        std::fs::read_to_string(thread.path().join("status"))
-            .is_ok_and(|status| !status.contains("State:\tT"))
-    };
-    let deadline = std::time::Instant::now() + crate::support::PATIENCE;
-    while std::fs::read_dir(format!("/proc/{pid}/task"))
-        .unwrap()
-        .flatten()
-        .any(runs)
-    {
-        assert!(
-            std::time::Instant::now() < deadline,
-            "process {pid} does not stop"
-        );
-        std::thread::sleep(std::time::Duration::from_millis(5));
     }
 }
 

@@ -1,22 +1,11 @@
 //! A loopback load balancer in front of a data centre's border ports that can cut, stall and delay.
 
-use std::sync::LazyLock;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
-
-/// Separate from the test's runtime, so that a blocking call in a test does not stall the links.
-pub static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
-    Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .build()
-        .unwrap()
-});
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
@@ -24,6 +13,10 @@ pub enum Mode {
     Open(Duration),
     Cut,
     BlackHole,
+}
+
+impl Mode {
+    pub const OPEN: Self = Self::Open(Duration::ZERO);
 }
 
 pub(super) struct Proxy {
@@ -38,8 +31,8 @@ impl Proxy {
         let port = tim_test_support::free_port().unwrap();
         let listener = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
         listener.set_nonblocking(true).unwrap();
-        let (mode, modes) = watch::channel(Mode::Open(Duration::ZERO));
-        let task = RUNTIME.spawn(async move {
+        let (mode, modes) = watch::channel(Mode::OPEN);
+        let task = tokio::spawn(async move {
             let listener = TcpListener::from_std(listener).unwrap();
             let mut connections = JoinSet::new();
             while let Ok((client, _)) = listener.accept().await {

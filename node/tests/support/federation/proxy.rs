@@ -2,7 +2,7 @@
 //!
 //! It terminates TLS with the test's cluster keys, which tells it the caller and lets it record the plaintext.
 
-use crate::support::datacenters::proxy::{Mode, RUNTIME, pump};
+use crate::support::datacenters::proxy::{Mode, pump};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
@@ -52,7 +52,7 @@ impl Proxy {
         links.identities.lock().insert(callee.id(), Arc::clone(&callee));
         let listener = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
         listener.set_nonblocking(true).unwrap();
-        let task = RUNTIME.spawn(async move {
+        let task = tokio::spawn(async move {
             let listener = TcpListener::from_std(listener).unwrap();
             let mut connections = JoinSet::new();
             while let Ok((client, _)) = listener.accept().await {

@@ -3,7 +3,6 @@
 use super::users::{Master, User, eventually};
 use super::{Federation, NETWORK};
 use bytes::Bytes;
-use std::time::{SystemTime, UNIX_EPOCH};
 use tim_core::conversation::{
     Creation, EntryKind, EventRef, Leaders, Operation, Part, RoomOperation, Side, Write,
 };
@@ -140,7 +139,7 @@ impl TestPeer {
 
     /// Returns an event without effect that follows `deps` and carries [`Self::record`].
     pub fn draft(&self, sender: Master, scope: Scope, deps: &[EventRef]) -> Draft {
-        let now_ns = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos() as i64;
+        let now_ns = tim_environment::clock::unix_time().as_nanos() as i64;
         let last_ns = deps.iter().map(|dep| dep.mid.timestamp_ns()).max();
         let header = Header {
             origin: self.id,

@@ -8,7 +8,7 @@ use crate::support::raw::Raw;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_federation::{
     Address, ClusterId, Ed25519, Ed25519Key, HostRecord, JoinProof, Network, Record as _, Signer as _,
 };
@@ -19,6 +19,7 @@ use tim_wire::structs::operation::NORMAL;
 use tim_wire::{
     Command, Encoding, ServerFrame, TimAck, TimAuth, TimError, TimMessage, TimReq, Token, WireStruct,
 };
+use tokio::time::Instant;
 
 const SCHEME: Network<'static> = Network {
     name: NETWORK,

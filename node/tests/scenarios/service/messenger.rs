@@ -1,27 +1,17 @@
 //! Edits, reactions, history and moderation.
 
-use super::{create_room, harness, membership, roster, send, user};
-use crate::history::{Asked, Of};
-use crate::messenger::Chat;
-use crate::{Error, Outcome, Principal, Service, tim};
-use std::sync::Arc;
-use tempfile::TempDir;
-use tim_config::NodeConfig;
+use super::{create_room, membership, roster, send, start, start_with, user};
 use tim_core::conversation::{Operation, Refusal, RoomConfiguration, RoomOperation};
 use tim_core::feature::Feature;
 use tim_core::id::Mid;
+use tim_node_service::history::{Asked, Of};
+use tim_node_service::messenger::Chat;
+use tim_node_service::{Error, Outcome, Principal, Service, tim};
 use tim_wire::extension::message::{EDIT, REACTION};
 use tim_wire::extension::{TimRequest, op};
 use tim_wire::structs::message_kind;
 use tim_wire::structs::operation::{NORMAL, REVOKE, STREAM};
 use tim_wire::{Tid, TimMessage};
-
-async fn start() -> (Arc<Service>, TempDir) {
-    let (service, directory) = harness::start(NodeConfig::default()).await;
-    let features = service.runtime.databases.store().features();
-    features.raise(Feature::Messenger.level());
-    (service, directory)
-}
 
 /// Sends a message as a client would. Returns the new entry's `mid`, or 0 if it was relayed.
 async fn post(
@@ -80,9 +70,9 @@ async fn pages(
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn everything_new_needs_the_feature_level() {
-    let (service, _directory) = harness::start(NodeConfig::default()).await;
+    let (service, _node) = start_with(|config| config.upgrade.hold_feature_level = 1).await;
     let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
     let room = create_room(&service, &alice).await;
     let in_room = Chat::Room(room.clone());
@@ -115,9 +105,9 @@ async fn everything_new_needs_the_feature_level() {
     assert_eq!(service.delete_room(&room).await.err(), too_low);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn invalid_requests_name_their_field() {
-    let (service, _directory) = start().await;
+    let (service, _node) = start().await;
     let alice = user(&service, "alice").await;
     let room = Some(create_room(&service, &alice).await.as_str().to_owned());
     type Change = fn(&mut TimRequest);
@@ -178,9 +168,9 @@ async fn invalid_requests_name_their_field() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn own_conversation_pages_by_count_and_size_with_edits() {
-    let (service, _directory) = start().await;
+    let (service, _node) = start().await;
     let alice = user(&service, "alice").await;
     let own = (&alice, &Chat::Peer(alice.account.clone()));
     assert_eq!(pages(&service, own, 2, usize::MAX).await, [[""; 0]]);
@@ -217,9 +207,9 @@ async fn own_conversation_pages_by_count_and_size_with_edits() {
     assert_eq!(counts, [2, 5]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn mute_and_close_stop_transient_and_private_messages() {
-    let (service, _directory) = start().await;
+    let (service, _node) = start().await;
     let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
     let room = create_room(&service, &alice).await;
     let join = membership(&room, RoomOperation::Join, None);
@@ -255,9 +245,9 @@ async fn mute_and_close_stop_transient_and_private_messages() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn undelivered_list_and_confirmation_skip_edits_and_reactions() {
-    let (service, _directory) = start().await;
+    let (service, _node) = start().await;
     let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
     roster(&service, &alice, &bob, Operation::AddFriend).await;
     roster(&service, &bob, &alice, Operation::AddFriend).await;

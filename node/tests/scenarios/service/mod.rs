@@ -1,21 +1,46 @@
-//! The service's rules, tested in process on a real database.
+//! The service layer's rules, called directly on one node.
 
-mod harness;
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
+
 mod messenger;
 
-use crate::outbox::{self, Consumer, Delivery, Limits, Waiting};
-use crate::{Body, Command, Error, Outcome, Prepared, Principal, Service, Transient};
+use crate::support::Cluster;
 use futures::FutureExt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use tim_config::AccountIds;
 use tim_config::NodeConfig;
 use tim_core::conversation::{Operation, Refusal, RoomOperation};
-use tim_core::id::{AccountId, DatabaseName, DeviceClass, Mid, RoomId};
-use tim_core::webhook::{Failure, Kind};
+use tim_core::id::{AccountId, DeviceClass, Mid, RoomId};
+use tim_node::{ConfigSource, Environment, Node};
 use tim_node_runtime::session::{Receiver, Sender};
-use tim_store::{Account, Event, Recipient};
-use tim_wire::{Tid, TimMessage};
-use tokio::sync::mpsc;
+use tim_node_service::{Body, Command, Error, Outcome, Prepared, Principal, Service, Transient, tim};
+use tim_store::Account;
+use tim_wire::{IdScheme, Tid, TimMessage};
+
+/// Starts a node on the test's own runtime. Its account IDs are names.
+async fn start_with(change: impl FnOnce(&mut NodeConfig)) -> (Arc<Service>, (Node, Cluster)) {
+    let cluster = Cluster::prepare(1, &["d0"]);
+    cluster.write_configs();
+    let source = ConfigSource {
+        files: vec![cluster.nodes[0].directory.join("node.toml")],
+        environment: [].into(),
+    };
+    let mut config = tim_config::load(&source.files, &source.environment).unwrap();
+    config.accounts.ids = AccountIds::Names;
+    change(&mut config);
+    let environment = Environment {
+        clock: None,
+        transport: None,
+        metrics: Arc::new(String::new),
+        source,
+    };
+    let mut node = Node::start(config, environment).await.unwrap();
+    (node.ready().await.unwrap(), (node, cluster))
+}
+
+async fn start() -> (Arc<Service>, (Node, Cluster)) {
+    start_with(|_| {}).await
+}
 
 async fn user(service: &Service, name: &str) -> Principal {
     let id = AccountId::new(name).unwrap();
@@ -32,10 +57,14 @@ async fn user(service: &Service, name: &str) -> Principal {
 
 fn body(within: Option<&RoomId>) -> Body {
     let room_tid = within.map(|room| Tid::of(room.as_str()));
-    Body(Box::new(TimMessage {
+    let message = TimMessage {
         room_tid,
-        ..TimMessage::direct("", 1)
-    }))
+        ..TimMessage::direct("anyone", 1)
+    };
+    match tim::message_command(&IdScheme::default().with_names_as_ids(), message) {
+        Ok(Command::SendDirect { body, .. }) => body,
+        other => panic!("{other:?}"),
+    }
 }
 
 fn direct(to: &Principal, within: Option<&RoomId>, operation: Operation) -> Command {
@@ -98,9 +127,9 @@ fn membership(room: &RoomId, operation: RoomOperation, target: Option<&Principal
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn users_need_friendship_and_their_messages_need_no_lookup() {
-    let (service, _directory) = harness::start(NodeConfig::default()).await;
+    let (service, _node) = start().await;
     let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
     roster(&service, &alice, &bob, Operation::AddFriend).await;
     assert_eq!(
@@ -115,12 +144,10 @@ async fn users_need_friendship_and_their_messages_need_no_lookup() {
     assert!(matches!(prepared, Some(Ok(Prepared::Store(draft))) if !draft.submission.vouched));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn administrators_and_policies_replace_friendship_but_not_a_block() {
     for has_policy in [false, true] {
-        let mut config = NodeConfig::default();
-        config.accounts.strangers_may_write = has_policy;
-        let (service, _directory) = harness::start(config).await;
+        let (service, _node) = start_with(|config| config.accounts.strangers_may_write = has_policy).await;
         let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
         let sender = if has_policy {
             alice.clone()
@@ -145,9 +172,9 @@ async fn administrators_and_policies_replace_friendship_but_not_a_block() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_shared_room_authorises_a_message_and_its_burn_after_leaving() {
-    let (service, _directory) = harness::start(NodeConfig::default()).await;
+    let (service, _node) = start().await;
     let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
     let room = create_room(&service, &alice).await;
     assert_eq!(
@@ -169,9 +196,9 @@ async fn a_shared_room_authorises_a_message_and_its_burn_after_leaving() {
         .unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_the_system_sends_system_messages() {
-    let (service, _directory) = harness::start(NodeConfig::default()).await;
+    let (service, _node) = start().await;
     let alice = user(&service, "alice").await;
     let notify = || Command::Notify {
         to: alice.account.clone(),
@@ -182,63 +209,4 @@ async fn only_the_system_sends_system_messages() {
         Err(Refusal::NotAllowed.into())
     );
     service.submit(&Principal::system(), notify()).await.unwrap();
-}
-
-/// Fails once, then accepts. It reports the first ID of each batch.
-struct Flaky(AtomicBool, mpsc::UnboundedSender<[u8; 16]>);
-
-#[async_trait::async_trait]
-impl Consumer for Flaky {
-    fn recipient(&self) -> Recipient {
-        Recipient::Webhook
-    }
-
-    fn limits(&self) -> Limits {
-        Limits {
-            batch_max: 1,
-            waiting_max: 0,
-        }
-    }
-
-    async fn deliver(&self, accepted: Vec<Event>, _: Kind) -> Result<Delivery, String> {
-        self.1.send(accepted[0].id).unwrap();
-        Ok(match self.0.swap(true, Ordering::Relaxed) {
-            true => Delivery {
-                accepted,
-                result: Ok(1),
-            },
-            false => Delivery {
-                accepted: Vec::new(),
-                result: Err((Failure::Unavailable, "down".to_owned())),
-            },
-        })
-    }
-
-    fn report(&self, _: &DatabaseName, _: Waiting) {}
-
-    fn dropped(&self, _: &DatabaseName, _: u64) {}
-}
-
-#[tokio::test]
-async fn the_outbox_retries_an_event_until_its_consumer_accepts_it() {
-    let (service, _directory) = harness::start(NodeConfig::default()).await;
-    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
-    for _ in 0..2 {
-        send(
-            &service,
-            &Principal::administered(alice.account.clone(), None),
-            &bob,
-            None,
-        )
-        .await
-        .unwrap();
-    }
-    let (sender, mut ids) = mpsc::unbounded_channel();
-    tokio::spawn(outbox::run(
-        Arc::clone(&service.runtime),
-        vec![Arc::new(Flaky(false.into(), sender))],
-    ));
-    let (failed, retried, next) = (ids.recv().await, ids.recv().await, ids.recv().await);
-    assert_eq!(failed, retried);
-    assert_ne!(retried, next);
 }

@@ -1,0 +1,200 @@
+//! One virtual clock for the test's runtime and those of its nodes.
+//!
+//! Tokio advances a paused clock whenever its runtime is idle, even while SQLite's thread works for it or a socket has data.
+//! That is turned off here. One thread advances all clocks together instead, a step at a time, when the kernel reports every
+//! other thread of the process as asleep. A thread that waits for a CPU or a disk is not asleep, so a busy machine stops the
+//! clock.
+
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike as _;
+use parking_lot::Mutex;
+use std::cell::RefCell;
+use std::fs::File;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::sync::{Arc, LazyLock, Weak, mpsc};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::sync::watch;
+
+/// The resolution of timers.
+const STEP: Duration = Duration::from_millis(10);
+/// Real time between two looks at the threads, which limits virtual time to 20 times real time.
+const POLL_INTERVAL: Duration = Duration::from_micros(500);
+/// Work that never pauses also advances the clock, by one step per this much CPU time. Timers would starve otherwise.
+const CPU_MICROS_PER_STEP: i64 = 50_000;
+const THREADS: &str = "/proc/self/task";
+
+struct Shared {
+    /// Virtual time since the clock started.
+    elapsed: watch::Sender<Duration>,
+    /// The wall clock when it started.
+    started: SystemTime,
+    /// The last reading of the wall clock.
+    wall: Mutex<SystemTime>,
+    /// How far each runtime has advanced.
+    followers: Mutex<Vec<Weak<Mutex<Duration>>>>,
+    /// The callers of [`block_until_idle`].
+    waiting: Mutex<Vec<mpsc::Sender<()>>>,
+}
+
+#[allow(
+    clippy::disallowed_methods,
+    reason = "certificates are checked against the real date"
+)]
+static CLOCK: LazyLock<Shared> = LazyLock::new(|| {
+    std::thread::spawn(drive);
+    Shared {
+        elapsed: watch::Sender::default(),
+        started: SystemTime::now(),
+        wall: Mutex::new(UNIX_EPOCH),
+        followers: Mutex::default(),
+        waiting: Mutex::default(),
+    }
+});
+
+thread_local! {
+    /// How far this thread's runtime has advanced.
+    static PROGRESS: RefCell<Weak<Mutex<Duration>>> = RefCell::default();
+}
+
+/// Whether the current runtime's clock is paused, as by `#[tokio::test(start_paused = true)]`.
+fn is_paused() -> bool {
+    let before = tokio::time::Instant::now();
+    std::thread::sleep(Duration::from_micros(1));
+    before == tokio::time::Instant::now()
+}
+
+/// Puts a test with paused time on the virtual clock, and returns whether it is one. Call it before waiting for another thread.
+pub fn enter() -> bool {
+    if !is_paused() {
+        return false;
+    }
+    follow();
+    tim_environment::clock::install(Arc::new(WallClock(Duration::ZERO)));
+    true
+}
+
+/// Makes the current runtime follow the virtual clock, which from then on stops while this thread blocks.
+pub(super) fn follow() {
+    if PROGRESS.with_borrow(Weak::strong_count) > 0 {
+        return;
+    }
+    let mut elapsed = CLOCK.elapsed.subscribe();
+    let mut applied = *elapsed.borrow_and_update();
+    let progress = Arc::new(Mutex::new(applied));
+    PROGRESS.set(Arc::downgrade(&progress));
+    CLOCK.followers.lock().push(Arc::downgrade(&progress));
+    // Tokio leaves its clock alone while a blocking task runs. This one ends with the runtime.
+    let (running, ended) = mpsc::channel::<()>();
+    tokio::task::spawn_blocking(move || ended.recv());
+    tokio::spawn(async move {
+        let _running = running;
+        while elapsed.changed().await.is_ok() {
+            let target = *elapsed.borrow_and_update();
+            tokio::time::advance(target - applied).await;
+            applied = target;
+            *progress.lock() = applied;
+        }
+    });
+}
+
+/// Runs a blocking call during which time passes for the other runtimes. This one catches up afterwards.
+pub fn block_in_place<T>(call: impl FnOnce() -> T) -> T {
+    let Some(progress) = PROGRESS.with_borrow(Weak::upgrade) else {
+        return tokio::task::block_in_place(call);
+    };
+    let applied = std::mem::replace(&mut *progress.lock(), Duration::MAX);
+    let result = call();
+    *progress.lock() = applied;
+    result
+}
+
+/// Blocks until all other threads have finished what they can do without time passing.
+pub fn block_until_idle() {
+    let (sender, idle) = mpsc::channel();
+    CLOCK.waiting.lock().push(sender);
+    idle.recv().unwrap();
+}
+
+/// The virtual wall clock, ahead by this much. No two readings are equal.
+pub struct WallClock(pub Duration);
+
+impl tim_environment::clock::Clock for WallClock {
+    fn now(&self) -> SystemTime {
+        let mut wall = CLOCK.wall.lock();
+        *wall = (CLOCK.started + *CLOCK.elapsed.borrow()).max(*wall + Duration::from_micros(1));
+        *wall + self.0
+    }
+}
+
+fn drive() {
+    let (mut threads, mut cpu_at_step) = (Threads::default(), 0);
+    loop {
+        std::thread::sleep(POLL_INTERVAL);
+        let now = *CLOCK.elapsed.borrow();
+        let may_step = {
+            let mut followers = CLOCK.followers.lock();
+            followers.retain(|follower| follower.strong_count() > 0);
+            let mut progress = followers.iter().filter_map(Weak::upgrade);
+            !followers.is_empty() && progress.all(|progress| *progress.lock() >= now)
+        };
+        let waiting = CLOCK.waiting.lock().len();
+        if !may_step && waiting == 0 {
+            continue;
+        }
+        let (cpu, switches) = usage_of_others();
+        // A thread that wakes an earlier one and falls asleep during the scan shows as a context switch.
+        let is_idle = threads.are_asleep() && usage_of_others().1 == switches;
+        if is_idle && waiting > 0 {
+            for waiter in CLOCK.waiting.lock().drain(..waiting) {
+                let _ = waiter.send(());
+            }
+        } else if may_step && (is_idle || cpu - cpu_at_step >= CPU_MICROS_PER_STEP) {
+            cpu_at_step = cpu;
+            CLOCK.elapsed.send_replace(now + STEP);
+        }
+    }
+}
+
+/// Returns the CPU time in microseconds and the voluntary context switches of all threads but this one.
+fn usage_of_others() -> (i64, i64) {
+    let [all, own] = [UsageWho::RUSAGE_SELF, UsageWho::RUSAGE_THREAD].map(|who| {
+        let usage = getrusage(who).unwrap();
+        let cpu = usage.user_time() + usage.system_time();
+        (cpu.num_microseconds(), usage.voluntary_context_switches())
+    });
+    (all.0 - own.0, all.1 - own.1)
+}
+
+/// The open `stat` files of this process's threads.
+#[derive(Default)]
+struct Threads(Vec<File>);
+
+impl Threads {
+    /// Whether all threads but the caller are asleep.
+    fn are_asleep(&mut self) -> bool {
+        // The directory has two links, and one more for each thread.
+        if std::fs::metadata(THREADS).unwrap().nlink() != self.0.len() as u64 + 2 {
+            let threads = std::fs::read_dir(THREADS).unwrap().flatten();
+            self.0 = threads
+                .flat_map(|thread| File::open(thread.path().join("stat")))
+                .collect();
+        }
+        let mut awake = 0;
+        for (index, file) in self.0.iter().enumerate() {
+            // The line begins with "ID (NAME) STATE".
+            let mut line = [0; 40];
+            if file.read_at(&mut line, 0).is_err() {
+                self.0.clear();
+                return false;
+            }
+            let name_end = line.iter().rposition(|byte| *byte == b')').unwrap();
+            awake += usize::from(line[name_end + 2] != b'S');
+            if awake > 1 {
+                // It is likely to be awake next time too.
+                self.0[..=index].rotate_right(1);
+                return false;
+            }
+        }
+        true
+    }
+}
