@@ -19,11 +19,11 @@ export default defineConfig({
   retries: 0,
   forbidOnly: Boolean(process.env.CI),
   reporter: "list",
-  // Far more than needed, so that a busy machine fails no test.
-  timeout: 300_000,
-  expect: { timeout: 60_000 },
+  // A stalled test fails at its next action or assertion. The limit on the whole test only ends a hang elsewhere.
+  timeout: 900_000,
+  expect: { timeout: 150_000 },
   use: {
-    actionTimeout: 60_000,
+    actionTimeout: 150_000,
     viewport: { width: 800, height: 600 },
     // Test clusters have their own certificate authority.
     ignoreHTTPSErrors: true,

@@ -21,6 +21,7 @@ use tim_client::wire::Encoding;
 use tim_client::{
     AccountError, Client, Credentials, Events, Limits, Options, ReconnectPolicy, Rejection, Server,
 };
+use tim_test_support::{Progress, STALL_LIMIT};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -28,8 +29,8 @@ pub use history::{Conversation, Direction, Outcome, Received, SentMessage, judge
 
 /// Password of everybody; a canary as well.
 pub const PASSWORD: &str = "canary-password-7f3a91";
-/// How long a registration or a login may take.
-const ENTER_LIMIT: Duration = Duration::from_secs(30);
+/// Between two checks for progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// Between two attempts to register.
 const REGISTER_AGAIN: Duration = Duration::from_millis(500);
 /// Part of every account's name: a canary that no signal may hold.
@@ -46,8 +47,8 @@ pub struct Plan {
     pub interval: Duration,
     /// Makes account names unique in the cluster.
     pub name: String,
-    /// How long a message may be without an outcome.
-    pub patience: Duration,
+    /// Unanswered pings, 3 s apart, after which a client reconnects.
+    pub silent_pings_max: u32,
 }
 
 impl Plan {
@@ -57,7 +58,7 @@ impl Plan {
             pairs: 4,
             interval: Duration::from_millis(500),
             name: name.to_owned(),
-            patience: Duration::from_secs(120),
+            silent_pings_max: 2,
         }
     }
 }
@@ -157,8 +158,8 @@ impl Chat {
     /// Waits until everybody has had another so many messages acknowledged and received as many.
     ///
     /// # Errors
-    /// Somebody has not, within the limit.
-    pub async fn until_all_chat(&mut self, further: usize, limit: Duration) -> anyhow::Result<()> {
+    /// The chat stalls first.
+    pub async fn until_all_chat(&mut self, further: usize) -> anyhow::Result<()> {
         let counts = |person: &Person| {
             let log = person.log.lock();
             (
@@ -167,15 +168,15 @@ impl Chat {
             )
         };
         let begin: Vec<_> = self.people.iter().map(counts).collect();
-        self.until("everybody chats", limit, |people| {
-            let late = people.iter().zip(&begin).filter(|(person, before)| {
+        self.until("everybody chats", |people| {
+            let late = people.iter().zip(&begin).filter_map(|(person, before)| {
                 let now = counts(person);
-                now.0 < before.0 + further || now.1 < before.1 + further
+                let unsent = (before.0 + further).saturating_sub(now.0);
+                let unreceived = (before.1 + further).saturating_sub(now.1);
+                (unsent + unreceived > 0)
+                    .then(|| format!("{}: {unsent} to send, {unreceived} to receive", person.name))
             });
-            late.map(|(person, before)| {
-                format!("{}: {:?} at first, {:?} now", person.name, before, counts(person))
-            })
-            .collect()
+            late.collect()
         })
         .await
     }
@@ -184,10 +185,10 @@ impl Chat {
     ///
     /// # Errors
     /// Every violation, by person and message.
-    pub async fn end(mut self, limit: Duration) -> anyhow::Result<Tally> {
+    pub async fn end(mut self) -> anyhow::Result<Tally> {
         self.phase.send_replace(Phase::ListenOnly);
-        // What is missing at the limit is judged below, in full.
-        let complete = self.until("everything arrives", limit, missing).await;
+        // What is missing after a stall is judged below, in full.
+        let complete = self.until("everything arrives", missing).await;
         self.phase.send_replace(Phase::Leave);
         for person in &mut self.people {
             (&mut person.task).await?;
@@ -220,21 +221,19 @@ impl Chat {
         Ok(tally)
     }
 
-    /// Waits until `open` names nothing any more.
-    async fn until(
-        &mut self,
-        what: &str,
-        limit: Duration,
-        open: impl Fn(&[Person]) -> Vec<String>,
-    ) -> anyhow::Result<()> {
+    /// Waits until `open` names nothing any more. A change in what it names is progress.
+    async fn until(&mut self, what: &str, open: impl Fn(&[Person]) -> Vec<String>) -> anyhow::Result<()> {
         let people = &self.people;
-        let waiting = self.changed.wait_for(|_| open(people).is_empty());
-        let outcome = tokio::time::timeout(limit, waiting)
-            .await
-            .map(|seen| seen.map(drop));
-        match outcome {
-            Ok(seen) => seen.context("everybody has left"),
-            Err(_) => anyhow::bail!("{what}: not within {limit:?}:\n{}", open(people).join("\n")),
+        let mut progress = Progress::start();
+        loop {
+            let waiting = self.changed.wait_for(|_| open(people).is_empty());
+            if let Ok(seen) = tokio::time::timeout(PROGRESS_INTERVAL, waiting).await {
+                return seen.map(drop).context("everybody has left");
+            }
+            let open = open(people);
+            progress
+                .observe(&open)
+                .with_context(|| format!("waited until {what}:\n{}", open.join("\n")))?;
         }
     }
 }
@@ -271,7 +270,7 @@ async fn enter(plan: &Plan, person: usize, server: Server) -> anyhow::Result<(Cl
     let credentials = Credentials::password(&name, PASSWORD, "");
     // All come at once, and passwords are slow on purpose.
     let patient = Server {
-        answer_timeout: ENTER_LIMIT,
+        answer_timeout: STALL_LIMIT,
         ..server.clone()
     };
     register(&patient, &credentials)
@@ -279,15 +278,15 @@ async fn enter(plan: &Plan, person: usize, server: Server) -> anyhow::Result<(Cl
         .with_context(|| format!("register person {person} of {}", plan.name))?;
     let mut options = Options::new(server, credentials);
     options.ping_interval = Duration::from_secs(3);
-    options.silent_pings_max = 2;
+    options.silent_pings_max = plan.silent_pings_max;
     options.reconnect = Some(ReconnectPolicy {
         wait_max: Duration::from_secs(1),
         ..ReconnectPolicy::default()
     });
     options.limits = Limits {
         remembered_max: 0,
-        send_timeout: plan.patience,
-        login_timeout: ENTER_LIMIT,
+        send_timeout: STALL_LIMIT,
+        login_timeout: STALL_LIMIT,
         ..Limits::default()
     };
     Client::connect(options)
@@ -298,7 +297,7 @@ async fn enter(plan: &Plan, person: usize, server: Server) -> anyhow::Result<(Cl
 /// Makes an account. What passes is tried again, as clients do: a busy machine's database may not answer in time.
 async fn register(server: &Server, credentials: &Credentials) -> Result<(), AccountError> {
     const DATABASE_FAILS: i32 = 5103;
-    let deadline = tokio::time::Instant::now() + ENTER_LIMIT;
+    let deadline = tokio::time::Instant::now() + STALL_LIMIT;
     loop {
         match tim_client::register(server, credentials, Encoding::Thrift).await {
             // It is there already, if an earlier answer was lost.

@@ -10,6 +10,7 @@ pub mod audit;
 pub mod command;
 mod evidence;
 pub mod permissions;
+pub mod progress;
 pub mod reachability;
 pub mod sandbox;
 pub mod signals;

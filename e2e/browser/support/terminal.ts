@@ -12,7 +12,7 @@ export function tim(cluster: Cluster, node: number, ...args: string[]) {
   const cwd = test.info().outputPath("terminal");
   mkdirSync(cwd, { recursive: true });
   const env = { HOME: cwd, TIM_PASSWORD: "secret" };
-  const child = spawn(cluster.cli, [...args, "--url", cluster.socketUrls[node]], { cwd, env, timeout: 300_000 });
+  const child = spawn(cluster.cli, [...args, "--url", cluster.socketUrls[node]], { cwd, env, timeout: 900_000 });
   let output = "";
   for (const stream of [child.stdout, child.stderr]) stream.setEncoding("utf8").on("data", (text) => (output += text));
   const exit = once(child, "close");

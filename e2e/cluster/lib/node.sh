@@ -122,6 +122,6 @@ start_nodes() {               # start_nodes COUNT
   write_pause_image
   for node in $(seq "$1"); do start_node "$node"; done
   for node in $(seq "$1"); do
-    wait_for "kubelet-node$node" kubectl wait --for=condition=Ready "node/node$node" --timeout=1s
+    wait_for "kubelet-node$node" kubectl wait --for=condition=Ready "node/node$node" --timeout=10s
   done
 }

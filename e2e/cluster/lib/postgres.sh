@@ -38,7 +38,7 @@ postgres() {
 postgres_stop() {
   require_running
   is_started postgres || return 0
-  as_postgres "$(postgres_programs)/pg_ctl" --pgdata "$POSTGRES_FOLDER/data" --mode fast --wait --silent stop
+  as_postgres "$(postgres_programs)/pg_ctl" --pgdata "$POSTGRES_FOLDER/data" --mode fast --wait --timeout 600 --silent stop
 }
 
 postgres_sql() {              # postgres_sql DATABASE SQL

@@ -38,15 +38,23 @@ start() {
 
 is_started() { [ -s "$RUN/$1.pid" ] && inside kill -0 "$(cat "$RUN/$1.pid")" 2>/dev/null; }
 
-# wait_for NAME CMD...: until CMD succeeds; gives up early when the process NAME has ended.
+# Prints how many different messages a process has logged. Times and IDs do not make a message different.
+count_messages() { tr -d 0-9a-f <"$LOGS/$1.log" | sort -u | wc -l; }
+
+# wait_for NAME CMD...: until CMD succeeds. Gives up when the process NAME has exited or logs nothing new for $STALL_SECONDS.
 wait_for() {
-  local name=$1 deadline=$((SECONDS + WAIT_SECONDS))
+  local name=$1 deadline=$((SECONDS + STALL_SECONDS)) messages=0 before extensions=0
   shift
   until "$@" >/dev/null 2>&1; do
     if [ -s "$RUN/$name.pid" ] && ! is_started "$name"; then
       give_up "$name exited" "$name"
     fi
-    [ $SECONDS -lt $deadline ] || give_up "$name is not ready after $WAIT_SECONDS s" "$name"
+    if [ $SECONDS -ge $deadline ]; then
+      before=$messages messages=$(count_messages "$name")
+      [ "$messages" -gt "$before" ] || give_up "$name is not ready and has logged nothing new for $STALL_SECONDS s" "$name"
+      [ $((extensions += 1)) -le "$EXTENSIONS_MAX" ] || give_up "$name keeps logging but does not become ready" "$name"
+      deadline=$((SECONDS + STALL_SECONDS))
+    fi
     sleep 0.1
   done
 }
@@ -68,15 +76,14 @@ hide_fixed_folders() {
 
 # Makes the namespaces, held by a process 1 that only waits and reaps.
 create_namespaces() {
-  local holder pid
+  local holder pid deadline=$((SECONDS + STALL_SECONDS))
   # slave: mounts of the machine come in, those of the pods do not go out.
   setsid unshare --net --mount --pid --fork --mount-proc --propagation slave -- "$BIN/pause" \
     </dev/null >/dev/null 2>&1 &
   holder=$!
   disown
-  for _ in $(seq 100); do
-    pid=$(pgrep --parent "$holder" --exact pause || true)
-    [ -z "$pid" ] || break
+  until pid=$(pgrep --parent "$holder" --exact pause); do
+    if [ $SECONDS -ge $deadline ] || ! kill -0 "$holder" 2>/dev/null; then break; fi
     sleep 0.02
   done
   [ -n "$pid" ] || fail "cannot create Linux namespaces: run as root on a host that allows unshare"

@@ -29,7 +29,8 @@ POSTGRES_PORT=5432
 OTLP_GRPC_PORT=4317
 OTLP_HTTP_PORT=4318
 
-WAIT_SECONDS=60               # for any one part to become ready; a busy machine needs 10
+STALL_SECONDS=60              # how long a starting process may log nothing new
+EXTENSIONS_MAX=20             # ends the wait for a process that logs forever
 
 say() { printf '%s\n' "$*" >&2; }
 fail() { say "cluster: $*"; exit 1; }

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tim_client::wire::TimMessage;
 use tim_client::wire::structs::{business, operation};
 use tim_client::{Client, Event, Events, SendError, Sent};
+use tim_test_support::STALL_LIMIT;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
@@ -18,8 +19,6 @@ use super::{Log, Outcome, Phase, Received, SentMessage, TEXT_CANARY};
 
 /// Messages without an outcome with which a person stops to write.
 const IN_FLIGHT_MAX: usize = 32;
-/// How long two people may take to become friends.
-const FRIENDS_LIMIT: Duration = Duration::from_secs(60);
 
 /// What a person does all day.
 pub(super) struct Habits {
@@ -40,7 +39,7 @@ pub(super) async fn make_friends(pair: &mut [(Client, Events)]) -> anyhow::Resul
         client.add_friend(&names[1 - index], TEXT_CANARY).await?;
     }
     let words = pair.iter_mut().map(|(_, events)| Box::pin(until_friends(events)));
-    let words = tokio::time::timeout(FRIENDS_LIMIT, try_join_all(words))
+    let words = tokio::time::timeout(STALL_LIMIT, try_join_all(words))
         .await
         .context("no word of it")?;
     words.map(drop)

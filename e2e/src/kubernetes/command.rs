@@ -2,16 +2,13 @@
 
 use std::path::Path;
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
+use super::progress::while_progressing;
 use crate::kubernetes::repository_root;
-
-/// Longest time that one program may take: a rollout on a busy machine.
-const LIMIT: Duration = Duration::from_secs(300);
 
 /// What a program said.
 #[derive(Debug, Clone)]
@@ -27,7 +24,7 @@ pub struct Output {
 /// Runs a program in the folder of the repository; `input` goes to its standard input.
 ///
 /// # Errors
-/// It cannot be started, or takes too long. That it fails is part of the [`Output`].
+/// It cannot be started, or the cluster stalls while it runs. That it fails is part of the [`Output`].
 pub async fn run(
     program: impl AsRef<Path>,
     arguments: &[&str],
@@ -50,9 +47,9 @@ pub async fn run(
     if let (Some(mut pipe), Some(text)) = (child.stdin.take(), input) {
         pipe.write_all(text.as_bytes()).await?;
     }
-    let output = tokio::time::timeout(LIMIT, child.wait_with_output())
+    let output = while_progressing(child.wait_with_output())
         .await
-        .with_context(|| format!("{} {arguments:?} takes more than {LIMIT:?}", program.display()))??;
+        .with_context(|| format!("waited for {} {arguments:?}", program.display()))??;
     Ok(Output {
         success: output.status.success(),
         stdout: String::from_utf8_lossy(&output.stdout).into_owned(),

@@ -15,8 +15,6 @@ pub const OPERATOR_NAMESPACE: &str = "tim-system";
 pub const OPERATOR_RELEASE: &str = "tim";
 /// Its Deployment, ServiceAccount and lease.
 pub const OPERATOR: &str = "tim-operator";
-/// How long the operator may take to be ready, image present.
-const OPERATOR_READY: &str = "90s";
 /// How long the API server may take to answer.
 const API_TIMEOUT: Duration = Duration::from_secs(30);
 /// Label by which a namespace refuses every pod that is not "restricted".
@@ -93,16 +91,7 @@ impl Surroundings {
         ]);
         helm(&arguments).await?;
         let deployment = format!("deployment/{OPERATOR}");
-        let timeout = format!("--timeout={OPERATOR_READY}");
-        kubectl(&[
-            "--namespace",
-            namespace,
-            "rollout",
-            "status",
-            &deployment,
-            &timeout,
-        ])
-        .await?;
+        kubectl(&["--namespace", namespace, "rollout", "status", &deployment]).await?;
         Ok(())
     }
 

@@ -14,11 +14,10 @@ use tim_crds::cluster::ListenerName;
 use tim_crds::{Condition, TimCluster};
 use tokio::net::TcpStream;
 
+use super::progress::while_progressing;
 use super::sandbox::Sandbox;
 use super::wait::{until_all, until_there};
 
-/// How long changes of a cluster may take on a busy machine before a test gives up. Nothing is measured by it.
-pub const PATIENCE: Duration = Duration::from_secs(150);
 /// Between attempts to reach a Service: nothing tells when it has been set up.
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 
@@ -103,10 +102,7 @@ impl Cluster {
     /// They are not in time.
     pub async fn until_serving(&self, nodes: i32) -> anyhow::Result<TimCluster> {
         let what = format!("{nodes} serving nodes");
-        let cluster = until_there(&self.api, &self.name, &what, PATIENCE, |cluster| {
-            is_settled(cluster, nodes)
-        })
-        .await?;
+        let cluster = until_there(&self.api, &self.name, &what, |cluster| is_settled(cluster, nodes)).await?;
         Ok(cluster)
     }
 
@@ -116,7 +112,7 @@ impl Cluster {
     /// It does not come in time.
     pub async fn until_condition(&self, type_: &str, status: &str, code: &str) -> anyhow::Result<Condition> {
         let what = format!("condition {type_}={status} {code}");
-        let cluster = until_there(&self.api, &self.name, &what, PATIENCE, |cluster| {
+        let cluster = until_there(&self.api, &self.name, &what, |cluster| {
             condition(cluster, type_)
                 .is_some_and(|condition| condition.status == status && condition.message.starts_with(code))
         })
@@ -153,7 +149,7 @@ impl Cluster {
         what: &str,
         wished: impl FnMut(&BTreeMap<String, Pod>) -> bool,
     ) -> anyhow::Result<BTreeMap<String, Pod>> {
-        until_all(&self.sandbox.api::<Pod>(), &self.labels(), what, PATIENCE, wished).await
+        until_all(&self.sandbox.api::<Pod>(), &self.labels(), what, wished).await
     }
 
     /// The address for clients at each node that has one, by the node's name.
@@ -191,7 +187,7 @@ impl Cluster {
     pub async fn service(&self) -> anyhow::Result<Server> {
         let server = self.announced_service().await?;
         let address = server.addresses.first().context("the Service has no address")?;
-        let reached = tokio::time::timeout(PATIENCE, async {
+        let reached = while_progressing(async {
             while TcpStream::connect((address.host(), address.port()))
                 .await
                 .is_err()
@@ -256,7 +252,7 @@ impl Cluster {
             let about = event.regarding.as_ref().and_then(|about| about.name.as_deref());
             about == Some(self.name.as_str()) && event.note.as_deref().is_some_and(|note| note.contains(code))
         };
-        let found = until_all(&events, "", &format!("an Event with {code}"), PATIENCE, |all| {
+        let found = until_all(&events, "", &format!("an Event with {code}"), |all| {
             all.values().any(about_code)
         })
         .await?;

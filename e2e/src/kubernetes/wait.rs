@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::pin::pin;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use futures::StreamExt as _;
@@ -12,6 +11,8 @@ use kube::{Api, Resource, ResourceExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::progress::while_progressing;
+
 /// What can be watched and shown.
 pub trait Watched: Resource + Clone + Debug + Send + DeserializeOwned + Serialize + 'static {}
 impl<K: Resource + Clone + Debug + Send + DeserializeOwned + Serialize + 'static> Watched for K {}
@@ -19,12 +20,11 @@ impl<K: Resource + Clone + Debug + Send + DeserializeOwned + Serialize + 'static
 /// Until one object, which may be absent, is as wished; gives it.
 ///
 /// # Errors
-/// It is not within the limit; the error shows how it was last.
+/// The cluster stalls first; the error shows the object's last state.
 pub async fn until<K: Watched>(
     api: &Api<K>,
     name: &str,
     what: &str,
-    limit: Duration,
     mut wished: impl FnMut(Option<&K>) -> bool,
 ) -> anyhow::Result<Option<K>> {
     let mut last = None;
@@ -40,13 +40,8 @@ pub async fn until<K: Watched>(
             }
         }
     };
-    let outcome = tokio::time::timeout(limit, watching).await;
-    outcome.with_context(|| {
-        format!(
-            "{what}: not within {limit:?}; {name} was last:\n{}",
-            shown(last.as_ref())
-        )
-    })?;
+    let outcome = while_progressing(watching).await;
+    outcome.with_context(|| format!("waited for {what}; {name} was last:\n{}", shown(last.as_ref())))?;
     Ok(last)
 }
 
@@ -58,10 +53,9 @@ pub async fn until_there<K: Watched>(
     api: &Api<K>,
     name: &str,
     what: &str,
-    limit: Duration,
     mut wished: impl FnMut(&K) -> bool,
 ) -> anyhow::Result<K> {
-    until(api, name, what, limit, |object| object.is_some_and(&mut wished))
+    until(api, name, what, |object| object.is_some_and(&mut wished))
         .await?
         .context("the object is gone")
 }
@@ -69,12 +63,11 @@ pub async fn until_there<K: Watched>(
 /// Until the objects of a label selector, taken together, are as wished; gives them by name.
 ///
 /// # Errors
-/// They are not within the limit; the error shows them.
+/// The cluster stalls first; the error lists the objects.
 pub async fn until_all<K: Watched>(
     api: &Api<K>,
     labels: &str,
     what: &str,
-    limit: Duration,
     mut wished: impl FnMut(&BTreeMap<String, K>) -> bool,
 ) -> anyhow::Result<BTreeMap<String, K>> {
     let mut present = BTreeMap::new();
@@ -101,10 +94,10 @@ pub async fn until_all<K: Watched>(
             }
         }
     };
-    let outcome = tokio::time::timeout(limit, watching).await;
+    let outcome = while_progressing(watching).await;
     outcome.with_context(|| {
         let names: Vec<&String> = present.keys().collect();
-        format!("{what}: not within {limit:?}; there are {names:?}")
+        format!("waited for {what}; there are {names:?}")
     })?;
     Ok(present)
 }

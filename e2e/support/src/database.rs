@@ -10,6 +10,7 @@ mod pgbouncer;
 mod redis;
 mod seaweed;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
@@ -17,16 +18,15 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+
+use crate::Progress;
 
 pub use pgbouncer::PgBouncer;
 pub use redis::Redis;
 pub use seaweed::Seaweed;
-
-/// Longest wait for a server to accept connections.
-const START_LIMIT: Duration = Duration::from_secs(60);
 
 /// Pause between two looks at a server that is starting or ending.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -91,13 +91,15 @@ impl Keeper {
     }
 }
 
-/// Waits until `check` succeeds for the server in `directory`.
+/// Waits until `check` succeeds for the server in `directory`, for as long as its log gains new messages.
 fn await_start(directory: &Path, check: impl Fn() -> Result<()>) -> Result<()> {
-    let deadline = Instant::now() + START_LIMIT;
+    let mut progress = Progress::start();
     while let Err(error) = check() {
-        if Instant::now() > deadline {
-            let log = fs::read_to_string(directory.join("log")).unwrap_or_default();
-            bail!("the server did not start within {START_LIMIT:?}: {error}; its log: {log}");
+        let log = fs::read_to_string(directory.join("log")).unwrap_or_default();
+        // Without times and process IDs, a repeated message is not new.
+        let without_digits = log.replace(char::is_numeric, "");
+        if let Err(stall) = progress.observe(without_digits.lines().collect::<BTreeSet<_>>()) {
+            bail!("the server did not start, {stall}: {error}; its log: {log}");
         }
         std::thread::sleep(LOOK_EVERY);
     }

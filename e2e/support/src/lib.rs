@@ -3,10 +3,12 @@
 pub mod database;
 pub mod fixture;
 mod port;
+mod progress;
 mod proxy;
 pub mod push;
 
 pub use port::free_port;
+pub use progress::{Progress, STALL_LIMIT};
 pub use proxy::Proxy;
 
 /// Whether the whole test matrix was requested (`e2e/test-all.sh --full`).

@@ -1,7 +1,6 @@
 //! What the whole run has left in the audit log, at the collector, and in the cluster. Runs at the end.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use k8s_openapi::api::core::v1::Namespace;
@@ -17,8 +16,6 @@ use tim_telemetry::names::{ATTRIBUTES, METRICS, SPANS};
 
 /// Series that one node may have.
 const SERIES_PER_NODE_MAX: usize = 2_000;
-/// How long all namespaces together may take to go.
-const CLEAN_UP: Duration = Duration::from_secs(240);
 /// Requests that every client makes for itself, without a rule: reviews of rights, discovery.
 const OWN_GROUPS: [&str; 2] = ["authorization.k8s.io", "authentication.k8s.io"];
 
@@ -156,7 +153,7 @@ async fn the_namespaces_of_all_tests_that_passed_are_gone() -> anyhow::Result<()
     let namespaces: Api<Namespace> = Api::all(surroundings.client.clone());
     // With `TIM_TEST_KEEP` those of failed tests stay, to be looked at; only those that were asked to go count.
     let deleting = |namespace: &Namespace| namespace.metadata.deletion_timestamp.is_some();
-    until_all(&namespaces, "tim-test", "namespaces are gone", CLEAN_UP, |all| {
+    until_all(&namespaces, "tim-test", "namespaces are gone", |all| {
         !all.values().any(deleting)
     })
     .await

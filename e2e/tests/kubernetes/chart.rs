@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Context as _;
 use serde_json::{Value, json};
 use tim_e2e::kubernetes::command::{expect, helm, kubectl, run};
+use tim_e2e::kubernetes::progress::NO_TIMEOUT;
 use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE, OPERATOR_RELEASE};
 use tim_e2e::kubernetes::{Surroundings, repository_root};
 
@@ -260,14 +261,7 @@ async fn built_in_roles_are_extended_and_view_cannot_write() -> anyhow::Result<(
 async fn the_installed_operator_is_ready_restricted_and_answers_helm_test() -> anyhow::Result<()> {
     let _surroundings = Surroundings::with_operator().await?;
     let namespace = ["--namespace", OPERATOR_NAMESPACE];
-    let said = helm(&[
-        "test",
-        OPERATOR_RELEASE,
-        namespace[0],
-        namespace[1],
-        "--timeout=60s",
-    ])
-    .await?;
+    let said = helm(&["test", OPERATOR_RELEASE, namespace[0], namespace[1], NO_TIMEOUT]).await?;
     anyhow::ensure!(said.contains("Phase:          Succeeded"), "{said}");
     let path = "-o=jsonpath={.items[*].spec.containers[*].securityContext.readOnlyRootFilesystem}";
     let selector = format!("--selector=app.kubernetes.io/name={OPERATOR}");

@@ -5,7 +5,7 @@ use std::time::Instant;
 use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::command::kubectl;
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
+use tim_e2e::kubernetes::tim_cluster::Cluster;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_lost_when_a_kubernetes_node_is_drained() -> anyhow::Result<()> {
@@ -13,7 +13,7 @@ async fn nothing_is_lost_when_a_kubernetes_node_is_drained() -> anyhow::Result<(
         let cluster = Cluster::of_the_examples(sandbox).await?;
         let server = cluster.service().await?;
         let mut chat = Chat::start(&Plan::named("drain"), |_| server.clone()).await?;
-        chat.until_all_chat(5, PATIENCE).await?;
+        chat.until_all_chat(5).await?;
 
         // The machine of a node, but not the database's: that is another test.
         let place = async |pod: &str| {
@@ -40,8 +40,8 @@ async fn nothing_is_lost_when_a_kubernetes_node_is_drained() -> anyhow::Result<(
             begin.elapsed().as_secs_f32()
         );
         cluster.until_serving(3).await?;
-        chat.until_all_chat(5, PATIENCE).await?;
-        let tally = chat.end(PATIENCE).await?;
+        chat.until_all_chat(5).await?;
+        let tally = chat.end().await?;
         anyhow::ensure!(tally.refused.is_empty() && tally.unknown.is_empty(), "{tally:?}");
         eprintln!("kubernetes node drained: {tally:?}");
         Ok(())
@@ -50,13 +50,7 @@ async fn nothing_is_lost_when_a_kubernetes_node_is_drained() -> anyhow::Result<(
 }
 
 async fn drain(machine: &str) -> anyhow::Result<()> {
-    kubectl(&[
-        "drain",
-        machine,
-        "--ignore-daemonsets",
-        "--delete-emptydir-data",
-        "--timeout=120s",
-    ])
-    .await
-    .map(drop)
+    kubectl(&["drain", machine, "--ignore-daemonsets", "--delete-emptydir-data"])
+        .await
+        .map(drop)
 }

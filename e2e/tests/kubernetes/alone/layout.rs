@@ -9,7 +9,7 @@ use tim_crds::repartition::RepartitionPhase as Phase;
 use tim_crds::{SLOT_COUNT, TimCluster, TimRepartition};
 use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::Sandbox;
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE, condition, is_settled};
+use tim_e2e::kubernetes::tim_cluster::{Cluster, condition, is_settled};
 use tim_e2e::kubernetes::wait::{until_all, until_there};
 
 use super::operator::kill_operator;
@@ -36,21 +36,21 @@ async fn layout_goes_from_one_to_four_partitions_and_back_without_loss() -> anyh
             ..Plan::named("layout")
         };
         let mut chat = Chat::start(&plan, |_| server.clone()).await?;
-        chat.until_all_chat(SOME, PATIENCE).await?;
+        chat.until_all_chat(SOME).await?;
         create_databases(sandbox, &["d2", "d3"]).await?;
 
         roll_back_first_step(sandbox, &cluster, &mut chat).await?;
         apply(sandbox, &ALL, TWO, None).await?;
         sandbox.kubectl(&["delete", "timrepartition", FIRST_STEP]).await?;
         until_layout(&cluster, TWO).await?;
-        chat.until_all_chat(SOME, PATIENCE).await?;
+        chat.until_all_chat(SOME).await?;
 
         apply(sandbox, &ALL, FOUR, None).await?;
         let steps = sandbox.api::<TimRepartition>();
-        until_there(&steps, "chat-layout-2", "the step exists", PATIENCE, |_| true).await?;
+        until_there(&steps, "chat-layout-2", "the step exists", |_| true).await?;
         kill_operator(&sandbox.surroundings.client).await?;
         until_layout(&cluster, FOUR).await?;
-        chat.until_all_chat(SOME, PATIENCE).await?;
+        chat.until_all_chat(SOME).await?;
 
         // The layout no longer names d3, but d3 cannot be removed before its range has moved.
         apply(sandbox, &ALL[..3], ONE, None).await?;
@@ -63,13 +63,13 @@ async fn layout_goes_from_one_to_four_partitions_and_back_without_loss() -> anyh
         cluster.until_condition("DatabasesReady", "True", "").await?;
         until_databases_are_closed(sandbox).await?;
 
-        chat.until_all_chat(SOME, PATIENCE).await?;
-        let tally = chat.end(PATIENCE).await?;
+        chat.until_all_chat(SOME).await?;
+        let tally = chat.end().await?;
         anyhow::ensure!(tally.refused.is_empty() && tally.unknown.is_empty(), "{tally:?}");
         anyhow::ensure!(pod_identities(&cluster).await? == pods, "a node was restarted");
         // Three splits and three merges, of which the oldest is deleted.
         let history: Vec<String> = (2..=6).map(|number| format!("chat-layout-{number}")).collect();
-        until_all(&steps, "", "five completed steps", PATIENCE, |steps| {
+        until_all(&steps, "", "five completed steps", |steps| {
             steps.keys().eq(&history) && steps.values().all(|step| phase(step) == Phase::Completed)
         })
         .await?;
@@ -85,10 +85,7 @@ async fn roll_back_first_step(sandbox: &Sandbox, cluster: &Cluster, chat: &mut C
     apply(sandbox, &ALL, TWO, Some(defaults)).await?;
     let steps = sandbox.api::<TimRepartition>();
     let until_phase = async |wanted: Phase| {
-        until_there(&steps, FIRST_STEP, wanted.as_str(), PATIENCE, |step| {
-            phase(step) == wanted
-        })
-        .await
+        until_there(&steps, FIRST_STEP, wanted.as_str(), |step| phase(step) == wanted).await
     };
     let command = async |verb: &str, options: &[&str]| {
         let arguments = [&["repartition", verb, "chat"], options].concat();
@@ -114,15 +111,12 @@ async fn roll_back_first_step(sandbox: &Sandbox, cluster: &Cluster, chat: &mut C
         cutover.reversible && cutover.rollback_deadline.is_some(),
         "{cutover:?}"
     );
-    chat.until_all_chat(SOME, PATIENCE).await?;
+    chat.until_all_chat(SOME).await?;
     command("rollback", &["--yes"]).await?;
     until_phase(Phase::RolledBack).await?;
     cluster.until_condition("Stalled", "True", "TIM-R124").await?;
-    until_there(&cluster.api, "chat", "one range", PATIENCE, |object| {
-        has_map(object, ONE)
-    })
-    .await?;
-    chat.until_all_chat(SOME, PATIENCE).await
+    until_there(&cluster.api, "chat", "one range", |object| has_map(object, ONE)).await?;
+    chat.until_all_chat(SOME).await
 }
 
 fn phase(step: &TimRepartition) -> Phase {
@@ -168,7 +162,7 @@ fn has_map(cluster: &TimCluster, layout: &[&str]) -> bool {
 
 async fn until_layout(cluster: &Cluster, layout: &[&str]) -> anyhow::Result<()> {
     let what = format!("the layout {layout:?}");
-    until_there(&cluster.api, "chat", &what, PATIENCE, |object| {
+    until_there(&cluster.api, "chat", &what, |object| {
         let is_false = |type_: &&str| condition(object, type_).is_some_and(|found| found.status == "False");
         is_settled(object, 3)
             && has_map(object, layout)
@@ -214,13 +208,10 @@ async fn create_databases(sandbox: &Sandbox, names: &[&str]) -> anyhow::Result<(
 /// Waits until no node is connected to a removed database, and drops them.
 async fn until_databases_are_closed(sandbox: &Sandbox) -> anyhow::Result<()> {
     // PostgreSQL has no notification for a closed connection.
-    let wait = format!(
-        "SET statement_timeout = {}; DO $$ BEGIN \
+    let wait = "DO $$ BEGIN \
          WHILE EXISTS (SELECT FROM pg_stat_activity WHERE datname IN ('d1', 'd2', 'd3') AND application_name <> 'pg_isready') \
-         LOOP PERFORM pg_sleep(0.1), pg_stat_clear_snapshot(); END LOOP; END $$",
-        PATIENCE.as_millis()
-    );
-    psql(sandbox, &wait).await?;
+         LOOP PERFORM pg_sleep(0.1), pg_stat_clear_snapshot(); END LOOP; END $$";
+    psql(sandbox, wait).await?;
     // The readiness probe of the example connects to d1.
     for name in ["d2", "d3"] {
         psql(sandbox, &format!("DROP DATABASE {name}")).await?;

@@ -13,7 +13,7 @@ use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::command::kubectl;
 use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE};
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
+use tim_e2e::kubernetes::tim_cluster::Cluster;
 
 /// How often it is killed during one change.
 const KILLS: usize = 3;
@@ -64,7 +64,7 @@ async fn an_operator_killed_at_random_points_reaches_the_spec() -> anyhow::Resul
             |_| server.clone(),
         )
         .await?;
-        chat.until_all_chat(3, PATIENCE).await?;
+        chat.until_all_chat(3).await?;
         for change in [
             json!({"replicas": 4}),
             json!({"config": {"inline": {"storage": {"connections_max": 5}}}}),
@@ -75,15 +75,15 @@ async fn an_operator_killed_at_random_points_reaches_the_spec() -> anyhow::Resul
             disturb(sandbox, &mut random).await?;
             cluster.until_serving(i32::try_from(replicas)?).await?;
         }
-        chat.until_all_chat(3, PATIENCE).await?;
-        let tally = chat.end(PATIENCE).await?;
+        chat.until_all_chat(3).await?;
+        let tally = chat.end().await?;
         anyhow::ensure!(tally.refused.is_empty() && tally.unknown.is_empty(), "{tally:?}");
         sandbox
             .kubectl(&["delete", "timcluster", "chat", "--wait=false"])
             .await?;
         disturb(sandbox, &mut random).await?;
         let gone = |object: Option<&tim_crds::TimCluster>| object.is_none();
-        tim_e2e::kubernetes::wait::until(&cluster.api, "chat", "it is gone", PATIENCE, gone).await?;
+        tim_e2e::kubernetes::wait::until(&cluster.api, "chat", "it is gone", gone).await?;
         eprintln!("operator killed {} times: {tally:?}", 5 * KILLS);
         Ok(())
     })
@@ -101,7 +101,6 @@ async fn disturb(sandbox: &Sandbox, random: &mut StdRng) -> anyhow::Result<()> {
             "rollout",
             "status",
             &format!("deployment/{OPERATOR}"),
-            "--timeout=60s",
         ])
         .await?;
     }

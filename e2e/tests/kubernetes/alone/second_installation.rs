@@ -3,6 +3,7 @@
 use anyhow::Context as _;
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::command::{helm, kubectl};
+use tim_e2e::kubernetes::progress::NO_TIMEOUT;
 use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE, node_image, operator_image_values};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 
@@ -24,17 +25,10 @@ async fn install(sandbox: &Sandbox, release: &str) -> anyhow::Result<()> {
         "--set",
         &node_image,
         "--wait",
-        "--timeout=90s",
+        NO_TIMEOUT,
     ]);
     helm(&arguments).await?;
-    let said = helm(&[
-        "test",
-        release,
-        "--namespace",
-        &sandbox.namespace,
-        "--timeout=60s",
-    ])
-    .await?;
+    let said = helm(&["test", release, "--namespace", &sandbox.namespace, NO_TIMEOUT]).await?;
     anyhow::ensure!(said.contains("Succeeded"), "{said}");
     Ok(())
 }
@@ -48,7 +42,6 @@ async fn scale_first_installation(replicas: u8) -> anyhow::Result<()> {
         "rollout",
         "status",
         &deployment,
-        "--timeout=60s",
     ])
     .await
     .map(drop)
@@ -104,10 +97,16 @@ async fn side_by_side(one: &Sandbox, two: &Sandbox) -> anyhow::Result<()> {
         "rights reach too far or not far enough"
     );
     for (sandbox, release) in [(one, "first"), (two, "second")] {
-        sandbox
-            .kubectl(&["delete", "timcluster", "minimal", "--timeout=120s"])
-            .await?;
-        helm(&["uninstall", release, "--namespace", &sandbox.namespace, "--wait"]).await?;
+        sandbox.kubectl(&["delete", "timcluster", "minimal"]).await?;
+        helm(&[
+            "uninstall",
+            release,
+            "--namespace",
+            &sandbox.namespace,
+            "--wait",
+            NO_TIMEOUT,
+        ])
+        .await?;
     }
     kubectl(&["get", "customresourcedefinition", "timclusters.timcluster.io"])
         .await

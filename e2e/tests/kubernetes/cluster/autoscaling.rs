@@ -3,7 +3,7 @@
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use serde_json::json;
 use tim_e2e::kubernetes::Sandbox;
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
+use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_there;
 
 #[tokio::test]
@@ -20,14 +20,7 @@ async fn hpa_example_scales_the_cluster_and_requests_its_metric() -> anyhow::Res
             let mut conditions = hpa.status.iter().flat_map(|status| &status.conditions).flatten();
             conditions.any(|condition| condition.reason.as_deref() == Some("FailedGetPodsMetric"))
         };
-        until_there(
-            &sandbox.api(),
-            "chat",
-            "a metric request",
-            PATIENCE,
-            requests_metric,
-        )
-        .await?;
+        until_there(&sandbox.api(), "chat", "a metric request", requests_metric).await?;
         Ok(())
     })
     .await

@@ -10,7 +10,8 @@ use tim_client::wire::Encoding;
 use tim_client::{Credentials, Server};
 use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::Sandbox;
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
+use tim_e2e::kubernetes::progress::{NO_TIMEOUT, while_progressing};
+use tim_e2e::kubernetes::tim_cluster::Cluster;
 
 /// Puts a new certificate for that address into the Secret; gives it, as those need it who believe nobody else.
 async fn issue(sandbox: &Sandbox, address: IpAddr) -> anyhow::Result<String> {
@@ -26,15 +27,15 @@ async fn issue(sandbox: &Sandbox, address: IpAddr) -> anyhow::Result<String> {
 async fn until_believed(server: &Server) -> anyhow::Result<()> {
     let begin = Instant::now();
     let credentials = Credentials::password("late", "secret", "");
-    loop {
-        match tim_client::register(server, &credentials, Encoding::Thrift).await {
-            Ok(_) => break,
-            Err(error) if begin.elapsed() > PATIENCE => {
-                return Err(error).context("the new certificate is not shown");
-            }
-            Err(_) => tokio::time::sleep(Duration::from_millis(500)).await,
+    let mut last_error = None;
+    let polling = async {
+        while let Err(error) = tim_client::register(server, &credentials, Encoding::Thrift).await {
+            last_error = Some(error);
+            tokio::time::sleep(Duration::from_millis(500)).await;
         }
-    }
+    };
+    let outcome = while_progressing(polling).await;
+    outcome.with_context(|| format!("the new certificate is not served: {last_error:?}"))?;
     eprintln!(
         "figure: a renewed certificate is shown after {:.1} s",
         begin.elapsed().as_secs_f32()
@@ -47,9 +48,8 @@ async fn rotate_storage_key(sandbox: &Sandbox) -> anyhow::Result<()> {
     let template = r#"go-template={{index .data "storage.key" | base64decode}}"#;
     let read = ["get", "secret", "chat-storage", "--output", template];
     let before = sandbox.kubectl(&read).await?;
-    let timeout = format!("--timeout={}s", PATIENCE.as_secs());
     let rotated = sandbox
-        .tim(&["rotate", "storage-key", "--yes", "--wait", &timeout])
+        .tim(&["rotate", "storage-key", "--yes", "--wait", NO_TIMEOUT])
         .await?;
     anyhow::ensure!(rotated.stdout.contains("with storage key 2"), "{rotated:?}");
     let after = sandbox.kubectl(&read).await?;
@@ -94,16 +94,16 @@ async fn clients_believe_a_certificate_whose_secret_comes_late_and_is_renewed() 
             ..Plan::named("certificate")
         };
         let mut chat = Chat::start(&plan, |_| server.clone()).await?;
-        chat.until_all_chat(3, PATIENCE).await?;
+        chat.until_all_chat(3).await?;
         let lives = uids(&cluster).await?;
 
         let second = issue(sandbox, address.host().parse()?).await?;
         until_believed(&secured()?.trusting(second.as_bytes())?).await?;
         rotate_storage_key(sandbox).await?;
         // Those who believe the first one only could not connect again.
-        chat.until_all_chat(3, PATIENCE).await?;
+        chat.until_all_chat(3).await?;
         anyhow::ensure!(uids(&cluster).await? == lives, "a node was restarted");
-        let tally = chat.end(PATIENCE).await?;
+        let tally = chat.end().await?;
         anyhow::ensure!(tally.refused.is_empty() && tally.unknown.is_empty(), "{tally:?}");
         eprintln!("certificate renewed: {tally:?}");
         Ok(())

@@ -9,7 +9,7 @@ use tim_crds::TimRepartition;
 use tim_crds::repartition::RepartitionPhase;
 use tim_e2e::chat_checker::{Chat, Plan, Tally};
 use tim_e2e::kubernetes::Sandbox;
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
+use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_there;
 
 /// Messages that everybody sends and gets before and after something happens.
@@ -19,14 +19,14 @@ const SOME: usize = 10;
 async fn chat_at_the_service(cluster: &Cluster, plan: &Plan) -> anyhow::Result<Chat> {
     let server = cluster.service().await?;
     let mut chat = Chat::start(plan, |_| server.clone()).await?;
-    chat.until_all_chat(SOME, PATIENCE).await?;
+    chat.until_all_chat(SOME).await?;
     Ok(chat)
 }
 
 /// The end of a chat in which everything had to be acknowledged.
 async fn end(what: &str, mut chat: Chat) -> anyhow::Result<Tally> {
-    chat.until_all_chat(SOME, PATIENCE).await?;
-    let tally = chat.end(PATIENCE).await?;
+    chat.until_all_chat(SOME).await?;
+    let tally = chat.end().await?;
     anyhow::ensure!(
         tally.refused.is_empty() && tally.unknown.is_empty(),
         "not everything was acknowledged: {tally:?}"
@@ -48,10 +48,12 @@ async fn people_on_different_nodes_chat_in_order() -> anyhow::Result<()> {
         // Each pair on two nodes, all pairs of nodes.
         let plan = Plan {
             pairs: 6,
+            // A slow node must not count as a broken connection below.
+            silent_pings_max: 1_000,
             ..Plan::named("across")
         };
         let mut chat = Chat::start(&plan, |person| nodes[(person / 2 + person % 2) % 3].clone()).await?;
-        chat.until_all_chat(3 * SOME, PATIENCE).await?;
+        chat.until_all_chat(3 * SOME).await?;
         let tally = end("across nodes", chat).await?;
         anyhow::ensure!(
             tally.breaks == 0 && tally.redelivered == 0,
@@ -74,7 +76,7 @@ async fn nothing_is_lost_while_the_cluster_grows_to_five_and_shrinks_to_two() ->
                 .await?;
             cluster.until_serving(replicas).await?;
             eprintln!("to {replicas} nodes: {:.1} s", begin.elapsed().as_secs_f32());
-            chat.until_all_chat(SOME, PATIENCE).await?;
+            chat.until_all_chat(SOME).await?;
         }
         end("scaled 3, 5, 2", chat).await?;
         Ok(())
@@ -96,12 +98,12 @@ async fn nothing_is_lost_while_a_database_is_split() -> anyhow::Result<()> {
             .await?;
         let begin = Instant::now();
         let repartitions = sandbox.api::<TimRepartition>();
-        until_there(&repartitions, "chat-split-1", "the split is complete", PATIENCE, |repartition| {
+        until_there(&repartitions, "chat-split-1", "the split is complete", |repartition| {
             repartition.status.as_ref().is_some_and(|status| status.phase == RepartitionPhase::Completed)
         })
         .await?;
         eprintln!("split: {:.1} s", begin.elapsed().as_secs_f32());
-        let object = until_there(&cluster.api, "chat", "three ranges", PATIENCE, |object| {
+        let object = until_there(&cluster.api, "chat", "three ranges", |object| {
             object.status.as_ref().and_then(|status| status.partitions.as_ref()).is_some_and(|map| map.ranges == 3)
         })
         .await?;
@@ -152,16 +154,9 @@ async fn nothing_is_lost_when_a_node_is_killed() -> anyhow::Result<()> {
                 .surroundings
                 .signal("KILL", &sandbox.namespace, node)
                 .await?;
-            chat.until_all_chat(SOME, PATIENCE).await?;
+            chat.until_all_chat(SOME).await?;
             let chatting = begin.elapsed();
-            until_there(
-                &sandbox.api::<Pod>(),
-                node,
-                "it is started again",
-                PATIENCE,
-                is_restarted,
-            )
-            .await?;
+            until_there(&sandbox.api::<Pod>(), node, "it is started again", is_restarted).await?;
             cluster.until_serving(3).await?;
             eprintln!(
                 "{node} killed: everybody chats after {:.1} s, three nodes after {:.1} s",
@@ -197,7 +192,7 @@ async fn nothing_is_lost_when_a_node_stands_still_and_wakes() -> anyhow::Result<
             .await?;
         // Those who were connected there find another node; the cluster is degraded meanwhile.
         cluster.until_condition("Ready", "False", "").await?;
-        chat.until_all_chat(SOME, PATIENCE).await?;
+        chat.until_all_chat(SOME).await?;
         sandbox
             .surroundings
             .signal("CONT", &sandbox.namespace, "chat-1")

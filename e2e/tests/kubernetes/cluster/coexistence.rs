@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, Secret};
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
+use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until;
 use tim_e2e::kubernetes::{Sandbox, command};
 
@@ -64,7 +64,7 @@ async fn restored_objects_are_adopted_and_copies_are_ignored() -> anyhow::Result
         }
         ensure_protected(&target.api::<Secret>().get("chat-storage").await?)?;
         let gone = |map: Option<&ConfigMap>| map.is_none();
-        until(&target.api::<ConfigMap>(), "chat-config", "it is deleted", PATIENCE, gone).await?;
+        until(&target.api::<ConfigMap>(), "chat-config", "it is deleted", gone).await?;
         target.delete().await
     })
     .await

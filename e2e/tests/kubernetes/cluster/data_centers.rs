@@ -4,7 +4,7 @@ use serde_json::json;
 use tim_crds::cluster::DataCenterState;
 use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::Sandbox;
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE, condition};
+use tim_e2e::kubernetes::tim_cluster::{Cluster, condition};
 use tim_e2e::kubernetes::wait::until_there;
 
 const MESSAGES: usize = 5;
@@ -39,12 +39,12 @@ async fn an_existing_cluster_gains_data_centres_and_chat_crosses_them() -> anyho
         let servers = [east.service().await?, west.service().await?];
         let plan = Plan { pairs: 2, ..Plan::named("datacenters") };
         let mut chat = Chat::start(&plan, |person| servers[person % 2].clone()).await?;
-        chat.until_all_chat(MESSAGES, PATIENCE).await?;
-        let tally = chat.end(PATIENCE).await?;
+        chat.until_all_chat(MESSAGES).await?;
+        let tally = chat.end().await?;
         anyhow::ensure!(tally.refused.is_empty() && tally.unknown.is_empty(), "{tally:?}");
 
         north.patch(json!({"replicas": 0})).await?;
-        let object = until_there(&west.api, "west", "north is unreachable", PATIENCE, |object| {
+        let object = until_there(&west.api, "west", "north is unreachable", |object| {
             let mut peers = object.status.iter().flat_map(|status| &status.data_centers);
             peers.any(|peer| peer.name == "north" && peer.state == DataCenterState::Unreachable)
         })

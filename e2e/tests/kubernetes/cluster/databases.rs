@@ -6,7 +6,7 @@ use serde_json::json;
 use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::command::kubectl;
 use tim_e2e::kubernetes::surroundings::OPERATOR_NAMESPACE;
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
+use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_there;
 use tim_e2e::kubernetes::{Sandbox, repository_root};
 
@@ -45,7 +45,6 @@ async fn postgresql(sandbox: &Sandbox) -> anyhow::Result<()> {
         &sandbox.api::<StatefulSet>(),
         "postgresql",
         "PostgreSQL runs",
-        PATIENCE,
         |set| set.status.as_ref().and_then(|status| status.ready_replicas) == Some(1),
     )
     .await?;
@@ -139,7 +138,7 @@ async fn a_database_of_another_cluster_is_refused_and_left_as_it_is() -> anyhow:
             |_| server.clone(),
         )
         .await?;
-        chat.until_all_chat(3, PATIENCE).await?;
+        chat.until_all_chat(3).await?;
         let intruder = json!({
             "apiVersion": tim_crds::API_VERSION,
             "kind": "TimCluster",
@@ -159,11 +158,9 @@ async fn a_database_of_another_cluster_is_refused_and_left_as_it_is() -> anyhow:
             "whose it is: {condition:?}"
         );
         spoken_everywhere(&second, "TIM-S105").await?;
-        sandbox
-            .kubectl(&["delete", "timcluster", "intruder", "--timeout=120s"])
-            .await?;
-        chat.until_all_chat(3, PATIENCE).await?;
-        let tally = chat.end(PATIENCE).await?;
+        sandbox.kubectl(&["delete", "timcluster", "intruder"]).await?;
+        chat.until_all_chat(3).await?;
+        let tally = chat.end().await?;
         anyhow::ensure!(tally.refused.is_empty() && tally.unknown.is_empty(), "{tally:?}");
         Ok(())
     })
@@ -183,7 +180,7 @@ async fn a_database_that_goes_away_and_comes_back_loses_nothing() -> anyhow::Res
             |_| server.clone(),
         )
         .await?;
-        chat.until_all_chat(5, PATIENCE).await?;
+        chat.until_all_chat(5).await?;
         sandbox
             .kubectl(&["scale", "statefulset/postgresql", "--replicas=0"])
             .await?;
@@ -200,8 +197,8 @@ async fn a_database_that_goes_away_and_comes_back_loses_nothing() -> anyhow::Res
             .await?;
         cluster.until_condition("DatabasesReady", "True", "").await?;
         cluster.until_serving(3).await?;
-        chat.until_all_chat(5, PATIENCE).await?;
-        let tally = chat.end(PATIENCE).await?;
+        chat.until_all_chat(5).await?;
+        let tally = chat.end().await?;
         // What could not be stored was refused as busy; nothing else.
         anyhow::ensure!(
             tally.refused.iter().all(|reason| reason.starts_with("5103")),

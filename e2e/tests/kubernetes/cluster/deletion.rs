@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use anyhow::Context as _;
 use tim_e2e::kubernetes::Sandbox;
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
+use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until;
+use tim_test_support::Progress;
 
 /// Kinds that the operator, or Kubernetes for it, makes objects of.
 const KINDS: &str = "timclusters,timrepartitions,statefulsets,controllerrevisions,pods,services,endpointslices,configmaps,secrets,\
@@ -41,10 +43,7 @@ async fn left_by(sandbox: &Sandbox, retain: &str) -> anyhow::Result<BTreeSet<Str
     sandbox
         .kubectl(&["delete", "timcluster", "minimal", "--wait=false"])
         .await?;
-    until(&cluster.api, "minimal", "it is gone", PATIENCE, |object| {
-        object.is_none()
-    })
-    .await?;
+    until(&cluster.api, "minimal", "it is gone", |object| object.is_none()).await?;
     eprintln!("deleted in {:.1} s ({retain})", begin.elapsed().as_secs_f32());
     objects_at_rest(sandbox).await
 }
@@ -52,16 +51,15 @@ async fn left_by(sandbox: &Sandbox, retain: &str) -> anyhow::Result<BTreeSet<Str
 /// What is left once Kubernetes has collected everything that has an owner: that goes within moments of the owner, object by
 /// object.
 async fn objects_at_rest(sandbox: &Sandbox) -> anyhow::Result<BTreeSet<String>> {
-    let begin = Instant::now();
+    let mut progress = Progress::start();
     loop {
         let owned = sandbox.kubectl(&["get", KINDS, OWNED]).await?;
         if owned.trim().is_empty() {
             return objects(sandbox).await;
         }
-        anyhow::ensure!(
-            begin.elapsed() < PATIENCE,
-            "their owner is gone, they are not: {owned}"
-        );
+        progress
+            .observe(&owned)
+            .with_context(|| format!("these outlive their owner: {owned}"))?;
         // No watch sees all kinds at once.
         tokio::time::sleep(LOOK_PAUSE).await;
     }

@@ -13,7 +13,8 @@ use tim_client::wire::{Encoding, TimMessage};
 use tim_client::{Client, Credentials, Event, Events, Options, ensure_account};
 use tim_crds::cluster::FederationStatus;
 use tim_e2e::kubernetes::Sandbox;
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
+use tim_e2e::kubernetes::progress::while_progressing;
+use tim_e2e::kubernetes::tim_cluster::Cluster;
 
 /// Nothing announces that a record has been published.
 const LOOKUP_INTERVAL: Duration = Duration::from_millis(250);
@@ -83,7 +84,7 @@ async fn federated_clusters_find_each_other_and_deny_applies_without_a_restart()
             cluster.until_serving(1).await?;
             cluster.until_condition("FederationConnected", "True", "").await?;
         }
-        let chatted = tokio::time::timeout(PATIENCE, Box::pin(chat(&beta, &gamma))).await;
+        let chatted = while_progressing(Box::pin(chat(&beta, &gamma))).await;
         chatted.context("no chat between beta and gamma")??;
 
         // The operator and the node derive these independently.

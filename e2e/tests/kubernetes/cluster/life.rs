@@ -6,8 +6,9 @@ use anyhow::Context as _;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use serde_json::{Value, json};
 use tim_e2e::chat_checker::{Chat, Plan};
+use tim_e2e::kubernetes::progress::NO_TIMEOUT;
 use tim_e2e::kubernetes::surroundings::node_image;
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE, condition};
+use tim_e2e::kubernetes::tim_cluster::{Cluster, condition};
 use tim_e2e::kubernetes::wait::until_there;
 use tim_e2e::kubernetes::{Sandbox, command};
 
@@ -55,12 +56,7 @@ async fn three_nodes_serve_soon_after_the_examples_are_applied() -> anyhow::Resu
         anyhow::ensure!(ranges == [(0, "d0"), (524_288, "d1")], "{ranges:?}");
         // Users of Flux and Argo CD wait for conditions.
         sandbox
-            .kubectl(&[
-                "wait",
-                "timcluster/chat",
-                "--for=condition=Ready",
-                "--timeout=10s",
-            ])
+            .kubectl(&["wait", "timcluster/chat", "--for=condition=Ready", NO_TIMEOUT])
             .await?;
         Ok(())
     })
@@ -108,7 +104,7 @@ async fn the_smallest_example_serves_from_sqlite_and_keeps_its_data_at_zero_repl
         };
         let server = cluster.service().await?;
         let mut chat = Chat::start(&plan, |_| server.clone()).await?;
-        chat.until_all_chat(5, PATIENCE).await?;
+        chat.until_all_chat(5).await?;
         the_token_of_the_secret_lets_an_administrator_in(sandbox, &cluster).await?;
 
         sandbox
@@ -127,8 +123,8 @@ async fn the_smallest_example_serves_from_sqlite_and_keeps_its_data_at_zero_repl
             .kubectl(&["scale", "timcluster/minimal", "--replicas=1"])
             .await?;
         cluster.until_serving(1).await?;
-        chat.until_all_chat(5, PATIENCE).await?;
-        let tally = chat.end(PATIENCE).await?;
+        chat.until_all_chat(5).await?;
+        let tally = chat.end().await?;
         eprintln!("stopped and started: {tally:?}");
         Ok(())
     })
@@ -200,8 +196,8 @@ async fn two_clusters_of_one_name_in_two_namespaces_are_independent() -> anyhow:
             |_| server.clone(),
         )
         .await?;
-        chat.until_all_chat(3, PATIENCE).await?;
-        chat.end(PATIENCE).await?;
+        chat.until_all_chat(3).await?;
+        chat.end().await?;
         anyhow::ensure!(first.get().await?.status.context("no status")?.ready_replicas == 1);
         two.delete().await
     })
@@ -210,7 +206,7 @@ async fn two_clusters_of_one_name_in_two_namespaces_are_independent() -> anyhow:
 
 async fn sandbox_delete_cluster(sandbox: &Sandbox) -> anyhow::Result<()> {
     sandbox
-        .kubectl(&["delete", "timcluster", "minimal", "--timeout=120s"])
+        .kubectl(&["delete", "timcluster", "minimal"])
         .await
         .map(drop)
 }
@@ -238,13 +234,13 @@ async fn a_bad_image_stops_at_one_node_and_is_healed_by_a_corrected_one() -> any
         let broken = cluster.get().await?;
         let status = broken.status.context("no status")?;
         anyhow::ensure!(status.ready_replicas == 2, "the other two serve on: {status:?}");
-        chat.until_all_chat(5, PATIENCE).await?;
+        chat.until_all_chat(5).await?;
 
         cluster.patch(json!({"image": node_image()})).await?;
         cluster.until_serving(3).await?;
         cluster.until_condition("Degraded", "False", "").await?;
-        chat.until_all_chat(5, PATIENCE).await?;
-        let tally = chat.end(PATIENCE).await?;
+        chat.until_all_chat(5).await?;
+        let tally = chat.end().await?;
         anyhow::ensure!(tally.refused.is_empty() && tally.unknown.is_empty(), "{tally:?}");
         eprintln!("bad image and back: {tally:?}");
         Ok(())
@@ -283,7 +279,7 @@ async fn a_changed_configuration_restarts_the_nodes_one_by_one() -> anyhow::Resu
         let generation = cluster.patch(fixed).await?.metadata.generation;
         // Never less than two of three while they are replaced.
         let mut fewest = 3;
-        until_there(&cluster.api, "chat", "three new nodes", PATIENCE, |object| {
+        until_there(&cluster.api, "chat", "three new nodes", |object| {
             let ready = object
                 .status
                 .as_ref()
@@ -299,8 +295,8 @@ async fn a_changed_configuration_restarts_the_nodes_one_by_one() -> anyhow::Resu
             after.iter().all(|uid| !before.contains(uid)),
             "a node was not replaced"
         );
-        chat.until_all_chat(5, PATIENCE).await?;
-        let tally = chat.end(PATIENCE).await?;
+        chat.until_all_chat(5).await?;
+        let tally = chat.end().await?;
         anyhow::ensure!(tally.refused.is_empty() && tally.unknown.is_empty(), "{tally:?}");
         eprintln!("rolling restart: {tally:?}");
         Ok(())
@@ -322,7 +318,7 @@ async fn volumes_that_are_not_needed_any_more_go_where_the_spec_says_so() -> any
         cluster.until_serving(1).await?;
         let claims = sandbox.api::<PersistentVolumeClaim>();
         sandbox.kubectl(&["scale", "timcluster/small", "--replicas=0"]).await?;
-        tim_e2e::kubernetes::wait::until(&claims, "data-small-0", "the volume is gone", PATIENCE, |claim| claim.is_none())
+        tim_e2e::kubernetes::wait::until(&claims, "data-small-0", "the volume is gone", |claim| claim.is_none())
             .await?;
         Ok(())
     })
@@ -340,7 +336,7 @@ async fn more_storage_in_the_spec_asks_for_larger_volumes() -> anyhow::Result<()
             .patch(serde_json::json!({"storage": {"size": "2Gi"}}))
             .await?;
         let claims = sandbox.api::<PersistentVolumeClaim>();
-        until_there(&claims, "data-small-0", "2Gi are asked for", PATIENCE, |claim| {
+        until_there(&claims, "data-small-0", "2Gi are asked for", |claim| {
             let wanted = claim
                 .spec
                 .as_ref()

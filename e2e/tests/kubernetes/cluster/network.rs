@@ -98,8 +98,7 @@ async fn only_those_whom_the_spec_names_may_reach_the_nodes() -> anyhow::Result<
             .await?;
         let name = "minimal-node";
         let gone = |policy: Option<&NetworkPolicy>| policy.is_none();
-        let patience = tim_e2e::kubernetes::tim_cluster::PATIENCE;
-        tim_e2e::kubernetes::wait::until(&sandbox.api::<NetworkPolicy>(), name, "the policy is gone", patience, gone).await?;
+        tim_e2e::kubernetes::wait::until(&sandbox.api::<NetworkPolicy>(), name, "the policy is gone", gone).await?;
         Ok(())
     })
     .await

@@ -7,7 +7,7 @@ use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::audit::requests_of;
 use tim_e2e::kubernetes::command::{expect, kubectl};
 use tim_e2e::kubernetes::surroundings::{OPERATOR, OPERATOR_NAMESPACE};
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
+use tim_e2e::kubernetes::tim_cluster::Cluster;
 
 /// How long nothing may be written.
 const QUIET: Duration = Duration::from_secs(60);
@@ -27,7 +27,7 @@ async fn a_settled_operator_writes_nothing_in_a_minute_while_people_chat() -> an
             |_| server.clone(),
         )
         .await?;
-        chat.until_all_chat(3, PATIENCE).await?;
+        chat.until_all_chat(3).await?;
         let user = format!("system:serviceaccount:{OPERATOR_NAMESPACE}:{OPERATOR}");
         let requests = async |writes: bool| -> anyhow::Result<Vec<String>> {
             let log = sandbox.surroundings.audit_log().await?;
@@ -54,7 +54,7 @@ async fn a_settled_operator_writes_nothing_in_a_minute_while_people_chat() -> an
         let reads = &requests(false).await?[read.len()..];
         eprintln!("figure: {} reads in an idle minute", reads.len());
         anyhow::ensure!(reads.len() <= READS_MAX, "read:\n{}", reads.join("\n"));
-        chat.end(PATIENCE).await?;
+        chat.end().await?;
         Ok(())
     })
     .await

@@ -1,28 +1,33 @@
 //! `tim recover` through the operator, after two of three volumes are lost.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Context as _;
 use kube::ResourceExt as _;
 use serde_json::Value;
 use tim_crds::labels;
 use tim_e2e::kubernetes::Sandbox;
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
+use tim_e2e::kubernetes::progress::while_progressing;
+use tim_e2e::kubernetes::tim_cluster::Cluster;
 
 /// The nodes' status pages cannot be watched.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 async fn until_status(sandbox: &Sandbox, wanted: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
-    let begin = Instant::now();
-    loop {
-        let output = sandbox.tim(&["status", "chat", "--output", "json"]).await?;
-        let status: Value = serde_json::from_str(&output.stdout).context(output.stderr)?;
-        if wanted(&status) {
-            return Ok(status);
+    let mut status = Value::Null;
+    let polling = async {
+        loop {
+            let output = sandbox.tim(&["status", "chat", "--output", "json"]).await?;
+            status = serde_json::from_str(&output.stdout).context(output.stderr)?;
+            if wanted(&status) {
+                return anyhow::Ok(());
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        anyhow::ensure!(begin.elapsed() < PATIENCE, "{status:#}");
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+    };
+    let outcome = while_progressing(polling).await;
+    outcome.with_context(|| format!("{status:#}"))??;
+    Ok(status)
 }
 
 #[tokio::test(flavor = "multi_thread")]

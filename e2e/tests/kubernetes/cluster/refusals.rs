@@ -3,7 +3,8 @@
 use k8s_openapi::api::apps::v1::StatefulSet;
 use serde_json::json;
 use tim_e2e::kubernetes::Sandbox;
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
+use tim_e2e::kubernetes::progress::NO_TIMEOUT;
+use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::{until, until_there};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -15,7 +16,7 @@ async fn a_refused_expansion_blocks_nothing_and_can_be_withdrawn() -> anyhow::Re
         sandbox.kubectl(&quota).await?;
         let counted = "--for=jsonpath={.status.used.requests\\.storage}=1Gi";
         sandbox
-            .kubectl(&["wait", "quota/storage", counted, "--timeout=150s"])
+            .kubectl(&["wait", "quota/storage", counted, NO_TIMEOUT])
             .await?;
 
         cluster.patch(json!({"storage": {"size": "2Gi"}})).await?;
@@ -47,12 +48,7 @@ async fn refused_pods_and_failing_init_containers_are_reported() -> anyhow::Resu
             .kubectl(&["create", "quota", "q", "--hard=limits.memory=4Gi"])
             .await?;
         sandbox
-            .kubectl(&[
-                "wait",
-                "quota/q",
-                "--for=jsonpath={.status.used}",
-                "--timeout=150s",
-            ])
+            .kubectl(&["wait", "quota/q", "--for=jsonpath={.status.used}", NO_TIMEOUT])
             .await?;
         let cluster = Cluster::apply(sandbox, json!({})).await?;
         let stalled = cluster.until_condition("Stalled", "True", "TIM-K111").await?;
@@ -92,14 +88,11 @@ async fn a_recreated_stateful_set_keeps_the_default_image() -> anyhow::Result<()
         let sets = sandbox.api::<StatefulSet>();
         let image =
             |set: &StatefulSet| json!(set)["spec"]["template"]["spec"]["containers"][0]["image"].clone();
-        let old = until_there(&sets, "chat", "the old image", PATIENCE, |set| {
-            image(set) == OLD_IMAGE
-        })
-        .await?;
+        let old = until_there(&sets, "chat", "the old image", |set| image(set) == OLD_IMAGE).await?;
 
         cluster.patch(json!({"storage": {"size": "2Gi"}})).await?;
         let is_new = |set: Option<&StatefulSet>| set.is_some_and(|set| set.metadata.uid != old.metadata.uid);
-        let new = until(&sets, "chat", "a new StatefulSet", PATIENCE, is_new).await?;
+        let new = until(&sets, "chat", "a new StatefulSet", is_new).await?;
         anyhow::ensure!(new.iter().all(|set| image(set) == OLD_IMAGE), "{new:?}");
         Ok(())
     })

@@ -8,7 +8,8 @@ use serde_json::json;
 use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::signals::{Signals, Span, read};
-use tim_e2e::kubernetes::tim_cluster::{Cluster, PATIENCE};
+use tim_e2e::kubernetes::tim_cluster::Cluster;
+use tim_test_support::Progress;
 
 /// What a trace of a delivered message holds, in the order of its beginnings.
 const STAGES: [&str; 5] = [
@@ -18,8 +19,6 @@ const STAGES: [&str; 5] = [
     "tim.presence lookup",
     "tim.deliver",
 ];
-/// How long spans may take from a node to the collector's file.
-const ARRIVAL: Duration = Duration::from_secs(60);
 /// Stages that make up the time to the acknowledgement may differ by so much from it.
 const TOLERANCE_NANOS: u128 = 1_000_000;
 
@@ -68,21 +67,20 @@ async fn one_trace_follows_a_message_from_the_senders_node_to_the_confirmation()
             ..Plan::named("traced")
         };
         let mut chat = Chat::start(&plan, |person| nodes[(person / 2 + person % 2) % 3].clone()).await?;
-        chat.until_all_chat(10, PATIENCE).await?;
-        chat.end(PATIENCE).await?;
+        chat.until_all_chat(10).await?;
+        chat.end().await?;
 
         let names: BTreeSet<String> = cluster.pods().await?.into_keys().collect();
-        let begin = std::time::Instant::now();
+        let mut progress = Progress::start();
         let signals = loop {
             let signals = read(&sandbox.surroundings.collected().await?)?;
             if complete(&signals, &names).is_some() {
                 break signals;
             }
-            anyhow::ensure!(
-                begin.elapsed() < ARRIVAL,
-                "no complete trace in {ARRIVAL:?}: {}",
-                seen(&signals, &names)
-            );
+            let seen = seen(&signals, &names);
+            progress
+                .observe(&seen)
+                .with_context(|| format!("no complete trace: {seen}"))?;
             // A file tells nobody when it grows.
             tokio::time::sleep(Duration::from_millis(500)).await;
         };
@@ -98,7 +96,7 @@ fn seen(signals: &Signals, nodes: &BTreeSet<String>) -> String {
         .filter(|span| nodes.contains(&span.instance))
         .map(|span| (span.instance.as_str(), span.name.as_str()))
         .collect();
-    format!("{} spans, of these nodes: {names:?}", signals.spans.len())
+    format!("these nodes have the spans {names:?}")
 }
 
 /// Every span hangs under another one of the trace, begins in the order of the stages, and the stages up to the commit fill

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use axum::Router;
@@ -19,12 +19,11 @@ use tim_client::wire::Encoding;
 use tim_client::{Client, Confirm, Credentials, Events, Options, Server, ensure_account};
 use tim_telemetry::names::{METRICS, MetricKind};
 use tim_test_support::database::Redis;
-use tim_test_support::free_port;
+use tim_test_support::{Progress, free_port};
 
 use super::prometheus::Prometheus;
 use super::{DASHBOARD, alerts, items, promql, read, render, text};
 
-const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const HISTORY_COMMAND: u8 = 21;
 
@@ -315,14 +314,16 @@ async fn every_query_finds_its_metrics_and_labels() -> Result<()> {
     let mut queries = alert_queries().await;
     queries.extend(dashboard_queries());
     queries.extend(adapter_queries());
-    let deadline = Instant::now() + TIMEOUT;
+    let mut progress = Progress::start();
     for round in 0.. {
         add_load(&server, &format!("sender{round}"), [&reader, &silent]).await?;
         let problems = check(&prometheus, &mut queries).await?;
         if problems.is_empty() {
             break;
         }
-        ensure!(Instant::now() < deadline, "not found:\n{}", problems.join("\n"));
+        progress
+            .observe(problems.len())
+            .with_context(|| format!("not found:\n{}", problems.join("\n")))?;
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())

@@ -335,7 +335,7 @@ impl Raw {
 }
 
 /// Far more than any test takes: one that does not end says so instead of hanging.
-const TEST_LIMIT: std::time::Duration = std::time::Duration::from_secs(180);
+const TEST_LIMIT: std::time::Duration = std::time::Duration::from_secs(1_200);
 
 /// Runs a test, and fails it when it does not end.
 pub(crate) async fn within_limit(test: impl Future<Output = ()>) {
@@ -347,7 +347,7 @@ pub(crate) async fn within_limit(test: impl Future<Output = ()>) {
 
 /// Looks again and again until it is so. A test that waits for something that never comes fails here.
 pub(crate) async fn until<F: Future<Output = bool>>(what: &str, mut is_so: impl FnMut() -> F) {
-    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(20);
+    let deadline = std::time::Instant::now() + tim_test_support::STALL_LIMIT;
     while !is_so().await {
         assert!(std::time::Instant::now() < deadline, "waited for: {what}");
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
