@@ -109,7 +109,15 @@ fn await_start(directory: &Path, check: impl Fn() -> Result<()>) -> Result<()> {
 impl Server {
     /// Makes a data directory and starts a server on it; returns when it accepts connections.
     pub fn start(kind: Kind) -> Result<Self> {
-        let directory = new_directory()?;
+        Self::create(kind, new_directory()?)
+    }
+
+    /// As [`Self::start`], in [`crate::DISK_DIRECTORY`].
+    pub fn start_on_disk(kind: Kind) -> Result<Self> {
+        Self::create(kind, new_directory_in(Path::new(crate::DISK_DIRECTORY))?)
+    }
+
+    fn create(kind: Kind, directory: PathBuf) -> Result<Self> {
         match kind {
             Kind::Postgres => init_postgres(&directory)?,
             Kind::MariaDb => init_mariadb(&directory)?,
@@ -350,13 +358,17 @@ fn parent_of(process: u32) -> Option<u32> {
 
 /// A directory of its own directly under the temporary one: PostgreSQL limits the length of its socket's path.
 fn new_directory() -> Result<PathBuf> {
+    new_directory_in(&std::env::temp_dir())
+}
+
+fn new_directory_in(parent: &Path) -> Result<PathBuf> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let name = format!(
         "tim-db-{}-{}",
         std::process::id(),
         NEXT.fetch_add(1, Ordering::Relaxed)
     );
-    let directory = std::env::temp_dir().join(name);
+    let directory = parent.join(name);
     fs::create_dir(&directory).with_context(|| format!("create {}", directory.display()))?;
     Ok(directory)
 }

@@ -11,6 +11,9 @@ pub use port::free_port;
 pub use progress::{Progress, STALL_LIMIT};
 pub use proxy::Proxy;
 
+/// A temporary directory for durability tests. `e2e/test-all.sh` puts the default one, `TMPDIR`, in memory.
+pub const DISK_DIRECTORY: &str = "/var/tmp";
+
 /// Whether the whole test matrix was requested (`e2e/test-all.sh --full`).
 pub fn is_full_run() -> bool {
     std::env::var_os("TIM_TEST_FULL").is_some()

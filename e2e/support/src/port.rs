@@ -5,6 +5,7 @@ use std::fs::File;
 use std::net::{TcpListener, UdpSocket};
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 
 /// Below the ephemeral range and the range in which `tim up` picks at random, so neither takes a reserved port.
 const PORTS: Range<u16> = 10_000..20_000;
@@ -15,7 +16,8 @@ const PORTS: Range<u16> = 10_000..20_000;
 /// starts or restarts, until the whole range has been handed out.
 pub fn free_port() -> Result<u16> {
     let user = std::env::var("USER").unwrap_or_default();
-    let path = std::env::temp_dir().join(format!("tim-test-ports-{user}"));
+    // Not `TMPDIR`: concurrent test runs each have their own.
+    let path = Path::new("/tmp").join(format!("tim-test-ports-{user}"));
     let counter = File::options()
         .read(true)
         .write(true)

@@ -107,7 +107,7 @@ async fn check(database: &Database, pair: &Pair, acknowledged: &[(u32, Seq)]) ->
 }
 
 async fn the_server_is_killed(kind: Kind) {
-    let server = tokio::task::spawn_blocking(move || Server::start(kind).unwrap())
+    let server = tokio::task::spawn_blocking(move || Server::start_on_disk(kind).unwrap())
         .await
         .unwrap();
     let dsn = server.dsn(&server.create_database().unwrap());
@@ -239,7 +239,8 @@ impl Writer {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_process_that_writes_a_sqlite_file_is_killed() {
-    let fresh = crate::support::Fresh::new(crate::support::Engine::Sqlite).await;
+    let directory = tempfile::tempdir_in(tim_test_support::DISK_DIRECTORY).unwrap();
+    let fresh = crate::support::Fresh::in_directory(crate::support::Engine::Sqlite, directory).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;

@@ -64,7 +64,10 @@ pub(crate) struct Fresh {
 
 impl Fresh {
     pub(crate) async fn new(engine: Engine) -> Self {
-        let directory = tempfile::tempdir().unwrap();
+        Self::in_directory(engine, tempfile::tempdir().unwrap()).await
+    }
+
+    pub(crate) async fn in_directory(engine: Engine, directory: TempDir) -> Self {
         let file = directory.path().join("d0.db");
         let dsn = tokio::task::spawn_blocking(move || match engine {
             Engine::Sqlite => format!("sqlite:{}", file.display()),
