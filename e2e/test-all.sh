@@ -76,15 +76,17 @@ build() {
         cargo metadata --locked --format-version 1 >"$logs/.metadata"
 }
 
+# The ignored tests are those that need an installed program, such as a browser.
 nextest() {
-    cargo-nextest nextest run --binaries-metadata "$logs/.binaries" --cargo-metadata "$logs/.metadata" "$@"
+    cargo-nextest nextest run --binaries-metadata "$logs/.binaries" --cargo-metadata "$logs/.metadata" \
+        --run-ignored all "$@"
 }
 
 # shared_servers DIRECTORY NAME ARGUMENT...: runs a test binary whose tests share servers, in one process.
 shared_servers() {
     local skip=(--skip ::full_)
     [ -z "${TIM_TEST_FULL:-}" ] || skip=()
-    timeout 1800 env --chdir="$1" "$BINARIES/tests/$2" --quiet "${skip[@]}" "${@:3}"
+    timeout 5400 env --chdir="$1" "$BINARIES/tests/$2" --quiet "${skip[@]}" "${@:3}"
 }
 
 install_tier() {
@@ -93,27 +95,10 @@ install_tier() {
 }
 
 tests_tier() {
-    local filter='not (binary(=conformance) | binary(=suite) | binary(=kubernetes) | test(=write_files) | test(full_rolling_upgrade))'
-    local full_only=(
-        'test(/(^|::)full_/)'
-        # Variants of scenarios that also run on three nodes or on PostgreSQL.
-        'test(/^\w+::\w+::one_node::/)' 'test(/::(account_deletion|retention)::.*_over_mariadb$/)'
-        # The simulator's checks of itself, and the long gossip simulation.
-        '(package(tim-simulator) & test(/is_found$|_trace$/))' 'test(in_ten_minutes_at)'
-        # Query plans and decoder limits, which need large data.
-        'binary(=plans)' 'test(all_maps_are_measured_together)'
-        # Push requests checked by other implementations, which need Maven and PyPI packages.
-        '(package(tim-push) & test(::independent::))'
-        # Load tests through the CLI. The node's own scenarios kill nodes and split partitions under load.
-        'test(/^cluster::(load::a_split_moves|trouble::.*killed_under)/)'
-    )
-    if [ -z "${TIM_TEST_FULL:-}" ]; then
-        filter+=" & not ($(IFS='|' && echo "${full_only[*]}"))"
-        export PROPTEST_CASES=64
-    fi
+    local profile=full
+    [ -n "${TIM_TEST_FULL:-}" ] || { profile=default && export PROPTEST_CASES=64; }
     export TIM_TEST_PROGRAMS=$BINARIES TIM_TEST_PYTHON=/usr/bin/python3
-    # The ignored tests are those that need a browser or another language, and `write_files`, which rewrites the CRDs.
-    step "unit, simulation, process and browser tests" nextest --run-ignored all --filterset "$filter"
+    step "unit, simulation, process and browser tests" nextest --profile "$profile"
     step "store on SQLite, PostgreSQL and MariaDB" shared_servers node/store suite --test-threads=4
     step "protocol conformance" shared_servers node conformance
     step "TypeScript SDK" npm test --silent --prefix node/sdk
@@ -149,7 +134,7 @@ mysql_tier() {
 upgrade_tier() {
     [ -n "${TIM_TEST_RELEASED_NODE:-}" ] || step "build the released node" e2e/build-released-node || return
     TIM_TEST_RELEASED_NODE=${TIM_TEST_RELEASED_NODE:-$(e2e/build-released-node)} \
-        step "rolling upgrade" nextest --run-ignored all --filterset 'test(full_rolling_upgrade)'
+        step "rolling upgrade" nextest --profile upgrade
 }
 
 docs_tier() {

@@ -2,7 +2,7 @@
 //! SQLite, PostgreSQL and MariaDB.
 //!
 //! ```text
-//! cargo test -p tim-node --test conformance                     # the default matrix; TIM_TEST_FULL=1: all of it
+//! cargo test -p tim-node --test conformance -- --skip ::full_   # the default matrix
 //! cargo test -p tim-node --test conformance -- sqlite-3 10.5    # what contains these words
 //! ```
 //!
@@ -36,7 +36,7 @@ use std::sync::Arc;
 /// Tests wait most of the time: for nodes, and once for a client that does not confirm.
 const TESTS_AT_ONCE: usize = 6;
 
-/// Every engine, both encodings and both cluster sizes at least once.
+/// Every engine, both encodings and both cluster sizes at least once. The other combinations get the prefix `full_`.
 const DEFAULT_MATRIX: [(&str, &str); 4] = [
     ("sqlite-1", "thrift"),
     ("federated-1", "json"),
@@ -57,15 +57,12 @@ fn main() -> ExitCode {
     // Only its trials hold a deployment, so it stops, and its logs are checked, with the last of them.
     for deployment in Deployment::all().map(Arc::new) {
         for (encoding, encoding_name) in ENCODINGS {
-            if !tim_test_support::is_full_run()
-                && !DEFAULT_MATRIX.contains(&(deployment.title, encoding_name))
-            {
-                continue;
-            }
+            let is_default = DEFAULT_MATRIX.contains(&(deployment.title, encoding_name));
+            let prefix = if is_default { "" } else { "full_" };
             for statement in statements::all() {
                 let (deployment, runtime) = (Arc::clone(&deployment), Arc::clone(&runtime));
                 let name = format!(
-                    "{} {encoding_name} {} {}",
+                    "{}::{prefix}{encoding_name} {} {}",
                     deployment.title, statement.section, statement.says
                 );
                 trials.push(Trial::test(name, move || {

@@ -1,7 +1,10 @@
 import { expect, test } from "../support/fixtures.ts";
 import { addressOf, choose, pick, press, reload, requestFriend, say, startNew, submit, users } from "./steps.ts";
 
-test("a request by name is declined, repeated and accepted, and a typo keeps the form", async ({ open, cluster }) => {
+test("full_ a request by name is declined, repeated and accepted, and a typo keeps the form", async ({
+  open,
+  cluster,
+}) => {
   const [alice, bob] = await users(open, ["alice", "bob 哈"]);
   const names = await alice.page.evaluateHandle((url) => import(url), "./chat/names.js");
   for (const name of ["alice", "bob 哈", "", "a much longer name than anybody has, with spaces"]) {
@@ -42,7 +45,7 @@ test("a request by name is declined, repeated and accepted, and a typo keeps the
 test.describe("with a custom salt", () => {
   test.use({ clusterOptions: { config: '[accounts]\nsalt = "another"\n' } });
 
-  test("the page asks for addresses, and invitation links that cross make a friendship", async ({ open }) => {
+  test("full_ the page asks for addresses, and invitation links that cross make a friendship", async ({ open }) => {
     const tabs = await users(open);
     await startNew(tabs[0], "Add a friend");
     await expect(tabs[0].at("dialog[open] label").first()).toHaveText("Address");

@@ -50,7 +50,7 @@ function fakeUpgrade(): void {
   };
 }
 
-test("an outage keeps unsent messages, resets presence and reveals an upgrade", async ({ open, cluster }) => {
+test("full_ an outage keeps unsent messages, resets presence and reveals an upgrade", async ({ open, cluster }) => {
   const [alice, bob] = await friends(open);
   await alice.page.evaluate(fakeUpgrade);
   expect(await warnsBeforeUnload(alice)).toBe(false);
@@ -88,7 +88,7 @@ test("an outage keeps unsent messages, resets presence and reveals an upgrade", 
 test.describe("with two sessions per account", () => {
   test.use({ clusterOptions: { config: "[sessions]\nper_account_max = 2\n", admin: true } });
 
-  test("a second device sees the same messages, and can end the first one's session", async ({ open }) => {
+  test("full_ a second device sees the same messages, and can end the first one's session", async ({ open }) => {
     const [laptop] = await users(open, ["alice"]);
     const phone = await open(LOGIN);
     await logIn(phone, "alice");
@@ -101,7 +101,7 @@ test.describe("with two sessions per account", () => {
     await expect(phone.at("#devices > *")).toHaveCount(1);
   });
 
-  test("system messages are shown, also after a time offline", async ({ open, cluster, request }) => {
+  test("full_ system messages are shown, also after a time offline", async ({ open, cluster, request }) => {
     const [alice] = await users(open, ["alice"]);
     const accounts = [await addressOf(alice)];
     async function send(text: string): Promise<void> {

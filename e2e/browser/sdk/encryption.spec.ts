@@ -83,7 +83,7 @@ test("a direct conversation is encrypted, with edits, reactions, files and furth
   expect(sent).not.toContain("marker");
 });
 
-test("the founder admits members to an encrypted room, and removes them", async ({ logIn }) => {
+test("full_ the founder admits members to an encrypted room, and removes them", async ({ logIn }) => {
   const clients = await Promise.all(["alice", "bob", "carol"].map((name) => logIn(name, undefined, device(name))));
   const [alice, bob, carol] = clients;
   await Promise.all(clients.map(setUp));
@@ -102,7 +102,7 @@ test("the founder admits members to an encrypted room, and removes them", async 
   expect(await alice.encryption.members(room)).toHaveLength(2);
 });
 
-test("a client with outdated state does not overwrite a shared store", async ({ logIn }) => {
+test("full_ a client with outdated state does not overwrite a shared store", async ({ logIn }) => {
   const store = memoryStore();
   const first = await logIn("alice", undefined, device("first", store));
   const second = await logIn(credentials("alice"), undefined, device("second", store));

@@ -13,8 +13,3 @@ pub use proxy::Proxy;
 
 /// A temporary directory for durability tests. `e2e/test-all.sh` puts the default one, `TMPDIR`, in memory.
 pub const DISK_DIRECTORY: &str = "/var/tmp";
-
-/// Whether the whole test matrix was requested (`e2e/test-all.sh --full`).
-pub fn is_full_run() -> bool {
-    std::env::var_os("TIM_TEST_FULL").is_some()
-}

@@ -28,7 +28,7 @@ const ASKED_BY_ADMISSION: [(&str, &str, &str); 4] = [
 ];
 
 #[tokio::test]
-async fn the_chart_grants_every_right_that_was_used_and_no_other() -> anyhow::Result<()> {
+async fn full_the_chart_grants_every_right_that_was_used_and_no_other() -> anyhow::Result<()> {
     let surroundings = Surroundings::find().await?;
     let user = format!("system:serviceaccount:{OPERATOR_NAMESPACE}:{OPERATOR}");
     let requests = requests_of(&surroundings.audit_log().await?, &user)?;
@@ -148,7 +148,7 @@ async fn every_name_in_telemetry_is_in_the_reference() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn the_namespaces_of_all_tests_that_passed_are_gone() -> anyhow::Result<()> {
+async fn full_the_namespaces_of_all_tests_that_passed_are_gone() -> anyhow::Result<()> {
     let surroundings = Surroundings::find().await?;
     let namespaces: Api<Namespace> = Api::all(surroundings.client.clone());
     // With `TIM_TEST_KEEP` those of failed tests stay, to be looked at; only those that were asked to go count.

@@ -8,7 +8,7 @@ use tim_e2e::kubernetes::command::kubectl;
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_lost_when_a_kubernetes_node_is_drained() -> anyhow::Result<()> {
+async fn full_nothing_is_lost_when_a_kubernetes_node_is_drained() -> anyhow::Result<()> {
     Sandbox::run("drain", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
         let server = cluster.service().await?;

@@ -7,7 +7,7 @@ use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_there;
 
 #[tokio::test]
-async fn hpa_example_scales_the_cluster_and_requests_its_metric() -> anyhow::Result<()> {
+async fn full_hpa_example_scales_the_cluster_and_requests_its_metric() -> anyhow::Result<()> {
     Sandbox::run("hpa", async |sandbox| {
         let cluster = Cluster::apply_examples(sandbox).await?;
         cluster.patch(json!({"replicas": 1})).await?;

@@ -22,7 +22,7 @@ async fn objects(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Result<Vec<Val
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn restored_objects_are_adopted_and_copies_are_ignored() -> anyhow::Result<()> {
+async fn full_restored_objects_are_adopted_and_copies_are_ignored() -> anyhow::Result<()> {
     Sandbox::run("restore", async |sandbox| {
         let cluster = Cluster::apply(sandbox, json!({"replicas": 0})).await?;
         cluster.until_condition("Reconciled", "True", "").await?;
@@ -81,7 +81,7 @@ fn ensure_protected(object: &impl kube::Resource) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_knows_its_zone_and_follows_rollout_restart() -> anyhow::Result<()> {
+async fn full_a_node_knows_its_zone_and_follows_rollout_restart() -> anyhow::Result<()> {
     Sandbox::run("habits", async |sandbox| {
         let cluster = Cluster::apply(sandbox, json!({"drain": {"settleSeconds": 0}})).await?;
         cluster.until_serving(1).await?;

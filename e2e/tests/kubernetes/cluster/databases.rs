@@ -57,7 +57,7 @@ async fn set_dsn(sandbox: &Sandbox, secret: &str, dsn: &str) -> anyhow::Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_missing_secret_is_a_condition_that_heals() -> anyhow::Result<()> {
+async fn full_a_missing_secret_is_a_condition_that_heals() -> anyhow::Result<()> {
     Sandbox::run("secret", async |sandbox| {
         sandbox.apply_file("examples/chat.yaml").await?;
         let cluster = Cluster::of(sandbox, "chat");
@@ -83,7 +83,7 @@ async fn a_missing_secret_is_a_condition_that_heals() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_dsn_is_a_condition_that_heals_and_shows_no_password() -> anyhow::Result<()> {
+async fn full_a_wrong_dsn_is_a_condition_that_heals_and_shows_no_password() -> anyhow::Result<()> {
     Sandbox::run("dsn", async |sandbox| {
         postgresql(sandbox).await?;
         set_dsn(
@@ -126,7 +126,7 @@ async fn a_wrong_dsn_is_a_condition_that_heals_and_shows_no_password() -> anyhow
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_of_another_cluster_is_refused_and_left_as_it_is() -> anyhow::Result<()> {
+async fn full_a_database_of_another_cluster_is_refused_and_left_as_it_is() -> anyhow::Result<()> {
     Sandbox::run("foreign", async |sandbox| {
         let first = Cluster::of_the_examples(sandbox).await?;
         let server = first.service().await?;
@@ -168,7 +168,7 @@ async fn a_database_of_another_cluster_is_refused_and_left_as_it_is() -> anyhow:
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_that_goes_away_and_comes_back_loses_nothing() -> anyhow::Result<()> {
+async fn full_a_database_that_goes_away_and_comes_back_loses_nothing() -> anyhow::Result<()> {
     Sandbox::run("away", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
         let server = cluster.service().await?;
@@ -229,7 +229,7 @@ async fn a_database_that_goes_away_and_comes_back_loses_nothing() -> anyhow::Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sqlite_in_a_secret_with_three_replicas_is_refused_by_a_condition() -> anyhow::Result<()> {
+async fn full_sqlite_in_a_secret_with_three_replicas_is_refused_by_a_condition() -> anyhow::Result<()> {
     Sandbox::run("sqlite", async |sandbox| {
         for database in ["d0", "d1"] {
             set_dsn(

@@ -76,7 +76,7 @@ async fn identity(cluster: &Cluster) -> anyhow::Result<FederationStatus> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn federated_clusters_find_each_other_and_deny_applies_without_a_restart() -> anyhow::Result<()> {
+async fn full_federated_clusters_find_each_other_and_deny_applies_without_a_restart() -> anyhow::Result<()> {
     Sandbox::run("federation", async |sandbox| {
         let [alpha, beta, gamma] = ["alpha", "beta", "gamma"].map(|name| Cluster::of(sandbox, name));
         sandbox.apply_file("examples/federation.yaml").await?;

@@ -13,7 +13,7 @@ use tim_e2e::kubernetes::wait::until_there;
 use tim_e2e::kubernetes::{Sandbox, command};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_nodes_serve_soon_after_the_examples_are_applied() -> anyhow::Result<()> {
+async fn full_three_nodes_serve_soon_after_the_examples_are_applied() -> anyhow::Result<()> {
     Sandbox::run("ready", async |sandbox| {
         let begin = Instant::now();
         let cluster = Cluster::of_the_examples(sandbox).await?;
@@ -93,7 +93,8 @@ async fn the_token_of_the_secret_lets_an_administrator_in(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_smallest_example_serves_from_sqlite_and_keeps_its_data_at_zero_replicas() -> anyhow::Result<()> {
+async fn full_the_smallest_example_serves_from_sqlite_and_keeps_its_data_at_zero_replicas()
+-> anyhow::Result<()> {
     Sandbox::run("minimal", async |sandbox| {
         sandbox.apply_file("examples/01-minimal.yaml").await?;
         let cluster = Cluster::of(sandbox, "minimal");
@@ -132,7 +133,7 @@ async fn the_smallest_example_serves_from_sqlite_and_keeps_its_data_at_zero_repl
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_scale_subresource_goes_both_ways() -> anyhow::Result<()> {
+async fn full_the_scale_subresource_goes_both_ways() -> anyhow::Result<()> {
     Sandbox::run("scale", async |sandbox| {
         sandbox.apply_file("examples/01-minimal.yaml").await?;
         let cluster = Cluster::of(sandbox, "minimal");
@@ -170,7 +171,7 @@ async fn the_scale_subresource_goes_both_ways() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_clusters_of_one_name_in_two_namespaces_are_independent() -> anyhow::Result<()> {
+async fn full_two_clusters_of_one_name_in_two_namespaces_are_independent() -> anyhow::Result<()> {
     Sandbox::run("twin-one", async |one| {
         let two = Sandbox::create(one.surroundings.clone(), "twin-two").await?;
         let mut ids = Vec::new();
@@ -212,7 +213,7 @@ async fn sandbox_delete_cluster(sandbox: &Sandbox) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bad_image_stops_at_one_node_and_is_healed_by_a_corrected_one() -> anyhow::Result<()> {
+async fn full_a_bad_image_stops_at_one_node_and_is_healed_by_a_corrected_one() -> anyhow::Result<()> {
     Sandbox::run("image", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
         let server = cluster.service().await?;
@@ -249,7 +250,7 @@ async fn a_bad_image_stops_at_one_node_and_is_healed_by_a_corrected_one() -> any
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_changed_configuration_restarts_the_nodes_one_by_one() -> anyhow::Result<()> {
+async fn full_a_changed_configuration_restarts_the_nodes_one_by_one() -> anyhow::Result<()> {
     Sandbox::run("config", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
         let before: Vec<_> = uids(&cluster).await?;
@@ -310,7 +311,7 @@ pub(super) async fn uids(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn volumes_that_are_not_needed_any_more_go_where_the_spec_says_so() -> anyhow::Result<()> {
+async fn full_volumes_that_are_not_needed_any_more_go_where_the_spec_says_so() -> anyhow::Result<()> {
     Sandbox::run("volumes", async |sandbox| {
         let yaml = "apiVersion: timcluster.io/v1alpha1\nkind: TimCluster\nmetadata: {name: small}\nspec:\n  storage: {retain: {whenScaled: Delete}}\n";
         sandbox.apply(yaml).await?;
@@ -326,7 +327,7 @@ async fn volumes_that_are_not_needed_any_more_go_where_the_spec_says_so() -> any
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn more_storage_in_the_spec_asks_for_larger_volumes() -> anyhow::Result<()> {
+async fn full_more_storage_in_the_spec_asks_for_larger_volumes() -> anyhow::Result<()> {
     Sandbox::run("grow-volume", async |sandbox| {
         let yaml = "apiVersion: timcluster.io/v1alpha1\nkind: TimCluster\nmetadata: {name: small}\nspec:\n  storage: {size: 1Gi}\n";
         sandbox.apply(yaml).await?;

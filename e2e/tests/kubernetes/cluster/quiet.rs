@@ -15,7 +15,7 @@ const QUIET: Duration = Duration::from_secs(60);
 const READS_MAX: usize = 25;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_settled_operator_writes_nothing_in_a_minute_while_people_chat() -> anyhow::Result<()> {
+async fn full_a_settled_operator_writes_nothing_in_a_minute_while_people_chat() -> anyhow::Result<()> {
     Sandbox::run("quiet", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
         let server = cluster.service().await?;
@@ -61,7 +61,7 @@ async fn a_settled_operator_writes_nothing_in_a_minute_while_people_chat() -> an
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn exactly_one_replica_reports_that_it_is_the_leader() -> anyhow::Result<()> {
+async fn full_exactly_one_replica_reports_that_it_is_the_leader() -> anyhow::Result<()> {
     Sandbox::run("leader", async |sandbox| {
         let cluster = Cluster::apply(sandbox, serde_json::json!({"replicas": 0})).await?;
         cluster.until_condition("Reconciled", "True", "").await?;

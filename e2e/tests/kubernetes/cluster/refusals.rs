@@ -8,7 +8,7 @@ use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::{until, until_there};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refused_expansion_blocks_nothing_and_can_be_withdrawn() -> anyhow::Result<()> {
+async fn full_a_refused_expansion_blocks_nothing_and_can_be_withdrawn() -> anyhow::Result<()> {
     Sandbox::run("expansion", async |sandbox| {
         let cluster = Cluster::apply(sandbox, json!({"drain": {"settleSeconds": 0}})).await?;
         cluster.until_serving(1).await?;
@@ -42,7 +42,7 @@ async fn a_refused_expansion_blocks_nothing_and_can_be_withdrawn() -> anyhow::Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn refused_pods_and_failing_init_containers_are_reported() -> anyhow::Result<()> {
+async fn full_refused_pods_and_failing_init_containers_are_reported() -> anyhow::Result<()> {
     Sandbox::run("quota", async |sandbox| {
         sandbox
             .kubectl(&["create", "quota", "q", "--hard=limits.memory=4Gi"])
@@ -75,7 +75,7 @@ async fn refused_pods_and_failing_init_containers_are_reported() -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_recreated_stateful_set_keeps_the_default_image() -> anyhow::Result<()> {
+async fn full_a_recreated_stateful_set_keeps_the_default_image() -> anyhow::Result<()> {
     const OLD_IMAGE: &str = "localhost/tim-node:old";
     Sandbox::run("pinned", async |sandbox| {
         let cluster = Cluster::apply(sandbox, json!({"replicas": 0, "storage": {"size": "1024Mi"}})).await?;

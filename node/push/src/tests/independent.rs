@@ -36,7 +36,7 @@ async fn verify(check: &str, input: &Value) -> Option<String> {
 
 #[tokio::test]
 #[ignore = "needs e2e/push/install"]
-async fn py_vapid_accepts_web_push() {
+async fn full_py_vapid_accepts_web_push() {
     let mut fixture = Fixture::start().await;
     // The key is created as in docs/how-to/push.md, and also in OpenSSL's older format.
     for command in [
@@ -70,7 +70,7 @@ async fn py_vapid_accepts_web_push() {
 
 #[tokio::test]
 #[ignore = "needs e2e/push/install"]
-async fn fcm_requests_match_the_discovery_document() {
+async fn full_fcm_requests_match_the_discovery_document() {
     let fixture = Fixture::start().await;
     let providers = fixture.providers();
     for address in ["c123456789-123456789_1", "c123456789-123456789_1:APA91b"] {
@@ -89,7 +89,7 @@ async fn fcm_requests_match_the_discovery_document() {
 
 #[tokio::test]
 #[ignore = "needs e2e/push/install"]
-async fn pushy_accepts_apns() {
+async fn full_pushy_accepts_apns() {
     const EXPIRED_AT_MILLIS: i64 = 1_700_000_000_000;
     let mut fixture = Fixture::start().await;
     let [valid, expired, unknown] = ["a1", "b2", "c3"].map(|digits| digits.repeat(32));

@@ -66,7 +66,7 @@ thousands! {
 }
 
 #[test]
-fn data_centers_with_the_same_seed_have_the_same_trace() {
+fn full_data_centers_with_the_same_seed_have_the_same_trace() {
     let (one, again) = (simulate(7, None), simulate(7, None));
     assert_eq!((one.trace_hash, one.events), (again.trace_hash, again.events));
     assert_ne!(one.trace_hash, simulate(8, None).trace_hash);
@@ -89,36 +89,36 @@ fn full_simulated_latencies_meet_their_targets() {
 }
 
 #[test]
-fn ignoring_dependencies_is_found() {
+fn full_ignoring_dependencies_is_found() {
     is_found(Mutation::IgnoreDependencies, &["D2"]);
 }
 
 #[test]
-fn acknowledging_events_before_the_commit_is_found() {
+fn full_acknowledging_events_before_the_commit_is_found() {
     is_found(Mutation::AcknowledgeEventsEarly, &["D3"]);
 }
 
 #[test]
-fn missing_relaying_is_found() {
+fn full_missing_relaying_is_found() {
     is_found(Mutation::NoRelaying, &["D3"]);
 }
 
 #[test]
-fn a_counter_as_event_id_is_found() {
+fn full_a_counter_as_event_id_is_found() {
     is_found(Mutation::CountersAsIds, &["D1", "D4"]);
 }
 
 #[test]
-fn a_cursor_copied_as_a_number_is_found() {
+fn full_a_cursor_copied_as_a_number_is_found() {
     is_found(Mutation::CursorsAsNumbers, &["D5"]);
 }
 
 #[test]
-fn friendship_as_one_register_is_found() {
+fn full_friendship_as_one_register_is_found() {
     is_found(Mutation::FriendshipAsOneRegister, &["D4"]);
 }
 
 #[test]
-fn a_skipped_epoch_check_is_found() {
+fn full_a_skipped_epoch_check_is_found() {
     is_found(Mutation::SkipEpochCheck, &["D6"]);
 }

@@ -27,15 +27,15 @@ fn assert_invariants(seeds: RangeInclusive<u64>) {
 
 #[test]
 fn invariants_hold_with_moves_churn_and_lies() {
-    assert_invariants(super::seeds(50));
+    assert_invariants(1..=10);
 }
 
-/// `TIM_TEST_SEEDS` sets the number of seeds.
+/// `TIM_TEST_SEEDS` sets the number of seeds after the first 50.
 #[test]
 #[ignore = "slow"]
 fn full_invariants_hold_for_more_seeds() {
     let count = std::env::var("TIM_TEST_SEEDS").map_or(100, |count| count.parse().unwrap());
-    assert_invariants(51..=50 + count);
+    assert_invariants(11..=50 + count);
 }
 
 #[test]

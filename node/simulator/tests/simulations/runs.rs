@@ -10,7 +10,7 @@ fn short(seed: u64) -> Report {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_trace() {
+fn full_the_same_seed_gives_the_same_trace() {
     for seed in 1..=5 {
         let (one, again) = (short(seed), short(seed));
         assert_eq!(
@@ -26,13 +26,22 @@ fn the_same_seed_gives_the_same_trace() {
 }
 
 #[test]
-fn another_seed_gives_another_trace() {
+fn full_another_seed_gives_another_trace() {
     assert_ne!(short(1).trace_hash, short(2).trace_hash);
 }
 
 #[test]
 fn storms_and_quiet_times_violate_nothing() {
-    for seed in crate::seeds(5) {
+    assert_invariants(1..=1);
+}
+
+#[test]
+fn full_storms_and_quiet_times_violate_nothing_for_more_seeds() {
+    assert_invariants(2..=5);
+}
+
+fn assert_invariants(seeds: std::ops::RangeInclusive<u64>) {
+    for seed in seeds {
         let report = run(&Options::new(seed));
         assert_eq!(report.violations, [], "seed {seed}");
         assert!(

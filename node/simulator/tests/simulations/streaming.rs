@@ -21,7 +21,16 @@ fn is_found(mutation: Mutation) {
 
 #[test]
 fn a_stream_goes_on_in_order_whatever_dies() {
-    for seed in crate::seeds(20) {
+    assert_invariants(1..=4);
+}
+
+#[test]
+fn full_stream_stays_in_order_for_more_seeds() {
+    assert_invariants(5..=20);
+}
+
+fn assert_invariants(seeds: std::ops::RangeInclusive<u64>) {
+    for seed in seeds {
         let report = stream(seed, None);
         assert_eq!(report.violations, [], "seed {seed}");
         assert!(report.faults > 10 && report.heard > report.pushed, "{report:?}");
@@ -29,18 +38,18 @@ fn a_stream_goes_on_in_order_whatever_dies() {
 }
 
 #[test]
-fn a_stream_of_the_same_seed_has_the_same_trace() {
+fn full_a_stream_of_the_same_seed_has_the_same_trace() {
     let (one, again) = (stream(7, None), stream(7, None));
     assert_eq!((one.trace_hash, one.events), (again.trace_hash, again.events));
     assert_ne!(one.trace_hash, stream(8, None).trace_hash);
 }
 
 #[test]
-fn a_node_that_passes_on_what_it_has_heard_before_is_found() {
+fn full_a_node_that_passes_on_what_it_has_heard_before_is_found() {
     is_found(Mutation::HearAnyNumber);
 }
 
 #[test]
-fn a_pusher_that_keeps_to_a_dead_relay_is_found() {
+fn full_a_pusher_that_keeps_to_a_dead_relay_is_found() {
     is_found(Mutation::KeepToRelay);
 }

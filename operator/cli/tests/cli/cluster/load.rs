@@ -5,7 +5,7 @@ use crate::common::{Place, await_that, schema, secret_of_a_certificate};
 use serde_json::Value;
 
 #[test]
-fn a_split_moves_slots_to_a_new_database_while_a_load_runs_and_nothing_is_lost() {
+fn full_a_split_moves_slots_to_a_new_database_while_a_load_runs_and_nothing_is_lost() {
     let place = place();
     assert_eq!(
         place.exit_code(&["up", "chat.yaml", "--detach"]),

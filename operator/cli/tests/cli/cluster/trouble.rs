@@ -126,7 +126,7 @@ fn number_before(line: &str, noun: &str) -> u64 {
 }
 
 #[test]
-fn a_node_killed_under_load_is_told_with_the_losses_that_the_load_tool_counts() {
+fn full_a_node_killed_under_load_is_told_with_the_losses_that_the_load_tool_counts() {
     let place = place();
     assert_eq!(
         place.exit_code(&["up", "chat.yaml", "--detach"]),
@@ -235,7 +235,7 @@ fn nodes_are_killed_under(place: &Place, victims: &[usize], load: &[&str]) {
 }
 
 #[test]
-fn nodes_killed_under_full_load_lose_double_and_reorder_nothing_in_rooms_and_in_chats() {
+fn full_nodes_killed_under_full_load_lose_double_and_reorder_nothing_in_rooms_and_in_chats() {
     let place = place();
     let up = place.run(&["up", "chat.yaml", "--detach"]);
     assert_eq!(up.status.code(), Some(0), "{}", place.logs());
