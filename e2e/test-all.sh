@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Sets up and runs the tests, then prints step times and one line of counts.
+# Sets up and runs the tests, then prints the slowest tests, the time of each step and tier, and one line of counts.
 #   e2e/test-all.sh              lints and tests, with real databases, a real browser and a real Kubernetes
-#   e2e/test-all.sh --full       also the whole matrix, MySQL, a rolling upgrade, API docs, long simulations, fuzzing and release builds
+#   e2e/test-all.sh --full       also the tests named full_*, MySQL, a rolling upgrade, API docs, long simulations, fuzzing and release builds
 #   e2e/test-all.sh TIER...      only these: install style tests kubernetes mysql upgrade docs simulation fuzz release
 #
 # A tier that cannot run fails. Outside CI, TIM_TEST_SKIP="kubernetes" skips one.
@@ -9,19 +9,19 @@
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 1
 
-readonly OWN_BUILDS=$HOME/.cache/timcluster/target
-export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$OWN_BUILDS}
+readonly CACHE=$HOME/.cache/timcluster
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$CACHE/target}
 export CARGO_TERM_COLOR=never
-# CI builds each checkout once, so incremental compilation would only add its overhead.
+# Incremental compilation slows a first build and doubles its size on disk.
 [ -z "${CI:-}" ] || export CARGO_INCREMENTAL=0
 readonly BINARIES=$CARGO_TARGET_DIR/debug
 readonly SIMULATION_SEEDS=${TIM_TEST_SEEDS:-300} FUZZ_SECONDS=${TIM_TEST_FUZZ_SECONDS:-300}
 readonly WORKSPACE=(--locked --workspace --features tim-e2e/kubernetes)
-readonly DISK_GB_MIN=12 BUILDS_GB_MAX=45
-PATH=${TIM_TEST_BIN:-$HOME/.cache/timcluster/bin}:$PATH
-logs=$(mktemp -d)
-trap 'kill $(jobs -p) 2>/dev/null; rm -rf "$logs"' EXIT
-passed=0 failed=0 skipped=() timings=()
+readonly DISK_GB_MIN=12 BUILDS_GB_MAX=45 TMPFS_GB_MIN=8
+PATH=${TIM_TEST_BIN:-$CACHE/bin}:$PATH
+logs=$(mktemp -d) memory=
+trap 'rm -rf "$logs" ${memory:+"$memory"}' EXIT
+passed=0 failed=0 skipped=() step_times=() tier_times=()
 
 # Counts what a step's output reports in the form of cargo's test runner; a step without such lines counts as one test.
 count() {
@@ -34,33 +34,58 @@ count() {
     elif [ "$status" = 0 ]; then passed=$((passed + 1)); else failed=$((failed + 1)); fi
 }
 
-# step NAME COMMAND...: runs it, shows its output, counts its tests, remembers its seconds.
-step() {
-    local name=$1 log started=$SECONDS status
-    shift
-    log=$logs/$(tr -c 'a-z0-9\n' - <<<"$name")
-    printf '\n=== %s\n' "$name"
-    "$@" 2>&1 | tee "$log"
-    status=${PIPESTATUS[0]}
-    count "$log" "$status"
-    timings+=("$(printf '%5d s  %s%s' $((SECONDS - started)) "$name" "$([ "$status" = 0 ] || echo '  FAILED')")")
+# The CPU seconds of the whole machine: servers and the test cluster detach, so `times` would miss them.
+cpu_seconds() { awk -v hertz="$(getconf CLK_TCK)" '/^cpu / { printf "%d", ($2 + $3 + $4 + $7 + $8) / hertz }' /proc/stat; }
+
+# timed LIST NAME COMMAND...: runs it and appends a row with its elapsed and CPU seconds to the array LIST.
+timed() {
+    local -n rows=$1
+    local name=$2 started=$SECONDS cpu status
+    cpu=$(cpu_seconds)
+    "${@:3}"
+    status=$?
+    rows+=("$(printf '%7d %7d  %s' $((SECONDS - started)) $(($(cpu_seconds) - cpu)) "$name")")
     return "$status"
+}
+
+# Writes a command's output to LOG, and shows all but the lines of passed tests.
+logged() {
+    "${@:2}" 2>&1 | tee "$1" | grep --line-buffered --text -vE '^ +PASS \[|^test .* \.\.\. ok( <.*)?$'
+    return "${PIPESTATUS[0]}"
+}
+
+# step NAME COMMAND...: runs it, shows its output, counts its tests and records its time.
+step() {
+    local log status
+    log=$logs/$(tr -c 'a-z0-9\n' - <<<"$1")
+    printf '\n=== %s\n' "$1"
+    timed step_times "$1" logged "$log" "${@:2}"
+    status=$?
+    count "$log" "$status"
+    [ "$status" = 0 ] || step_times[-1]+="  FAILED"
+    return "$status"
+}
+
+slowest_tests() {
+    sed -nE -e 's/^ +(PASS|FAIL|TIMEOUT) \[ *([0-9.]+)s\] +(\([^)]*\) +)?(.*)/\2 \4/p' \
+        -e 's/^test (.*) \.\.\. (ok|FAILED) <([0-9.]+)s>$/\3 \1/p' "$logs"/* |
+        sort -u | sort -rn | awk 'NR <= 30 { seconds = $1; $1 = ""; printf "%7.1f %s\n", seconds, $0 }'
 }
 
 # Whether a tier is among those that run.
 runs() { [[ " ${tiers[*]} " == *" $1 "* ]] && { [ -n "${CI:-}" ] || [[ " ${TIM_TEST_SKIP:-} " != *" $1 "* ]]; }; }
 
-gigabytes_free() { df --output=avail -BG "$HOME" | tail -1 | tr -dc 0-9; }
+gigabytes_free() { df --output=avail -BG "${1:-$HOME}" | tail -1 | tr -dc 0-9; }
 
 gigabytes_built() { du -sBG "$CARGO_TARGET_DIR" | cut -f1 | tr -dc 0-9; }
 
 # Cargo never deletes what it has built for earlier versions; and where the disk is full databases fail in ways that look like bugs.
 make_room() {
     mkdir -p "$CARGO_TARGET_DIR"
-    if [ "$CARGO_TARGET_DIR" = "$OWN_BUILDS" ]; then
+    if [[ $CARGO_TARGET_DIR == "$CACHE/target" || $CARGO_TARGET_DIR == "$CACHE/ci/target" ]]; then
         if [ "$(gigabytes_free)" -lt "$DISK_GB_MIN" ] || [ "$(gigabytes_built)" -gt "$BUILDS_GB_MAX" ]; then
             echo "deleting what earlier runs have built"
-            rm -rf "${OWN_BUILDS:?}"/*
+            rm -rf "${CARGO_TARGET_DIR:?}"/*
         fi
     fi
     echo "$(gigabytes_free) GB free, $(gigabytes_built) GB built by earlier runs"
@@ -68,6 +93,16 @@ make_room() {
         echo "not enough disk space in $HOME: free at least $DISK_GB_MIN GB" >&2
         return 1
     }
+}
+
+# Prints a new directory in memory for test databases. Fails without a tmpfs that is large enough and allows programs.
+memory_directory() {
+    local options available_kb directory
+    options=$(findmnt --noheadings --types tmpfs --output OPTIONS /dev/shm) && [[ $options != *noexec* ]] || return
+    available_kb=$(awk '/^MemAvailable:/ { print $2 }' /proc/meminfo)
+    [ "$(gigabytes_free /dev/shm)" -ge "$TMPFS_GB_MIN" ] && [ $((available_kb >> 20)) -ge $((TMPFS_GB_MIN + 4)) ] || return
+    # World-writable, because PostgreSQL runs as another user.
+    directory=$(mktemp -d /dev/shm/tim.XXXX) && chmod 1777 "$directory" && echo "$directory"
 }
 
 build() {
@@ -78,16 +113,19 @@ build() {
 
 # The ignored tests are those that need an installed program, such as a browser.
 nextest() {
-    cargo-nextest nextest run --binaries-metadata "$logs/.binaries" --cargo-metadata "$logs/.metadata" \
-        --run-ignored all "$@"
+    TMPDIR=${memory:-${TMPDIR:-/tmp}} cargo-nextest nextest run --binaries-metadata "$logs/.binaries" --cargo-metadata "$logs/.metadata" \
+        --run-ignored all --status-level pass "$@"
 }
 
 # shared_servers DIRECTORY NAME ARGUMENT...: runs a test binary whose tests share servers, in one process.
 shared_servers() {
     local skip=(--skip ::full_)
     [ -z "${TIM_TEST_FULL:-}" ] || skip=()
-    timeout 5400 env --chdir="$1" "$BINARIES/tests/$2" --quiet "${skip[@]}" "${@:3}"
+    timeout 5400 env --chdir="$1" TMPDIR="${memory:-${TMPDIR:-/tmp}}" "$BINARIES/tests/$2" "${skip[@]}" "${@:3}"
 }
+
+# RUSTC_BOOTSTRAP lets the stable test harness report each test's time.
+store_tests() { RUSTC_BOOTSTRAP=1 shared_servers node/store suite -Zunstable-options --report-time --test-threads=4 "$@"; }
 
 install_tier() {
     step "check disk space" make_room && step "install prerequisites" e2e/install-prerequisites || return
@@ -99,19 +137,18 @@ tests_tier() {
     [ -n "${TIM_TEST_FULL:-}" ] || { profile=default && export PROPTEST_CASES=64; }
     export TIM_TEST_PROGRAMS=$BINARIES TIM_TEST_PYTHON=/usr/bin/python3
     step "unit, simulation, process and browser tests" nextest --profile "$profile"
-    step "store on SQLite, PostgreSQL and MariaDB" shared_servers node/store suite --test-threads=4
+    step "store on SQLite, PostgreSQL and MariaDB" store_tests
     step "protocol conformance" shared_servers node conformance
     step "TypeScript SDK" npm test --silent --prefix node/sdk
 }
 
 kubernetes_tier() {
-    step "set up the test cluster" e2e/cluster/cluster build && TIM_TEST_BUILT=1 step "kubernetes" e2e/kubernetes/run
+    TIM_TEST_BUILT=1 step "kubernetes" e2e/kubernetes/run
 }
 
-readonly CLIPPY=(cargo clippy --quiet "${WORKSPACE[@]}" --all-targets -- -D warnings)
 style_tier() {
     step "format" cargo fmt --all --check
-    step "shellcheck" shellcheck e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run,push/install} e2e/cluster/provisioner node/{fuzz/run,chat/generate-sdk,e2ee/wasm/generate}
+    step "shellcheck" shellcheck .ci/run e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run,push/install} e2e/cluster/provisioner node/{fuzz/run,chat/generate-sdk,e2ee/wasm/generate}
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
     step "TypeScript types" e2e/browser/node_modules/.bin/tsc --project e2e/browser
     step "console types" e2e/browser/node_modules/.bin/tsc --project node/admin/console
@@ -122,12 +159,12 @@ style_tier() {
     step "ruff" ruff check --no-cache --target-version py310 e2e/benchmark.py e2e/benchmarks e2e/fixtures e2e/interop e2e/push
     step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/benchmark.py
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources
-    step "clippy" "${CLIPPY[@]}"
+    step "clippy" cargo clippy --quiet "${WORKSPACE[@]}" --all-targets -- -D warnings
 }
 
 mysql_tier() {
     step "install MySQL" e2e/install-tools mysqld-8.4 mysql-8.4 &&
-        TIM_TEST_MYSQL=1 step "store on MySQL 8.4" shared_servers node/store suite --test-threads=4 mariadb
+        TIM_TEST_MYSQL=1 step "store on MySQL 8.4" store_tests mariadb
 }
 
 # TIM_TEST_RELEASED_NODE may name a prebuilt binary of the last release.
@@ -151,7 +188,7 @@ release_tier() {
     step "cargo install --git" e2e/release/check git
 }
 
-readonly DEFAULT_TIERS=(install tests kubernetes style)
+readonly DEFAULT_TIERS=(install style tests kubernetes)
 readonly ALL_TIERS=("${DEFAULT_TIERS[@]}" mysql upgrade docs simulation fuzz release)
 tiers=() implied=("${DEFAULT_TIERS[@]}")
 for argument; do
@@ -169,24 +206,27 @@ done
 [ ${#tiers[@]} -gt 0 ] || tiers=("${implied[@]}")
 for tier in "${tiers[@]}"; do runs "$tier" || skipped+=("$tier"); done
 
+build_tier() {
+    step "build" build || return
+    if runs kubernetes; then step "build the test cluster" e2e/cluster/cluster build; fi
+}
+
+# One thing at a time: beside a compiler, tests get too little CPU time.
 run_tiers() {
     local tier
-    if runs install; then install_tier || return; fi
-    if runs tests || runs kubernetes || runs mysql || runs upgrade; then
-        step "build" build || return
-        # Tests mostly wait, so these two use the idle CPU time. Their own steps wait for them and report the result.
-        if runs kubernetes; then nice -n 19 e2e/cluster/cluster build >/dev/null 2>&1 & fi
-        if runs style; then nice -n 19 "${CLIPPY[@]}" >/dev/null 2>&1 & fi
-    fi
-    for tier in "${ALL_TIERS[@]:1}"; do
-        if runs "$tier"; then "${tier}_tier"; fi
+    if runs install; then timed tier_times install install_tier || return; fi
+    if runs tests || runs kubernetes || runs mysql || runs upgrade; then timed tier_times build build_tier || return; fi
+    if runs style; then timed tier_times style style_tier; fi
+    memory=$(memory_directory) || echo "test databases stay on disk: /dev/shm is noexec or has less than $TMPFS_GB_MIN GB available"
+    for tier in "${ALL_TIERS[@]:2}"; do
+        if runs "$tier"; then timed tier_times "$tier" "${tier}_tier"; fi
     done
 }
-run_tiers
+timed tier_times total run_tiers
 
-printf '\nseconds by step\n'
-printf '%s\n' "${timings[@]}"
-printf '%5d s  total\n' "$SECONDS"
+printf '\nseconds  slowest tests\n%s\n' "$(slowest_tests)"
+printf '\nseconds     CPU  step\n' && printf '%s\n' "${step_times[@]}"
+printf '\nseconds     CPU  tier\n' && printf '%s\n' "${tier_times[@]}"
 [ "$failed" = 0 ] || printf '\nfailures\n%s\n' "$(e2e/failures "$logs"/*)"
 [ ${#skipped[@]} = 0 ] || printf 'SKIPPED by TIM_TEST_SKIP: %s\n' "${skipped[*]}"
 printf '\n%d passed, %d failed, %d skipped\n' "$passed" "$failed" "${#skipped[@]}"
