@@ -149,6 +149,7 @@ kubernetes_tier() {
 style_tier() {
     step "format" cargo fmt --all --check
     step "shellcheck" shellcheck .ci/run e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run,push/install} e2e/cluster/provisioner node/{fuzz/run,chat/generate-sdk,e2ee/wasm/generate}
+    step "version" e2e/release/sync-version --check
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
     step "TypeScript types" e2e/browser/node_modules/.bin/tsc --project e2e/browser
     step "console types" e2e/browser/node_modules/.bin/tsc --project node/admin/console
