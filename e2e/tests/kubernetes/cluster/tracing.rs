@@ -43,7 +43,7 @@ fn complete<'a>(signals: &'a Signals, nodes: &BTreeSet<String>) -> Option<Vec<&'
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn full_one_trace_follows_a_message_from_the_senders_node_to_the_confirmation() -> anyhow::Result<()> {
+async fn one_trace_follows_a_message_from_the_senders_node_to_the_confirmation() -> anyhow::Result<()> {
     Sandbox::run("trace", async |sandbox| {
         let endpoint = sandbox.surroundings.collector().await?.context("no collector")?;
         sandbox.apply_file("examples/postgresql.yaml").await?;
