@@ -36,9 +36,11 @@ fn every_test_that_the_architecture_names_exists() {
         .filter(|name| !name.contains('/') && *name != "e2e")
         .collect();
     assert!(names.len() > 10);
+    // The page may omit `full_`, which only says when a test runs.
+    let sources = sources.replace("fn full_", "fn ");
     let missing: Vec<_> = names
         .iter()
-        .filter(|name| !sources.contains(&format!("fn {name}")))
+        .filter(|name| !sources.contains(&format!("fn {}", name.trim_start_matches("full_"))))
         .collect();
     assert!(missing.is_empty(), "{missing:?}");
 }
