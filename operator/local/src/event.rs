@@ -106,12 +106,24 @@ pub enum Event {
         /// Messages acknowledged and not arrived, as a load tool that runs counts them; nothing without such a tool.
         messages_lost: Option<u64>,
     },
-    /// A node did not answer and was killed.
-    Killed {
+    /// A node does not answer, but is not hung. It keeps running.
+    Slow {
         /// Its name.
         node: String,
-        /// For how long it had not answered.
+        /// For how long it has not answered.
         silent: Duration,
+    },
+    /// A slow node has answered.
+    Responding {
+        /// Its name.
+        node: String,
+    },
+    /// A node's process is gone and will be replaced.
+    Restarting {
+        /// Its name.
+        node: String,
+        /// What happened, worded to follow the name: `exited unexpectedly (signal 9)`.
+        cause: String,
     },
     /// A node serves that did not before.
     Serving {

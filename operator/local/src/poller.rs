@@ -10,8 +10,8 @@ use tim_proto::control::v1::{NodeState, StatusReply};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
-/// How long a node may take to answer.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// Timeout of one status request. It includes the TLS handshake, which takes seconds on a starved node.
+const ANSWER_MAX: Duration = Duration::from_secs(10);
 /// How often a node is asked that does not serve yet, or no longer.
 const INTERVAL_BUSY: Duration = Duration::from_millis(100);
 /// How often a serving node is asked.
@@ -37,19 +37,9 @@ pub struct Answer {
     pub at: Instant,
 }
 
-/// When a life was last heard of.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Heard {
-    /// Whether it has ever answered.
-    pub answered: bool,
-    /// When it did last, or since when it is asked.
-    pub at: Instant,
-}
-
 /// Asks nodes in the background.
 pub struct Poller {
     controls: Arc<Controls>,
-    since: Mutex<HashMap<String, Instant>>,
     answers: Arc<Mutex<HashMap<String, Answer>>>,
     tasks: HashMap<Asked, JoinHandle<()>>,
     news: Arc<Notify>,
@@ -60,7 +50,6 @@ impl Poller {
     pub fn new(controls: Arc<Controls>, news: Arc<Notify>) -> Self {
         Self {
             controls,
-            since: Mutex::default(),
             answers: Arc::default(),
             tasks: HashMap::new(),
             news,
@@ -69,13 +58,12 @@ impl Poller {
 
     /// Asks these lives from now on, and no others.
     pub fn watch(&mut self, wanted: &[Asked]) {
-        let (answers, since) = (&self.answers, &self.since);
+        let answers = &self.answers;
         self.tasks.retain(|asked, task| {
             let stays = wanted.contains(asked);
             if !stays {
                 task.abort();
                 answers.lock().remove(&asked.uid);
-                since.lock().remove(&asked.uid);
             }
             stays
         });
@@ -87,25 +75,9 @@ impl Poller {
                     self.answers.clone(),
                     self.news.clone(),
                 ));
-                self.since.lock().insert(asked.uid.clone(), Instant::now());
                 self.tasks.insert(asked.clone(), task);
             }
         }
-    }
-
-    /// When that life was last heard of: its last answer, or the beginning of asking.
-    pub fn heard(&self, uid: &str) -> Option<Heard> {
-        let since = *self.since.lock().get(uid)?;
-        let answer = self.answers.lock().get(uid).map(|answer| answer.at);
-        Some(Heard {
-            answered: answer.is_some(),
-            at: answer.map_or(since, |at| at.max(since)),
-        })
-    }
-
-    /// Counts silence from now on: the past says nothing.
-    pub fn renew(&self, now: Instant) {
-        self.since.lock().values_mut().for_each(|since| *since = now);
     }
 
     /// What that life said last.

@@ -23,7 +23,26 @@ pub struct ProcessId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Stat {
     state: char,
+    threads: u32,
     start_ticks: u64,
+}
+
+/// The state of a process's most active thread.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Activity {
+    /// Suspended by a signal or a debugger.
+    Stopped,
+    /// Waiting for an event.
+    Sleeping,
+    /// Running, or waiting for the CPU or the disk.
+    Runnable,
+}
+
+/// What a process is doing, and the CPU time it has used.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Usage {
+    pub(crate) activity: Activity,
+    pub(crate) cpu_time: std::time::Duration,
 }
 
 impl ProcessId {
@@ -41,10 +60,27 @@ impl ProcessId {
         Self::of(std::process::id())
     }
 
-    /// Whether this life goes on. A process that has ended and only waits to be collected does not count.
+    /// Returns whether any thread is left. The main thread can be a zombie while others still hold ports and locks.
     pub fn is_alive(self) -> bool {
         read_stat(self.pid).is_some_and(|stat| {
-            stat.start_ticks == self.start_ticks && stat.state != 'Z' && stat.state != 'X'
+            stat.start_ticks == self.start_ticks && (stat.threads > 1 || !matches!(stat.state, 'Z' | 'X'))
+        })
+    }
+
+    /// Samples the process. Returns `None` once it has been reaped.
+    pub(crate) fn usage(self) -> Option<Usage> {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid)).ok()?;
+        let activities = threads.flatten().filter_map(|thread| {
+            let stat = parse_stat(&std::fs::read_to_string(thread.path().join("stat")).ok()?)?;
+            Some(match stat.state {
+                'R' | 'D' => Activity::Runnable,
+                'T' | 't' => Activity::Stopped,
+                _ => Activity::Sleeping,
+            })
+        });
+        Some(Usage {
+            activity: activities.max()?,
+            cpu_time: self.processor_time()?,
         })
     }
 
@@ -105,10 +141,11 @@ fn read_stat(pid: u32) -> Option<Stat> {
 fn parse_stat(text: &str) -> Option<Stat> {
     // The name is in parentheses and may itself hold spaces and parentheses: fields are counted after the last one.
     let mut fields = text[text.rfind(')')? + 1..].split_whitespace();
-    const FIELDS_BETWEEN_STATE_AND_START: usize = 18;
+    const FIELDS_BETWEEN_STATE_AND_THREADS: usize = 16;
     Some(Stat {
         state: fields.next()?.chars().next()?,
-        start_ticks: fields.nth(FIELDS_BETWEEN_STATE_AND_START)?.parse().ok()?,
+        threads: fields.nth(FIELDS_BETWEEN_STATE_AND_THREADS)?.parse().ok()?,
+        start_ticks: fields.nth(1)?.parse().ok()?,
     })
 }
 
@@ -145,6 +182,7 @@ mod tests {
             parse_stat(text),
             Some(Stat {
                 state: 'S',
+                threads: 1,
                 start_ticks: 987_654
             })
         );
@@ -154,6 +192,7 @@ mod tests {
     fn this_process_lives_and_another_start_time_does_not() {
         let own = ProcessId::own().unwrap();
         assert!(own.is_alive());
+        assert_eq!(own.usage().unwrap().activity, Activity::Runnable);
         assert!(own.resident_bytes().unwrap() > 0);
         let earlier = ProcessId {
             start_ticks: own.start_ticks - 1,

@@ -40,6 +40,8 @@ pub struct Managed {
     child: Option<Child>,
     restarts: Restarts,
     kill_at: Option<Instant>,
+    /// Why the supervisor is ending the process.
+    stop_cause: Option<String>,
     trouble: Option<Report>,
 }
 
@@ -132,24 +134,30 @@ impl Runner {
         events
     }
 
-    /// Tells the node of that life to stop. Says whether there was one.
-    pub fn terminate(&mut self, node: &str, uid: &str, grace: Duration) -> bool {
-        let ordinal = names::ordinal(&self.cluster, node);
-        let known = ordinal.and_then(|ordinal| self.nodes.get(&ordinal));
-        let matches = known
-            .and_then(Managed::life)
-            .is_some_and(|life| life.uid() == uid);
-        if let (true, Some(ordinal)) = (matches, ordinal) {
-            self.terminate_ordinal(ordinal, grace);
-        }
-        matches
+    /// Stops the node if `uid` is its current process, and returns whether it is. `cause` is logged at the restart.
+    pub fn terminate(&mut self, node: &str, uid: &str, grace: Duration, cause: &str) -> bool {
+        let current = self.node_mut(node);
+        let Some(node) = current.filter(|node| node.life().is_some_and(|life| life.uid() == uid)) else {
+            return false;
+        };
+        node.stop_cause.get_or_insert_with(|| cause.to_owned());
+        let ordinal = node.ordinal;
+        self.terminate_ordinal(ordinal, grace)
     }
 
-    /// Kills the node of that life. Says whether there was one.
-    pub fn kill(&mut self, node: &str, uid: &str) -> bool {
-        self.node(node)
-            .and_then(Managed::life)
-            .is_some_and(|life| life.uid() == uid && life.process.signal(Signal::SIGKILL))
+    /// Kills the node's process. `cause` is logged at the restart.
+    pub fn kill(&mut self, node: &str, cause: String) {
+        if let Some(node) = self.node_mut(node)
+            && node
+                .life()
+                .is_some_and(|life| life.process.signal(Signal::SIGKILL))
+        {
+            node.stop_cause.get_or_insert(cause);
+        }
+    }
+
+    fn node_mut(&mut self, name: &str) -> Option<&mut Managed> {
+        self.nodes.get_mut(&names::ordinal(&self.cluster, name)?)
     }
 
     /// Tells all nodes to stop.
@@ -309,6 +317,15 @@ impl Runner {
             let asked = node.kill_at.take().is_some();
             node.record.life = None;
             node.child = None;
+            let cause = node.stop_cause.take().unwrap_or_else(|| match asked {
+                true => "was stopped by a scale-down that has been reverted".to_owned(),
+                false => format!("exited unexpectedly ({ending})"),
+            });
+            if node.ordinal < replicas {
+                tracing::warn!(node = node.name, cause, %ending, "restarting node");
+                let node = node.name.clone();
+                events.push(Event::Restarting { node, cause });
+            }
             if asked {
                 node.restarts.reset();
                 set_trouble(&self.directory, node, None);
@@ -394,6 +411,7 @@ fn managed(name: String, ordinal: u32, record: NodeRecord) -> Managed {
         child: None,
         restarts: Restarts::default(),
         kill_at: None,
+        stop_cause: None,
         trouble: None,
     }
 }

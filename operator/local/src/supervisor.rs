@@ -9,6 +9,7 @@
 //! It may be killed at any moment: everything it knows is in `.tim`, and the next one goes on from there.
 
 mod carry_out;
+mod liveness;
 mod observe;
 mod problems;
 mod progress;
@@ -30,6 +31,7 @@ use crate::objects::{ObjectError, ObjectStore};
 use crate::poller::{Asked, Poller};
 use crate::runner::Runner;
 use crate::trust::{TrustFileError, TrustFiles};
+use liveness::Liveness;
 use problems::Problems;
 use progress::Progress;
 use recovery::Recoveries;
@@ -52,8 +54,6 @@ const PLAN_BUSY: Duration = Duration::from_millis(250);
 const PLAN_CALM: Duration = Duration::from_secs(1);
 /// How long certificates are believed to be as they were found.
 const TRUST_LOOK: Duration = Duration::from_secs(30);
-/// A tick this late means that this process was stopped: silence of nodes until then says nothing about them.
-const LATE: Duration = Duration::from_secs(2);
 
 /// What a supervisor is told.
 #[derive(Debug, Clone)]
@@ -124,7 +124,9 @@ pub struct Supervisor {
     problems: Problems,
     repartitions: repartitions::Told,
     plan_due: Instant,
-    last_tick: Instant,
+    /// Liveness by process, and when it was last sampled.
+    liveness: std::collections::BTreeMap<String, Liveness>,
+    liveness_sampled: Instant,
     revision: String,
     /// The program as it was at the start: one that is built anew meanwhile takes effect at the next.
     image: String,
@@ -187,7 +189,8 @@ impl Supervisor {
             problems: Problems::default(),
             repartitions: repartitions::Told::default(),
             plan_due: now,
-            last_tick: now,
+            liveness: std::collections::BTreeMap::new(),
+            liveness_sampled: now,
             revision: String::new(),
             serving: std::collections::BTreeMap::new(),
             _lock: lock,
@@ -214,21 +217,16 @@ impl Supervisor {
 
     async fn tick(&mut self) -> Result<(), SupervisorError> {
         let now = Instant::now();
-        let late = now.duration_since(self.last_tick) > LATE;
-        self.last_tick = now;
         self.apply_changed_files();
         if self.read_changed_objects()? {
             self.plan_due = now;
-        }
-        if late {
-            self.forget_answers();
         }
         // Before the first plan nobody knows for which revision processes are to be started; a guess would be corrected by
         // restarting each of them.
         if !self.revision.is_empty() && self.run_processes() {
             self.plan_due = now;
         }
-        self.kill_silent();
+        self.check_liveness(now);
         if now >= self.plan_due {
             let busy = Box::pin(self.plan_and_carry_out()).await?;
             self.plan_due = Instant::now() + if busy { PLAN_BUSY } else { PLAN_CALM };

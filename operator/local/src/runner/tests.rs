@@ -115,7 +115,11 @@ fn a_killed_node_is_started_again_with_its_ports_and_told() {
                 .is_some_and(|next| next.uid() != life.uid())
     });
     assert!(
-        matches!(&events[0], Event::Ended { node, how } if node == "chat-1" && how == "signal 9"),
+        matches!(
+            &events[..],
+            [Event::Restarting { cause, .. }, Event::Ended { node, how }]
+                if node == "chat-1" && how == "signal 9" && cause == "exited unexpectedly (signal 9)"
+        ),
         "{events:?}"
     );
     assert_eq!(bench.runner.node("chat-1").unwrap().record.ports, ports);
@@ -154,7 +158,7 @@ fn what_an_earlier_supervisor_left_running_is_adopted_and_watched() {
         .signal(Signal::SIGKILL);
     let ended = loop {
         let events = next.tick(&bench.cluster, 2, "r2", GRACE);
-        if let Some(Event::Ended { node, .. }) = events.first() {
+        if let Some(Event::Restarting { node, .. }) = events.first() {
             break node.clone();
         }
     };
@@ -167,14 +171,43 @@ fn what_does_not_stop_when_asked_is_killed_after_its_grace() {
     let mut bench = Bench::new("trap '' TERM; while :; do sleep 0.05; done");
     bench.tick(1);
     let life = bench.runner.node("chat-0").unwrap().life().unwrap().clone();
-    assert!(bench.runner.terminate("chat-0", &life.uid(), Duration::ZERO));
-    assert!(!bench.runner.terminate("chat-0", "another life", Duration::ZERO));
+    assert!(
+        bench
+            .runner
+            .terminate("chat-0", &life.uid(), Duration::ZERO, "test")
+    );
+    assert!(
+        !bench
+            .runner
+            .terminate("chat-0", "another life", Duration::ZERO, "test")
+    );
     let events = bench.tick_until(0, |runner, _| Bench::running(runner).is_empty());
     assert!(
         matches!(events.as_slice(), [Event::Stopped { .. }]),
         "asked for, no surprise: {events:?}"
     );
     assert!(!life.process.is_alive());
+}
+
+#[test]
+fn restart_names_the_cause_for_which_the_supervisor_ended_the_node() {
+    let mut bench = Bench::new("exec sleep 60");
+    bench.tick(2);
+    let uid = bench.runner.node("chat-0").unwrap().life().unwrap().uid();
+    bench.runner.terminate("chat-0", &uid, GRACE, "was outdated");
+    bench.runner.kill("chat-1", "was hung".to_owned());
+    let restarts = |events: &[Event]| -> BTreeSet<String> {
+        let texts = events.iter().filter_map(|event| match event {
+            Event::Restarting { node, cause } => Some(format!("{node} {cause}")),
+            _ => None,
+        });
+        texts.collect()
+    };
+    let events = bench.tick_until(2, |_, events| restarts(events).len() == 2);
+    assert_eq!(
+        Vec::from_iter(restarts(&events)),
+        ["chat-0 was outdated", "chat-1 was hung"]
+    );
 }
 
 #[test]

@@ -1,12 +1,12 @@
 //! Doing what a plan says, with processes and files.
 
 use super::Supervisor;
+use super::liveness::{Finding, SAMPLE_INTERVAL};
 use crate::control::ControlError;
 use crate::data_centers;
 use crate::event::Event;
 use crate::file::FileError;
 use crate::objects::ObjectError;
-use crate::runner::Managed;
 use crate::trust::TrustFileError;
 use crate::workload::WorkloadRecord;
 use jiff::Timestamp;
@@ -14,13 +14,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tim_crds::{TimCluster, TimRepartition};
+use tim_plan::action::DeleteReason;
 use tim_plan::{Action, SecretKind};
 use tim_proto::control::v1::DrainRequest;
-
-/// A node that has answered before and does not for this long is killed: its clients wait for nothing.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// A node that has never answered may take this long for its start.
-const START_MAX: Duration = Duration::from_secs(60);
 
 /// An action was not carried out. The next plan, made of what is there then, begins with it.
 #[derive(Debug, thiserror::Error)]
@@ -86,9 +82,9 @@ impl Supervisor {
                 let (controls, address) = (self.asking()?, self.address_of(node, uid)?);
                 Ok(controls.undrain(node, address).await?)
             }
-            Action::DeleteNode { node, uid, .. } => {
-                let grace = self.grace();
-                self.runner.terminate(node, uid, grace);
+            Action::DeleteNode { node, uid, reason } => {
+                self.runner
+                    .terminate(node, uid, self.grace(), stop_cause(*reason));
                 Ok(())
             }
             Action::RemoveVoter { voter, via } => {
@@ -177,28 +173,49 @@ impl Supervisor {
             .ok_or_else(|| ActionError::NotRunning(node.to_owned()))
     }
 
-    /// Kills nodes that have stopped answering; the runner starts them again.
-    pub(super) fn kill_silent(&mut self) {
+    /// Reports slow nodes and kills hung ones, which the runner then restarts.
+    pub(super) fn check_liveness(&mut self, now: Instant) {
         let Some(poller) = &self.poller else {
             return;
         };
-        let now = Instant::now();
-        let silent: Vec<(String, String, Duration)> = self
-            .runner
-            .nodes()
-            .filter(|node| !node.is_terminating())
-            .filter_map(|node: &Managed| {
-                let uid = node.life()?.uid();
-                let heard = poller.heard(&uid)?;
-                let silence = now.duration_since(heard.at);
-                let limit = if heard.answered { SILENCE_MAX } else { START_MAX };
-                (silence > limit).then(|| (node.name.clone(), uid, silence))
-            })
-            .collect();
-        for (node, uid, silent) in silent {
-            if self.runner.kill(&node, &uid) {
-                self.say(Event::Killed { node, silent });
+        if now.duration_since(self.liveness_sampled) < SAMPLE_INTERVAL {
+            return;
+        }
+        self.liveness_sampled = now;
+        let mut before = std::mem::take(&mut self.liveness);
+        let mut findings = Vec::new();
+        let running = self.runner.nodes().filter(|node| !node.is_terminating());
+        for (node, life) in running.filter_map(|node| Some((node, node.life()?))) {
+            let uid = life.uid();
+            let mut liveness = before.remove(&uid).unwrap_or_default();
+            let answered = poller.answer(&uid).map(|answer| answer.at);
+            let finding = life
+                .process
+                .usage()
+                .and_then(|usage| liveness.sample(answered, usage, now));
+            findings.extend(finding.map(|finding| (node.name.clone(), finding)));
+            self.liveness.insert(uid, liveness);
+        }
+        for (node, finding) in findings {
+            match finding {
+                Finding::Slow(silent) => {
+                    tracing::warn!(node, silent_seconds = silent.as_secs(), "node is slow");
+                    self.say(Event::Slow { node, silent });
+                }
+                Finding::Responding => {
+                    tracing::info!(node, "node is responding again");
+                    self.say(Event::Responding { node });
+                }
+                Finding::Hung(reason) => self.runner.kill(&node, format!("was killed ({reason})")),
             }
         }
+    }
+}
+
+fn stop_cause(reason: DeleteReason) -> &'static str {
+    match reason {
+        DeleteReason::Replaced => "drained and stopped to apply changes",
+        DeleteReason::Broken => "was not serving and was stopped to apply changes",
+        DeleteReason::DrainTimeout => "exceeded its drain timeout and was stopped to apply changes",
     }
 }

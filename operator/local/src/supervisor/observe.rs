@@ -8,7 +8,7 @@ use crate::workload::WorkloadRecord;
 use crate::{data_centers, databases, federation, reservations};
 use jiff::Timestamp;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_crds::TimCluster;
 use tim_crds::cluster::{Listener, ListenerName};
 use tim_plan::control_api;
@@ -178,13 +178,6 @@ impl Supervisor {
                     .max()
                     .unwrap_or(0)
             }
-        }
-    }
-
-    /// After this process itself was stopped for a while, silence until now says nothing about nodes.
-    pub(super) fn forget_answers(&mut self) {
-        if let Some(poller) = &self.poller {
-            poller.renew(Instant::now());
         }
     }
 }

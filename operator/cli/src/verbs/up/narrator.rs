@@ -307,16 +307,13 @@ fn event_text(event: &Event) -> Option<String> {
             }
             text
         }
-        Event::Killed { node, silent } => {
-            format!(
-                "{node} was unresponsive for {} and was killed; restarting",
-                seconds(*silent)
-            )
-        }
+        Event::Slow { node, silent } => format!(
+            "{node} is slow: no response for {}; it is not restarted while it makes progress",
+            seconds(*silent)
+        ),
+        Event::Responding { node } => format!("{node} is responding again"),
+        Event::Restarting { node, cause } => format!("{node} {cause}; restarting"),
         Event::Serving { node, after } => format!("{node} serving ({})", seconds(*after)),
-        Event::Stopped { node, again: true } => {
-            format!("{node} drained and stopped; restarting to apply changes")
-        }
         Event::Stopped { node, again: false } => format!("{node} stopped"),
         Event::Changed {
             file,
@@ -341,8 +338,8 @@ fn event_text(event: &Event) -> Option<String> {
             "stopped, {} killed; acknowledged messages are durable, data kept",
             plural(*killed, "node")
         ),
-        // Told as a recovery once it is over.
-        Event::Ended { .. } => return None,
+        // `Restarting` reports these.
+        Event::Ended { .. } | Event::Stopped { again: true, .. } => return None,
         Event::Done { .. } | Event::Waiting { .. } | Event::Ready { .. } | Event::Adopted { .. } => {
             return None;
         }
