@@ -86,6 +86,11 @@ pub enum Event {
         /// Their names.
         nodes: Vec<String>,
     },
+    /// A node has a new port, because another process took its old one while `tim up` was not running.
+    PortMoved {
+        /// The node, the listener, both ports and the process.
+        note: String,
+    },
     /// A node ended although nobody had asked it to.
     Ended {
         /// Its name.

@@ -1,18 +1,18 @@
-//! Starting one node: its ports, its files, its process.
+//! Starting one node: its files and its process.
 
 use crate::directory::ClusterDirectory;
 use crate::file::{FileError, Readers, create_folder, write_if_changed};
 use crate::node_record::{Life, Ports};
 use crate::port;
 use crate::process::{ProcessId, start_detached};
-use crate::reservations::{Placement, required_port};
+use crate::reservations::Placement;
 use crate::trust::TrustFiles;
 use jiff::Timestamp;
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Child;
-use tim_catalogue::{Report, command_line};
+use tim_catalogue::Report;
 use tim_crds::TimCluster;
 use tim_crds::cluster::ListenerName;
 use tim_plan::data_centers::{Endpoints, with_endpoints};
@@ -43,9 +43,6 @@ pub struct Launcher {
     certificates: BTreeMap<ListenerName, PathBuf>,
     placement: Placement,
 }
-
-/// Ports that a node got instead of those it should have, and why.
-pub type PortNotes = Vec<String>;
 
 impl Launcher {
     /// `first_client_port` is what `--port` insists on for the first node.
@@ -86,69 +83,13 @@ impl Launcher {
         &self.program
     }
 
-    /// Ports for the node of that ordinal: those it had if they are free, else those of the spec for the first node, else
-    /// any free ones. `taken` are ports of other nodes. A reservation replaces the ports that the first node had.
-    ///
-    /// # Errors
-    /// The port of `--port` is taken, or no port is free.
-    pub fn ports(
-        &self,
-        cluster: &TimCluster,
-        ordinal: u32,
-        before: Option<Ports>,
-        taken: &BTreeSet<u16>,
-    ) -> Result<(Ports, PortNotes), LaunchError> {
-        let mut notes = Vec::new();
-        let mut avoid = taken.clone();
-        let first = ordinal == 0;
-        avoid.extend(&self.placement.others);
-        let before = match self.placement.own {
-            Some(reserved) if first => Some(reserved),
-            reserved => {
-                avoid.extend(reserved.into_iter().flat_map(Ports::all));
-                before
-            }
-        };
-        let insisted = self.first_client_port.filter(|_| first);
-        if let Some(port) = insisted
-            && !port::is_free(port)
-        {
-            return Err(LaunchError::Refused(port_taken(port)));
-        }
-        let wanted = |name| first.then(|| cluster.spec.listener(name).port);
-        let client = match insisted {
-            Some(port) => port,
-            None => pick(
-                before.map(|ports| ports.client),
-                wanted(ListenerName::Client),
-                &mut avoid,
-                &mut notes,
-            )?,
-        };
-        avoid.insert(client);
-        let admin = pick(
-            before.map(|ports| ports.admin),
-            wanted(ListenerName::Admin),
-            &mut avoid,
-            &mut notes,
-        )?;
-        let peer = pick(before.map(|ports| ports.peer), None, &mut avoid, &mut Vec::new())?;
-        if !notes.is_empty() && first {
-            notes.push("set --port to require a specific port".into());
-        }
-        let mut if_open = |name, before| port_for_clusters(cluster, name, first, before, &mut avoid);
-        let border = if_open(ListenerName::Border, before.and_then(|ports| ports.border))?;
-        let directory = if_open(ListenerName::Directory, before.and_then(|ports| ports.directory))?;
-        Ok((
-            Ports {
-                client,
-                admin,
-                peer,
-                border,
-                directory,
-            },
-            notes,
-        ))
+    /// The value of `--port`.
+    pub(crate) fn client_port(&self) -> Option<u16> {
+        self.first_client_port
+    }
+
+    pub(crate) fn placement(&self) -> &Placement {
+        &self.placement
     }
 
     /// Writes the node's configuration.
@@ -289,76 +230,6 @@ fn for_this_machine(cluster: &TimCluster) -> TimCluster {
         }
     }
     cluster
-}
-
-/// Returns the port of the border or directory listener, if the cluster has that listener.
-fn port_for_clusters(
-    cluster: &TimCluster,
-    name: ListenerName,
-    is_first: bool,
-    before: Option<u16>,
-    avoid: &mut BTreeSet<u16>,
-) -> Result<Option<u16>, LaunchError> {
-    if !cluster.spec.has_listener(name) {
-        return Ok(None);
-    }
-    match required_port(cluster, name).filter(|_| is_first) {
-        Some(port) if port::is_free(port) => Ok(Some(port)),
-        Some(port) => {
-            let name = name.as_str();
-            let report = Report::new(
-                &command_line::PORT_TAKEN,
-                format!("{name} port {}", used_by(port)),
-            );
-            let remedy =
-                format!("free the port, or change this cluster's address or the {name} listener's port");
-            Err(LaunchError::Refused(report.with_remedy(remedy)))
-        }
-        None => pick(before, None, avoid, &mut Vec::new()).map(Some),
-    }
-}
-
-fn pick(
-    before: Option<u16>,
-    wanted: Option<u16>,
-    avoid: &mut BTreeSet<u16>,
-    notes: &mut PortNotes,
-) -> Result<u16, LaunchError> {
-    if let Some(port) = before.filter(|port| !avoid.contains(port) && port::is_free(*port)) {
-        avoid.insert(port);
-        return Ok(port);
-    }
-    let mut instead_of = None;
-    if let Some(port) = wanted.filter(|port| !avoid.contains(port)) {
-        if port::is_free(port) {
-            avoid.insert(port);
-            return Ok(port);
-        }
-        instead_of = Some(port);
-    }
-    let Some(chosen) = port::choose(avoid) else {
-        let report = Report::new(
-            &command_line::PORT_TAKEN,
-            "no port between 20000 and 31999 is free",
-        );
-        return Err(LaunchError::Refused(report));
-    };
-    if let Some(port) = instead_of {
-        notes.push(format!("{}: using {chosen}", used_by(port)));
-    }
-    Ok(chosen)
-}
-
-fn used_by(port: u16) -> String {
-    format!("{port} is used by {}", tim_config::port_holder::describe(port))
-}
-
-/// What `--port` with a taken port is answered.
-pub fn port_taken(port: u16) -> Report {
-    Report::new(&command_line::PORT_TAKEN, format!("port {}", used_by(port))).with_remedy(format!(
-        "tim up --port {}, or omit --port to use a free port",
-        port.saturating_add(1)
-    ))
 }
 
 fn put_aside(log: &Path) -> Result<(), LaunchError> {

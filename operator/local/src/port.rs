@@ -1,7 +1,9 @@
-//! Choosing ports on loopback.
+//! Loopback ports: availability, random choice, and claims.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::os::unix::net::{SocketAddr as UnixAddress, UnixDatagram};
 
 /// Ports are taken from below the range that systems use for outgoing connections, so that a node that starts again
 /// finds its own port still free.
@@ -10,27 +12,79 @@ const CHOICE_FIRST: u16 = 20_000;
 const CHOICE_LAST: u16 = 31_999;
 /// How many ports are tried before giving up.
 const ATTEMPTS_MAX: usize = 4_000;
+/// The error when no random port is available.
+pub(crate) const EXHAUSTED: &str = "no port between 20000 and 31999 is free";
 
 /// Loopback with that port.
 pub fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }
 
-/// Whether nobody listens on the port, neither TCP nor UDP.
+/// Returns whether no supervisor claims the port and no process listens on it, with TCP or UDP.
 pub fn is_free(port: u16) -> bool {
+    let claim = claim_address(port).and_then(|address| UnixDatagram::unbound()?.connect_addr(&address));
+    // In this order, because a trial bind would make the owner's own bind fail.
+    claim.is_err() && can_bind(port)
+}
+
+fn can_bind(port: u16) -> bool {
     TcpListener::bind(loopback(port)).is_ok() && UdpSocket::bind(loopback(port)).is_ok()
+}
+
+/// Returns a limited number of random ports.
+pub(crate) fn random() -> impl Iterator<Item = u16> {
+    std::iter::repeat_with(|| rand::random_range(CHOICE_FIRST..=CHOICE_LAST)).take(ATTEMPTS_MAX)
 }
 
 /// A free port that is not among `avoid`; adds it there.
 pub fn choose(avoid: &mut BTreeSet<u16>) -> Option<u16> {
-    for _ in 0..ATTEMPTS_MAX {
-        let port = rand::random_range(CHOICE_FIRST..=CHOICE_LAST);
-        if !avoid.contains(&port) && is_free(port) {
-            avoid.insert(port);
-            return Some(port);
+    let port = random().find(|port| !avoid.contains(port) && is_free(*port))?;
+    avoid.insert(port);
+    Some(port)
+}
+
+/// The ports that other supervisors on this machine must not take, even while their node is down.
+///
+/// A claim is an abstract Unix socket. Like the port, it is unique in its network namespace, and it ends with its process.
+#[derive(Debug, Default)]
+pub(crate) struct Claims(BTreeMap<u16, Option<UnixDatagram>>);
+
+impl Claims {
+    /// Claims the port unless another supervisor has. Where claims are unsupported, it always succeeds.
+    pub(crate) fn claim(&mut self, port: u16) -> bool {
+        if !self.holds(port) {
+            match claim_address(port).and_then(|address| UnixDatagram::bind_addr(&address)) {
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse => return false,
+                socket => self.0.insert(port, socket.ok()),
+            };
         }
+        true
     }
-    None
+
+    /// Claims the port, and returns whether a node can listen on it now.
+    pub(crate) fn acquire(&mut self, port: u16) -> bool {
+        self.claim(port) && can_bind(port)
+    }
+
+    pub(crate) fn holds(&self, port: u16) -> bool {
+        self.0.contains_key(&port)
+    }
+
+    /// Releases all other claims.
+    pub(crate) fn retain(&mut self, ports: &BTreeSet<u16>) {
+        self.0.retain(|port, _| ports.contains(port));
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn claim_address(port: u16) -> io::Result<UnixAddress> {
+    use std::os::linux::net::SocketAddrExt as _;
+    UnixAddress::from_abstract_name(format!("timcluster/port/{port}"))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn claim_address(_: u16) -> io::Result<UnixAddress> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 #[cfg(test)]

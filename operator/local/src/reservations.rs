@@ -3,6 +3,7 @@
 //! Data centres must know each other's ports before they start, and clusters that start together must not compete for
 //! the default ports. Other data centres and federated clusters connect to a cluster's first node.
 
+use crate::assignment::{self, Request};
 use crate::directory::LocalDirectory;
 use crate::file::{FileError, Readers, create_folder, read_optional, write_if_changed};
 use crate::node_record::{NodeRecord, Ports};
@@ -43,8 +44,18 @@ pub fn reserve(
     cluster: &TimCluster,
     client_port: Option<u16>,
 ) -> Result<Placement, FileError> {
+    reserve_claimed(directory, cluster, client_port, None)
+}
+
+/// Like [`reserve`], for a supervisor that may have claimed its first node's ports. Those and a running node's are kept.
+pub(crate) fn reserve_claimed(
+    directory: &LocalDirectory,
+    cluster: &TimCluster,
+    client_port: Option<u16>,
+    claimed: Option<Ports>,
+) -> Result<Placement, FileError> {
     let path = directory.reservations();
-    let exhausted = || FileError::at(&path)(std::io::Error::other("no port between 20000 and 31999 is free"));
+    let exhausted = || FileError::at(&path)(std::io::Error::other(port::EXHAUSTED));
     create_folder(directory.root())?;
     let lock_path = path.with_extension("json.lock");
     let lock = File::create(&lock_path).and_then(|file| file.lock().map(|()| file));
@@ -54,14 +65,20 @@ pub fn reserve(
     let mut reservations = read(directory)?;
     let reserved = reservations.remove(&name);
     let record = NodeRecord::load(&directory.cluster(&name).node(&names::node(&name, 0)))?;
-    let own = own_ports(
+    let running = record.as_ref().filter(|record| record.living().is_some());
+    let request = Request {
         cluster,
-        client_port,
-        record.as_ref(),
+        // `--port` does not restart an adopted node.
+        client_port: client_port.map(|port| running.map_or(port, |record| record.ports.client)),
+        is_first: true,
+        previous: claimed.or(record.as_ref().map(|record| record.ports)),
+        is_pinned: claimed.is_some() || running.is_some(),
         reserved,
-        all_ports(&reservations),
-    );
-    let own = own.ok_or_else(exhausted)?;
+    };
+    let assignment = assignment::assign(&request, all_ports(&reservations), port::is_free, port::random());
+    let mut own = assignment.ok_or_else(exhausted)?.ports;
+    // A peer may have reserved it before this cluster's manifest names any data centres.
+    own.border = own.border.or(reserved.and_then(|ports| ports.border));
     reservations.insert(name.clone(), own);
 
     let mut is_complete = true;
@@ -104,53 +121,6 @@ pub(crate) fn required_port(cluster: &TimCluster, name: ListenerName) -> Option<
 fn declared_port(cluster: &TimCluster, name: ListenerName) -> Option<u16> {
     let mut listeners = cluster.spec.listeners.iter();
     Some(listeners.find(|listener| listener.name == name)?.port)
-}
-
-/// A running node keeps its ports. Otherwise each port is the first free one of its candidates, or a random one.
-fn own_ports(
-    cluster: &TimCluster,
-    client_port: Option<u16>,
-    record: Option<&NodeRecord>,
-    reserved: Option<Ports>,
-    mut avoid: BTreeSet<u16>,
-) -> Option<Ports> {
-    let recorded = record.map(|record| record.ports);
-    let running = recorded.filter(|_| record.is_some_and(|record| record.living().is_some()));
-    let mut choose = |fixed: Option<u16>, candidates: &[Option<u16>]| {
-        let mut candidates = candidates.iter().flatten().copied();
-        let port = fixed.or_else(|| candidates.find(|port| !avoid.contains(port) && port::is_free(*port)));
-        let port = port.or_else(|| port::choose(&mut avoid))?;
-        avoid.insert(port);
-        Some(port)
-    };
-    let of = |role: fn(Ports) -> Option<u16>| [running, recorded, reserved].map(|ports| ports.and_then(role));
-    let of_spec = |name| Some(cluster.spec.listener(name).port);
-    let mut if_open = |name, [running, _, reserved]: [Option<u16>; 3]| {
-        if !cluster.spec.has_listener(name) {
-            return Some(None);
-        }
-        let fixed = required_port(cluster, name).or(running);
-        choose(fixed, &[declared_port(cluster, name), reserved]).map(Some)
-    };
-    let border = if_open(ListenerName::Border, of(|ports| ports.border))?;
-    let directory = if_open(ListenerName::Directory, of(|ports| ports.directory))?;
-    let [running, recorded, reserved] = of(|ports| Some(ports.client));
-    let client = choose(
-        running.or(client_port),
-        &[recorded, reserved, of_spec(ListenerName::Client)],
-    )?;
-    let [running, recorded, reserved] = of(|ports| Some(ports.admin));
-    let admin = choose(running, &[recorded, reserved, of_spec(ListenerName::Admin)])?;
-    let [running, recorded, reserved] = of(|ports| Some(ports.peer));
-    let peer = choose(running, &[recorded, reserved])?;
-    Some(Ports {
-        client,
-        admin,
-        peer,
-        // A peer may have reserved it before this cluster's manifest names any data centres.
-        border: border.or(of(|ports| ports.border)[2]),
-        directory,
-    })
 }
 
 /// Returns where a cluster listens, after reserving the ports that it lacks.
@@ -257,6 +227,19 @@ mod tests {
         assert_ne!(Some(moved), first.border);
         let west = reserve(&directory, &plain("west"), None).unwrap();
         assert_eq!(address(&west, 0).unwrap(), format!("127.0.0.1:{moved}"));
+    }
+
+    #[test]
+    fn declared_port_replaces_the_one_that_a_peer_reserved() {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = LocalDirectory::of(folder.path());
+        reserve(&directory, &plain("east"), None).unwrap();
+        let listeners = json!([{"name": "client", "port": 6001}]);
+        let west = cluster("west", json!({"name": "east", "number": 1}), listeners);
+        reserve(&directory, &west, None).unwrap();
+        let east = reserve(&directory, &plain("east"), None).unwrap();
+        let url = east.data_center.unwrap().members[1].client_url.clone();
+        assert_eq!(url.as_deref(), Some("ws://127.0.0.1:6001/tim"));
     }
 
     #[test]

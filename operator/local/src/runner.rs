@@ -4,6 +4,7 @@
 //! time and with growing pauses when it keeps ending. What stops is asked to (SIGTERM) and, after its grace, killed.
 
 mod ending;
+mod ports;
 mod restart;
 
 pub use ending::Ending;
@@ -11,12 +12,13 @@ pub use ending::Ending;
 use crate::directory::ClusterDirectory;
 use crate::event::Event;
 use crate::file::FileError;
-use crate::launch::{LaunchError, Launcher, port_taken};
+use crate::launch::{LaunchError, Launcher};
 use crate::node_record::{Life, NodeRecord};
+use crate::port::Claims;
 use crate::reservations::Placement;
 use nix::sys::signal::Signal;
 use restart::Restarts;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Child;
 use std::time::{Duration, Instant};
@@ -39,6 +41,8 @@ pub struct Managed {
     pub record: NodeRecord,
     child: Option<Child>,
     restarts: Restarts,
+    /// Whether it has served under this supervisor or was adopted, which pins its ports.
+    has_served: bool,
     kill_at: Option<Instant>,
     /// Why the supervisor is ending the process.
     stop_cause: Option<String>,
@@ -73,6 +77,7 @@ pub struct Runner {
     cluster: String,
     directory: ClusterDirectory,
     launcher: Launcher,
+    claims: Claims,
     nodes: BTreeMap<u32, Managed>,
 }
 
@@ -82,11 +87,14 @@ impl Runner {
     /// # Errors
     /// The records cannot be read.
     pub fn adopt(cluster: &str, directory: ClusterDirectory, launcher: Launcher) -> Result<Self, FileError> {
-        let mut nodes = BTreeMap::new();
+        let (mut nodes, mut claims) = (BTreeMap::new(), Claims::default());
         for name in known_nodes(&directory)? {
             let record = NodeRecord::load(&directory.node(&name))?;
             if let (Some(ordinal), Some(mut record)) = (names::ordinal(cluster, &name), record) {
                 record.life = record.living().cloned();
+                for port in record.ports.all().filter(|_| record.life.is_some()) {
+                    claims.claim(port);
+                }
                 nodes.insert(ordinal, managed(name, ordinal, record));
             }
         }
@@ -94,6 +102,7 @@ impl Runner {
             cluster: cluster.to_owned(),
             directory,
             launcher,
+            claims,
             nodes,
         })
     }
@@ -116,12 +125,13 @@ impl Runner {
         revision: &str,
         grace: Duration,
     ) -> Vec<Event> {
-        let events = self.collect_ended(replicas);
+        let mut events = self.collect_ended(replicas);
         for ordinal in 0..replicas {
-            if let Err(error) = self.start_if_due(cluster, ordinal, replicas, revision) {
+            if let Err(error) = self.start_if_due(cluster, ordinal, replicas, revision, &mut events) {
                 self.note_launch_failure(ordinal, error);
             }
         }
+        self.release_unused_ports();
         let surplus: Vec<u32> = self
             .nodes
             .range(replicas..)
@@ -233,26 +243,34 @@ impl Runner {
         ordinal: u32,
         replicas: u32,
         revision: &str,
+        events: &mut Vec<Event>,
     ) -> Result<(), LaunchError> {
         // All nodes get their ports before the first starts, so that each knows where the others will be.
         for other in 0..replicas {
             self.ensure_record(cluster, other)?;
         }
+        let is_due = |node: &Managed| node.life().is_none() && node.restarts.is_due(Instant::now());
+        if !self.nodes.get(&ordinal).is_some_and(is_due) {
+            return Ok(());
+        }
+        let assignment = self
+            .assign_ports(cluster, ordinal)
+            .map_err(LaunchError::Refused)?;
+        self.acquire_fixed_ports(&assignment)
+            .map_err(LaunchError::Refused)?;
         let seeds = self.seeds();
         let Some(node) = self.nodes.get_mut(&ordinal) else {
             return Ok(());
         };
-        if node.record.life.is_some() || !node.restarts.is_due(Instant::now()) {
-            return Ok(());
-        }
-        let (name, before) = (node.name.clone(), node.record.ports);
-        let taken = self.taken_ports(ordinal);
-        let (ports, notes) = self.launcher.ports(cluster, ordinal, Some(before), &taken)?;
-        let Some(node) = self.nodes.get_mut(&ordinal) else {
-            return Ok(());
-        };
-        if !notes.is_empty() || ports != before {
-            node.record.port_notes = notes;
+        let (name, ports) = (node.name.clone(), assignment.ports);
+        events.extend(
+            assignment
+                .moved
+                .iter()
+                .map(|moved| ports::report_move(&name, moved)),
+        );
+        if ports != node.record.ports {
+            node.record.port_notes.clear();
         }
         node.record.ports = ports;
         set_tls(&mut node.record, cluster);
@@ -275,25 +293,21 @@ impl Runner {
         if self.nodes.contains_key(&ordinal) {
             return Ok(());
         }
-        let taken = self.taken_ports(ordinal);
-        let (ports, notes) = self.launcher.ports(cluster, ordinal, None, &taken)?;
+        let assignment = self
+            .assign_ports(cluster, ordinal)
+            .map_err(LaunchError::Refused)?;
         let name = names::node(&self.cluster, ordinal);
         let record = NodeRecord {
-            ports,
+            ports: assignment.ports,
             client_tls: false,
             admin_tls: false,
-            port_notes: notes,
+            port_notes: ports::notes(&assignment.moved),
             trouble: None,
             life: None,
         };
         record.save(&self.directory.node(&name))?;
         self.nodes.insert(ordinal, managed(name, ordinal, record));
         Ok(())
-    }
-
-    fn taken_ports(&self, but: u32) -> BTreeSet<u16> {
-        let others = self.nodes.iter().filter(|(ordinal, _)| **ordinal != but);
-        others.flat_map(|(_, node)| node.record.ports.all()).collect()
     }
 
     fn note_launch_failure(&mut self, ordinal: u32, error: LaunchError) {
@@ -352,13 +366,14 @@ impl Runner {
         events
     }
 
-    /// Clears what was said of a node that runs well again.
+    /// Records that a node serves: pins its ports and clears its trouble.
     pub fn note_serving(&mut self, name: &str) {
         let ordinal = names::ordinal(&self.cluster, name);
-        if let Some(node) = ordinal.and_then(|ordinal| self.nodes.get_mut(&ordinal))
-            && node.trouble.is_some()
-        {
-            set_trouble(&self.directory, node, None);
+        if let Some(node) = ordinal.and_then(|ordinal| self.nodes.get_mut(&ordinal)) {
+            node.has_served = true;
+            if node.trouble.is_some() {
+                set_trouble(&self.directory, node, None);
+            }
         }
     }
 
@@ -386,27 +401,13 @@ impl Runner {
             }
         }
     }
-
-    /// Refuses a `--port` that somebody else has, before anything is touched.
-    ///
-    /// # Errors
-    /// The port is taken by a process that is not the first node.
-    pub fn check_port(&self, port: Option<u16>) -> Result<(), Report> {
-        let Some(port) = port.filter(|port| !crate::port::is_free(*port)) else {
-            return Ok(());
-        };
-        let own = self
-            .nodes
-            .get(&0)
-            .is_some_and(|node| node.record.ports.client == port && node.life().is_some());
-        if own { Ok(()) } else { Err(port_taken(port)) }
-    }
 }
 
 fn managed(name: String, ordinal: u32, record: NodeRecord) -> Managed {
     Managed {
         name,
         ordinal,
+        has_served: record.life.is_some(),
         record,
         child: None,
         restarts: Restarts::default(),

@@ -164,7 +164,7 @@ impl Supervisor {
         );
         let runner = Runner::adopt(&settings.cluster, directory.clone(), launcher)?;
         runner
-            .check_port(settings.client_port)
+            .check_declared_ports(&cluster)
             .map_err(SupervisorError::Refused)?;
         let now = Instant::now();
         Ok(Self {

@@ -1,11 +1,10 @@
 use super::*;
 use crate::directory::LocalDirectory;
-use std::net::TcpListener;
 
-fn launcher(folder: &Path, port: Option<u16>) -> Launcher {
+fn launcher(folder: &Path) -> Launcher {
     let directory = LocalDirectory::of(folder).cluster("chat");
     let trust = TrustFiles::new(directory.clone(), "default.chat".into());
-    Launcher::new(directory, trust, "/bin/sleep".into(), port)
+    Launcher::new(directory, trust, "/bin/sleep".into(), None)
 }
 
 fn cluster() -> TimCluster {
@@ -16,61 +15,6 @@ fn cluster() -> TimCluster {
             ..Default::default()
         },
     )
-}
-
-fn cluster_at(port: u16) -> TimCluster {
-    let mut cluster = cluster();
-    let mut listener = tim_crds::cluster::Listener::default_of(ListenerName::Client);
-    listener.port = port;
-    cluster.spec.listeners = vec![listener];
-    cluster
-}
-
-#[test]
-fn ports_of_the_last_life_are_taken_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let launcher = launcher(folder.path(), None);
-    let (first, _) = launcher.ports(&cluster(), 1, None, &BTreeSet::new()).unwrap();
-    let (again, notes) = launcher
-        .ports(&cluster(), 1, Some(first), &BTreeSet::new())
-        .unwrap();
-    assert_eq!(first, again);
-    assert!(notes.is_empty());
-    let taken = BTreeSet::from([first.client]);
-    let (other, _) = launcher.ports(&cluster(), 1, Some(first), &taken).unwrap();
-    assert_ne!(other.client, first.client, "another node has it now");
-}
-
-#[test]
-fn a_taken_port_is_said_and_another_one_taken() {
-    let folder = tempfile::tempdir().unwrap();
-    let listener = TcpListener::bind(port::loopback(0)).unwrap();
-    let port = listener.local_addr().unwrap().port();
-    let (ports, notes) = launcher(folder.path(), None)
-        .ports(&cluster_at(port), 0, None, &BTreeSet::new())
-        .unwrap();
-    assert_ne!(ports.client, port);
-    let said = notes.join("; ");
-    let process = format!("{port} is used by process {}", std::process::id());
-    assert!(
-        said.contains(&process) && said.contains(&format!("using {}", ports.client)),
-        "{said}"
-    );
-}
-
-#[test]
-fn an_insisted_port_that_is_taken_is_refused_naming_the_process() {
-    let folder = tempfile::tempdir().unwrap();
-    let listener = TcpListener::bind(port::loopback(0)).unwrap();
-    let port = listener.local_addr().unwrap().port();
-    let error = launcher(folder.path(), Some(port))
-        .ports(&cluster(), 0, None, &BTreeSet::new())
-        .unwrap_err();
-    let text = error.to_string();
-    assert!(
-        text.starts_with("TIM-L102") && text.contains(&std::process::id().to_string()),
-        "{text}"
-    );
 }
 
 #[test]
@@ -102,7 +46,7 @@ fn a_rebuilt_program_is_another_one() {
 #[test]
 fn the_configuration_is_one_that_nodes_accept() {
     let folder = tempfile::tempdir().unwrap();
-    let launcher = launcher(folder.path(), None);
+    let launcher = launcher(folder.path());
     let ports = Ports {
         client: 20_001,
         admin: 20_002,

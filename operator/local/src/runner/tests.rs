@@ -3,6 +3,7 @@
 use super::*;
 use crate::directory::LocalDirectory;
 use crate::trust::TrustFiles;
+use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
@@ -207,6 +208,32 @@ fn restart_names_the_cause_for_which_the_supervisor_ended_the_node() {
     assert_eq!(
         Vec::from_iter(restarts(&events)),
         ["chat-0 was outdated", "chat-1 was hung"]
+    );
+}
+
+#[test]
+fn other_cluster_does_not_take_the_ports_of_a_stopped_node() {
+    let mut stopped = Bench::new("exec sleep 60");
+    stopped.tick(1);
+    stopped.tick_until(0, |runner, _| Bench::running(runner).is_empty());
+    let record = &stopped.runner.node("chat-0").unwrap().record;
+    assert!(record.ports.all().all(|port| !crate::port::is_free(port)));
+
+    // The other cluster had the same ports when it last ran.
+    let mut other = Bench::new("exec sleep 60");
+    record.save(&other.runner.directory.node("chat-0")).unwrap();
+    other.runner = other.restarted_supervisor();
+    let events = other.tick(1);
+    let ports = other.runner.node("chat-0").unwrap().record.ports;
+    assert!(
+        ports
+            .all()
+            .all(|port| record.ports.all().all(|taken| taken != port))
+    );
+    let moved = format!("; moved to {}", ports.client);
+    assert!(
+        matches!(&events[..], [Event::PortMoved { note }, _, _] if note.ends_with(&moved)),
+        "{events:?}"
     );
 }
 

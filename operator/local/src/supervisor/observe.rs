@@ -86,7 +86,9 @@ impl Supervisor {
         {
             return Ok(Resolved::default());
         }
-        let placement = reservations::reserve(directory, cluster, self.settings.client_port)?;
+        let claimed = self.runner.claimed_first_ports();
+        let placement =
+            reservations::reserve_claimed(directory, cluster, self.settings.client_port, claimed)?;
         cluster.spec.data_center.clone_from(&placement.data_center);
         let ports = placement.own.filter(|_| cluster.spec.federation.is_some());
         self.runner.use_placement(placement);

@@ -311,6 +311,7 @@ fn event_text(event: &Event) -> Option<String> {
             "{node} is slow: no response for {}; it is not restarted while it makes progress",
             seconds(*silent)
         ),
+        Event::PortMoved { note } => note.clone(),
         Event::Responding { node } => format!("{node} is responding again"),
         Event::Restarting { node, cause } => format!("{node} {cause}; restarting"),
         Event::Serving { node, after } => format!("{node} serving ({})", seconds(*after)),
