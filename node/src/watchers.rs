@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
-use tim_cluster::control::Quorum;
+use tim_cluster::control::OutageDetector;
 use tim_cluster::links::Handshaker;
 use tim_cluster::membership::{MemberState, Members, MembershipEvent};
 use tim_core::session;
@@ -28,8 +28,6 @@ const CHECKS_PER_MS: u64 = 10;
 const CHECK_AFTER_MS: u64 = 200;
 /// A foreign key is shown for this long after it was last met; others announce themselves more often than that.
 const FOREIGN_KEY_SHOWN_MS: u64 = 35_000;
-/// Without a leader for this long the control group is said to have none.
-const LEADERLESS_AFTER: Duration = Duration::from_secs(5);
 
 /// Passes every change of the set of serving nodes on, until membership ends.
 pub(crate) async fn members(node: Arc<Node>) {
@@ -125,7 +123,7 @@ pub(crate) async fn environment(node: Arc<Node>) {
     let mut jumps = JumpDetector::start();
     let mut jumped_at = None;
     let mut apart = false;
-    let mut leaderless_since: Option<tokio::time::Instant> = None;
+    let mut outages = OutageDetector::default();
     let mut interval = tokio::time::interval(LOOK_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -145,21 +143,10 @@ pub(crate) async fn environment(node: Arc<Node>) {
             jumped_at = None;
         }
         node.board.observe(Place::Trust, Effect::Told, expired(&node));
-        let led = node.control.status().borrow().leader.is_some();
-        apart = cluster_secret(&node, apart, led).await;
-        let since = *leaderless_since.get_or_insert(now);
-        if led {
-            leaderless_since = None;
-            node.board.clear(&Place::Control);
-        } else if now.duration_since(since) > LEADERLESS_AFTER {
-            let quorum = node.control.status().borrow().quorum.clone();
-            let observed = match quorum {
-                None | Some(Quorum::Available) => "no leader is known to this node".to_owned(),
-                Some(quorum) => quorum.to_string(),
-            };
-            let report = Report::new(&causes::NO_LEADER, observed);
-            node.board.raise(Place::Control, Effect::Told, report);
-        }
+        let control = node.control.status().borrow().clone();
+        node.board
+            .observe(Place::Control, Effect::Told, outages.observe(&control, now));
+        apart = cluster_secret(&node, apart, control.leader.is_some()).await;
     }
 }
 

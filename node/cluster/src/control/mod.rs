@@ -23,6 +23,7 @@ mod log;
 mod machine;
 mod monitor;
 mod network;
+mod outage;
 mod quorum;
 mod recovery;
 mod service;
@@ -35,6 +36,7 @@ pub use error::{ControlError, ProposeError, RecoverError, RemoveError};
 pub use founder::{Founder, FounderError};
 pub use group::{ControlGroup, ControlSettings};
 pub use machine::ControlView;
+pub use outage::OutageDetector;
 pub use quorum::Quorum;
 pub use status::ControlStatus;
 

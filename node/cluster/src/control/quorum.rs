@@ -24,7 +24,7 @@ pub(super) struct MemberReport {
 /// Whether the control group can elect a leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Quorum {
-    /// It has a leader, or enough reachable voters to elect one.
+    /// It has a leader, enough reachable voters to elect one, or a founder that is about to create it.
     Available,
     /// It can elect one only if unreachable voters return.
     Unreachable {
@@ -73,7 +73,15 @@ pub(super) fn assess(group: u64, reports: &[MemberReport]) -> Quorum {
         .filter(|member| !member.voter_sets.is_empty())
         .max_by_key(|member| (member.term, member.last_log_index));
     let Some(newest) = newest else {
-        return Quorum::Unknown;
+        // A group is named after its founder's Raft id.
+        let is_being_founded = reports
+            .iter()
+            .any(|report| report.raft_id == group && !report.failed);
+        return if is_being_founded {
+            Quorum::Available
+        } else {
+            Quorum::Unknown
+        };
     };
     let (mut unreachable, mut lost) = (BTreeSet::new(), BTreeSet::new());
     let (mut is_available, mut is_possible) = (true, true);
@@ -128,6 +136,14 @@ mod tests {
             raft_id: id + 100,
             ..MemberReport::default()
         }
+    }
+
+    #[test]
+    fn group_is_available_while_its_founder_initialises_it() {
+        let founder = wiped(1);
+        let group = founder.raft_id;
+        assert_eq!(assess(group, &[wiped(2), founder]), Quorum::Available);
+        assert_eq!(assess(group, &[wiped(2)]), Quorum::Unknown);
     }
 
     #[test]

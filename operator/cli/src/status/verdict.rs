@@ -13,6 +13,9 @@ const JOIN_SECONDS_MAX: u64 = 60;
 /// A process may take this long before it answers; after that its silence is worth a verdict.
 const FIRST_ANSWER_MAX: Duration = Duration::from_secs(5);
 
+/// The detail of `TIM-N111` when a node has no leader although the quorum is not lost.
+const NO_ELECTION: &str = "no leader is known to this node";
+
 /// A verdict and why.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Judgement {
@@ -70,8 +73,14 @@ impl Observation {
             .map(|group| group.leader_node.as_str())
     }
 
-    /// States that there is no leader, with the diagnosis of the node that has the most Raft state.
+    /// States that there is no leader, with the nodes' diagnosis.
     pub fn no_leader_reason(&self) -> String {
+        let diagnosis = self.leader_diagnosis().map(|detail| format!(" ({detail})"));
+        format!("the control group has no leader{}", diagnosis.unwrap_or_default())
+    }
+
+    /// Returns the detail of `TIM-N111` from the reporting node that has the most Raft state.
+    fn leader_diagnosis(&self) -> Option<&str> {
         let diagnoses = self.replies().filter_map(|reply| {
             let cause = reply
                 .causes
@@ -79,8 +88,7 @@ impl Observation {
                 .find(|cause| cause.code == node::NO_LEADER.code)?;
             Some((reply.control_group.as_ref()?.applied_index, &cause.detail))
         });
-        let diagnosis = diagnoses.max().map(|(_, detail)| format!(" ({detail})"));
-        format!("the control group has no leader{}", diagnosis.unwrap_or_default())
+        diagnoses.max().map(|(_, detail)| detail.as_str())
     }
 
     /// Whether a voter serves and still has its Raft state. A node with a new volume has the name but not the vote.
@@ -347,7 +355,7 @@ fn silent_nodes(observed: &Observation) -> Option<Judgement> {
             .to_owned()
     } else {
         format!(
-            "Messaging continues; no message is at risk; partition map changes are blocked until quorum returns. {}",
+            "Messaging continues; no message is at risk; partition map changes are blocked until quorum returns.{}",
             recovery_advice(observed)
         )
     };
@@ -455,32 +463,37 @@ fn split_view(observed: &Observation) -> Option<Judgement> {
     })
 }
 
+/// Returns a sentence to append if a node reports a lost quorum. Only nodes can tell that from a slow start.
 fn recovery_advice(observed: &Observation) -> String {
+    if observed
+        .leader_diagnosis()
+        .is_none_or(|detail| detail == NO_ELECTION)
+    {
+        return String::new();
+    }
     format!(
-        "If nodes or their volumes are lost, run tim recover {} (on Kubernetes: kubectl tim recover).",
+        " If nodes or their volumes are lost, run tim recover {} (on Kubernetes: kubectl tim recover).",
         observed.cluster
     )
 }
 
 fn control_group(observed: &Observation) -> Option<Judgement> {
-    let has_leader = observed.control_leader().is_some();
-    if !has_leader && observed.nodes.iter().any(NodeObservation::has_just_started) {
-        return Some(Judgement::new(
+    if observed.control_leader().is_some() {
+        return None;
+    }
+    let meaning = format!(
+        "Messaging continues; partition map changes are blocked.{}",
+        recovery_advice(observed)
+    );
+    Some(match observed.leader_diagnosis() {
+        None => Judgement::new(
             Verdict::Progressing,
             "the control group is electing a leader",
-            "Messaging continues; partition map changes are blocked.",
-        ));
-    }
-    (!has_leader).then(|| {
-        Judgement::new(
-            Verdict::Degraded,
-            observed.no_leader_reason(),
-            format!(
-                "Messaging continues; partition map changes are blocked. {}",
-                recovery_advice(observed)
-            ),
-        )
-        .because(&node::NO_LEADER)
+            meaning,
+        ),
+        Some(_) => {
+            Judgement::new(Verdict::Degraded, observed.no_leader_reason(), meaning).because(&node::NO_LEADER)
+        }
     })
 }
 

@@ -141,7 +141,7 @@ fn a_fresh_start_is_progress_whatever_is_there_already() {
     for node in &mut observed.nodes {
         node.runs_for = Some(FIRST_ANSWER_MAX + Duration::from_secs(1));
     }
-    assert_eq!(verdict(&observed), (Verdict::Degraded, code(&node::NO_LEADER)));
+    assert_eq!(verdict(&observed), (Verdict::Progressing, None), "a slow start");
     for node in &mut observed.nodes {
         node.reply = None;
     }
@@ -265,14 +265,37 @@ fn a_database_that_one_node_still_reaches_is_reachable() {
 }
 
 #[test]
-fn no_leader() {
-    let mut observed = healthy();
-    all_replies(&mut observed, |reply| {
-        let group = reply.control_group.as_mut().unwrap();
-        group.leader = false;
-        group.leader_raft_id = 0;
-    });
-    assert_eq!(verdict(&observed), (Verdict::Degraded, code(&node::NO_LEADER)));
+fn recovery_is_advised_only_if_a_node_reports_a_lost_quorum() {
+    for (detail, expected, is_advised) in [
+        (None, (Verdict::Progressing, None), false),
+        (
+            Some(NO_ELECTION),
+            (Verdict::Degraded, code(&node::NO_LEADER)),
+            false,
+        ),
+        (
+            Some("no quorum: cannot reach chat-1, chat-2"),
+            (Verdict::Degraded, code(&node::NO_LEADER)),
+            true,
+        ),
+    ] {
+        let mut observed = healthy();
+        all_replies(&mut observed, |reply| {
+            let group = reply.control_group.as_mut().unwrap();
+            group.leader = false;
+            group.leader_raft_id = 0;
+            reply.causes.extend(detail.map(|detail| ToldCause {
+                code: node::NO_LEADER.code.into(),
+                detail: detail.into(),
+            }));
+        });
+        assert_eq!(verdict(&observed), expected);
+        assert_eq!(judge(&observed).meaning.contains("tim recover"), is_advised);
+        observed.nodes[1].reply = None;
+        observed.nodes[2].reply = None;
+        assert_eq!(verdict(&observed).1, code(&node::NODE_UNREACHABLE));
+        assert_eq!(judge(&observed).meaning.contains("tim recover"), is_advised);
+    }
 }
 
 #[test]
