@@ -198,9 +198,7 @@ fn who_was_imported_into_a_node_logs_in_with_the_password_of_before() {
     crate::common::ensure_node_program();
     let place = Place::with_example();
     let at = |name: &str| place.folder.path().join(name);
-    let file = std::fs::read_to_string(place.file()).unwrap();
-    let more = "  listeners:\n  - {name: client, port: 5080}\n  - {name: admin, port: 5082, tls: true}\n";
-    std::fs::write(place.file(), file + more).unwrap();
+    place.declare_listeners([("admin", "tls: true")]);
     let up = place.run(&["up", "chat.yaml", "--detach", "--replicas", "1"]);
     assert_eq!(up.status.code(), Some(0), "{}{}", told(&up), place.logs());
 
@@ -242,11 +240,10 @@ fn who_was_imported_into_a_node_logs_in_with_the_password_of_before() {
 fn accounts_go_into_a_node_that_shows_a_certificate_of_the_users_own() {
     crate::common::ensure_node_program();
     let place = Place::with_example();
-    let listeners = "  listeners:\n  - {name: client, port: 5080}\n  \
-                     - {name: admin, port: 5082, tls: true, certificateSecretRef: {name: chat-tls}}\n";
+    place.declare_listeners([("admin", "tls: true, certificateSecretRef: {name: chat-tls}")]);
     let (secret, _) = crate::common::secret_of_a_certificate();
     let file = std::fs::read_to_string(place.file()).unwrap();
-    std::fs::write(place.file(), format!("{file}{listeners}{secret}")).unwrap();
+    std::fs::write(place.file(), format!("{file}{secret}")).unwrap();
     let up = place.run(&["up", "chat.yaml", "--detach", "--replicas", "1"]);
     assert_eq!(up.status.code(), Some(0), "{}{}", told(&up), place.logs());
     let hash = reference_hash("bob", "example.org", "of before");

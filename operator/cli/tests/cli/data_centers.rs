@@ -52,10 +52,7 @@ fn data_centres_chat_and_a_stopped_one_catches_up() {
     // Each data centre rotates on its own, and keeps replicating.
     let rotate = ["rotate", "storage-key", "--cluster", "west"];
     assert_eq!(place.exit_code(&rotate), 5, "it needs confirmation");
-    let rotated = output(
-        &place,
-        &[&rotate[..], &["--yes", "--wait", "--timeout=1m"]].concat(),
-    );
+    let rotated = output(&place, &[&rotate[..], &["--yes", "--wait"]].concat());
     assert!(
         rotated.contains("all rows are encrypted with storage key 2"),
         "{rotated}"
@@ -86,7 +83,7 @@ fn data_centres_chat_and_a_stopped_one_catches_up() {
     );
 
     // The first command still runs in the foreground. This one finds the manifest by itself.
-    output(&place, &["up", "--detach", "--timeout=2m"]);
+    output(&place, &["up", "--detach"]);
     await_east(&place, |east| east["state"] == "InSync" && east["owed"] == 0);
     assert_eq!(pid("west"), Some(west), "west was left running");
 

@@ -90,11 +90,7 @@ fn address_keeps_contacts_and_history_through_failover_and_moves() {
     ensure_node_program();
     let place = Place::empty();
     let port = tim_test_support::free_port().unwrap();
-    run(
-        &place,
-        &format!("up {EXAMPLE} --detach --timeout=2m --port {port}"),
-        0,
-    );
+    run(&place, &format!("up {EXAMPLE} --detach --port {port}"), 0);
     let (alice_address, bob_address) = join(&place);
     let mut bob = chat(&place, &format!("--cluster beta --as bob {alice_address}"));
     bob.type_line("/name Alice");
@@ -115,7 +111,7 @@ fn address_keeps_contacts_and_history_through_failover_and_moves() {
     bob.await_output("Alice: from the standby");
     assert!(alice.finish().success(), "{}", alice.errors());
 
-    run(&place, "up --detach --timeout=2m", 0);
+    run(&place, "up --detach", 0);
     let mut alice = chat(&place, "--cluster alpha --as alice --network Bob");
     await_note(&alice, "Found at 1 host.");
     let left = run(&place, &format!("network leave --cluster alpha {KEY}"), 0);

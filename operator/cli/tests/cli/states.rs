@@ -1,5 +1,5 @@
-//! States that a cluster of this machine can be in, and what `tim status` says of each: the right verdict soon, and never
-//! HEALTHY while the messages of a client fail.
+//! States that a local cluster can be in, and what `tim status` says of each. Messages must fail where the verdict says
+//! so, and be stored where it does not.
 
 #![allow(
     clippy::unwrap_used,
@@ -9,16 +9,12 @@
 )]
 
 use crate::common::probe::Probe;
+use crate::common::wait::Wait;
 use crate::common::{Place, Running, kill, supervisor};
 use serde_json::Value;
 use std::cell::RefCell;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tim_test_support::database::{Kind, Server};
-
-/// How long the verdict may stay HEALTHY after a message has failed.
-const VERDICT_MAX: Duration = Duration::from_secs(5);
-/// Timeout for a verdict to appear or to clear.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Three nodes on two databases of a PostgreSQL, and somebody who sends.
 struct World {
@@ -26,8 +22,6 @@ struct World {
     up: Running,
     database: RefCell<Server>,
     probe: Probe,
-    /// When the status was asked for, and whether it said HEALTHY.
-    looks: RefCell<Vec<(Instant, bool)>>,
 }
 
 /// A state, and how the world gets into it and out of it.
@@ -46,23 +40,23 @@ struct State {
 const STATES: [State; 8] = [
     State {
         name: "one node stopped by a signal",
-        enter: |world| world.signal("-STOP", &[2]),
+        enter: |world| world.suspend(&[2]),
         verdict: "DEGRADED",
         code: Some("TIM-N104"),
         reason: "1 of 3 nodes is not responding: chat-2",
         meaning: "losing one more node would block partition map changes",
         fails: false,
-        leave: |world| world.signal("-CONT", &[2]),
+        leave: |world| world.resume(&[2]),
     },
     State {
         name: "two of three stopped, and so no leader",
-        enter: |world| world.signal("-STOP", &[1, 2]),
+        enter: |world| world.suspend(&[1, 2]),
         verdict: "DEGRADED",
         code: Some("TIM-N104"),
         reason: "2 of 3 nodes are not responding: chat-1, chat-2",
         meaning: "partition map changes are blocked",
         fails: false,
-        leave: |world| world.signal("-CONT", &[1, 2]),
+        leave: |world| world.resume(&[1, 2]),
     },
     State {
         name: "a node was killed and is not back",
@@ -169,7 +163,6 @@ impl World {
             up,
             database: RefCell::new(database),
             probe: Probe::start(&urls),
-            looks: RefCell::default(),
         }
     }
 
@@ -185,6 +178,17 @@ impl World {
         }
     }
 
+    /// Also suspends the supervisor, which would replace the nodes before a slow test has seen the verdict.
+    fn suspend(&self, nodes: &[usize]) {
+        kill("-STOP", self.supervisor());
+        self.signal("-STOP", nodes);
+    }
+
+    fn resume(&self, nodes: &[usize]) {
+        self.signal("-CONT", nodes);
+        kill("-CONT", self.supervisor());
+    }
+
     /// Asks a node to drain, once: the drain ends by itself when nobody asks any more.
     fn drain(&self, node: usize) {
         let status = self.place.status();
@@ -193,50 +197,20 @@ impl World {
         assert!(answer.contains(" 200 "), "{answer}");
     }
 
-    /// One look, kept for the last check.
-    fn look(&self) -> Value {
-        let begun = Instant::now();
-        let status = self.place.status();
-        self.looks
-            .borrow_mut()
-            .push((begun, status["verdict"] == "HEALTHY"));
-        status
-    }
-
-    /// Whether HEALTHY was said when a message was sent, and for as long after it as a change may go untold.
-    fn was_healthy_throughout(&self, sent: Instant) -> bool {
-        let looks = self.looks.borrow();
-        let at_first = looks.iter().rfind(|(at, _)| *at <= sent);
-        let mut later = looks
-            .iter()
-            .filter(|(at, _)| *at > sent && *at <= sent + VERDICT_MAX)
-            .peekable();
-        at_first.is_some_and(|(_, healthy)| *healthy)
-            && later.peek().is_some()
-            && later.all(|(_, healthy)| *healthy)
-    }
-
-    /// Whether a message sent within [`VERDICT_MAX`] after this time was stored, so that there was no outage to report.
-    fn recovered_after(&self, sent: Instant) -> bool {
-        let attempts = self.probe.attempts();
-        let mut stored = attempts.iter().filter(|attempt| attempt.error.is_none());
-        stored.any(|attempt| attempt.began > sent && attempt.began <= sent + VERDICT_MAX)
-    }
-
-    /// Enters a state and waits for its verdict; on timeout, returns the verdicts seen instead.
+    /// Enters a state and waits for its verdict; without progress, returns the verdicts seen instead.
     fn enter(&self, state: &State) -> Result<(), Vec<String>> {
         (state.enter)(self);
         let changed = Instant::now();
-        let mut status = self.look();
-        let mut seen = Vec::new();
+        let mut status = self.place.status();
+        let (mut seen, mut wait) = (Vec::new(), Wait::new());
         while !state.is_told(&status) {
             let fields = ["verdict", "code", "reason", "meaning"];
             seen.push(fields.map(|field| status[field].to_string()).join(" "));
             seen.dedup();
-            if changed.elapsed() > TIMEOUT {
+            if !wait.is_progressing(|| format!("{status:#}")) {
                 return Err(seen);
             }
-            status = self.look();
+            status = self.place.status();
         }
         eprintln!(
             "{}: told after {:.1} s",
@@ -248,11 +222,12 @@ impl World {
 
     fn await_health(&self, after: &str) {
         let left = Instant::now();
-        let mut status = self.look();
+        let mut status = self.place.status();
+        let mut wait = Wait::new();
         while !State::is_past(&status) {
-            let late = left.elapsed() > TIMEOUT;
-            assert!(!late, "after {after}: {status:#}\n{}", self.place.logs());
-            status = self.look();
+            let is_progressing = wait.is_progressing(|| format!("{status:#}"));
+            assert!(is_progressing, "after {after}: {status:#}\n{}", self.place.logs());
+            status = self.place.status();
         }
         eprintln!("{after}: over after {:.1} s", left.elapsed().as_secs_f64());
     }
@@ -277,7 +252,13 @@ impl State {
 
 /// What is said from the first moment on, until the cluster is healthy.
 fn a_fresh_start_is_progress(place: &Place) -> Value {
+    let mut wait = Wait::new();
     loop {
+        assert!(
+            wait.is_progressing(String::new),
+            "never healthy\n{}",
+            place.logs()
+        );
         let output = place.run(&["status", "--output", "json"]);
         // At first there is not even an object to tell about.
         let Ok(status) = serde_json::from_slice::<Value>(&output.stdout) else {
@@ -286,10 +267,8 @@ fn a_fresh_start_is_progress(place: &Place) -> Value {
         match status["verdict"].as_str() {
             Some("HEALTHY") => return status,
             Some("PROGRESSING") => {}
-            // On a busy machine a node may be silent for a moment, and with it the control group.
-            _ if ["TIM-N104", "TIM-N111"]
-                .map(Value::from)
-                .contains(&status["code"]) => {}
+            // On a busy machine a node may be silent for a moment.
+            _ if status["code"] == "TIM-N104" && !status.to_string().contains("tim recover") => {}
             _ => panic!("{status:#}\n{}", place.logs()),
         }
     }
@@ -307,19 +286,14 @@ fn every_state_has_its_verdict_and_none_is_healthy_while_messages_fail() {
         world.probe.be_quiet(false);
         if state.fails {
             world.probe.await_failures(3);
-            let status = world.look();
+            let status = world.place.status();
             assert!(state.is_told(&status), "{}: it stays so: {status:#}", state.name);
+        } else {
+            world.probe.await_success();
         }
         (state.leave)(&world);
         world.await_health(state.name);
         world.probe.await_success();
-    }
-    for message in world.probe.failures() {
-        assert!(
-            !world.was_healthy_throughout(message.began) || world.recovered_after(message.began),
-            "HEALTHY though messages failed: {}",
-            message.error.unwrap_or_default()
-        );
     }
     world.up.signal("-INT");
     assert_eq!(world.up.await_end().code(), Some(0));

@@ -28,16 +28,7 @@ fn full_a_split_moves_slots_to_a_new_database_while_a_load_runs_and_nothing_is_l
         "json",
     ]);
     await_that("load", || load.errors().contains("answered"));
-    let split = place.run(&[
-        "split",
-        "chat",
-        "--at",
-        "262144",
-        "--wait",
-        "--yes",
-        "--timeout",
-        "2m",
-    ]);
+    let split = place.run(&["split", "chat", "--at", "262144", "--wait", "--yes"]);
     let said = String::from_utf8_lossy(&split.stderr).into_owned();
     assert_eq!(split.status.code(), Some(0), "{said}\n{}", place.logs());
     assert!(said.contains("chat-split-1 Completed"), "{said}");
@@ -89,10 +80,10 @@ fn measured(place: &Place, arguments: &[&str]) -> Value {
 #[test]
 fn sessions_over_tls_are_measured_and_come_back_from_a_node_that_was_killed() {
     let place = place();
-    let tls = "      accounts: {passwords: {memory_kib: 64, iterations: 1}}\n  \
-               listeners:\n  - {name: client, port: 5080, tls: true}\n  - {name: admin, port: 5082}\n";
+    let passwords = "      accounts: {passwords: {memory_kib: 64, iterations: 1}}\n";
     let file = std::fs::read_to_string(place.file()).unwrap();
-    std::fs::write(place.file(), file + tls).unwrap();
+    std::fs::write(place.file(), file + passwords).unwrap();
+    place.declare_listeners([("client", "tls: true")]);
     let up = place.run(&["up", "chat.yaml", "--detach"]);
     assert_eq!(up.status.code(), Some(0), "{}", place.logs());
     place.await_healthy(3);
@@ -125,9 +116,7 @@ fn sessions_over_tls_are_measured_and_come_back_from_a_node_that_was_killed() {
 #[test]
 fn a_chat_over_tls_trusts_the_clusters_own_authority_or_the_one_it_is_given() {
     let place = place();
-    let tls = "  listeners:\n  - {name: client, port: 5080, tls: true}\n";
-    let file = std::fs::read_to_string(place.file()).unwrap();
-    std::fs::write(place.file(), file + tls).unwrap();
+    place.declare_listeners([("client", "tls: true")]);
     let up = place.run(&["up", "chat.yaml", "--detach", "--replicas", "1"]);
     assert_eq!(up.status.code(), Some(0), "{}", place.logs());
     let mut bob = place.start(&["chat", "--as", "bob", "alice"]);
@@ -168,9 +157,8 @@ fn a_chat_over_tls_trusts_the_clusters_own_authority_or_the_one_it_is_given() {
 #[test]
 fn the_certificate_in_the_file_is_shown_and_people_of_this_machine_still_chat() {
     let place = place();
-    let tls =
-        "  listeners:\n  - {name: client, port: 5080, tls: true, certificateSecretRef: {name: chat-tls}}\n";
-    let file = std::fs::read_to_string(place.file()).unwrap() + tls;
+    place.declare_listeners([("client", "tls: true, certificateSecretRef: {name: chat-tls}")]);
+    let file = std::fs::read_to_string(place.file()).unwrap();
     let (secret, _) = secret_of_a_certificate();
     std::fs::write(place.file(), format!("{file}{secret}")).unwrap();
     let up = place.run(&["up", "chat.yaml", "--detach", "--replicas", "1"]);

@@ -1,12 +1,11 @@
 //! Who talks from a terminal: with accounts of one's own, and with those that were made elsewhere.
 
 use super::place;
-use crate::common::{Place, Running, await_that};
+use crate::common::{PATIENCE, Place, Running, await_that};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::process::Output;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 use tim_client::messenger::{Chat, ConversationList, MessengerOptions, Update};
 use tim_client::wire::Encoding;
 use tim_client::{Client, Credentials, Options, Server};
@@ -111,7 +110,7 @@ fn replies_edits_and_reactions_are_shown_and_read(url: &str, alice: &Running) {
         (last, reply)
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let within_limit = async { tokio::time::timeout(Duration::from_secs(60), as_carol).await };
+    let within_limit = async { tokio::time::timeout(PATIENCE, as_carol).await };
     let (last, reply) = runtime.block_on(within_limit).unwrap();
     alice.await_output(&format!("carol: (reply to #{last}) typo"));
     alice.await_output(&format!("#{reply} carol: corrected   (edited)"));

@@ -81,9 +81,7 @@ fn lost_quorum_is_reported_and_recovered_by_one_command() {
     );
     let after = await_three_voters(&place);
     assert_eq!(pids(&after), pids(&status), "no node was restarted");
-    let split: Vec<&str> = "split chat --at 262144 --yes --wait --timeout 2m"
-        .split(' ')
-        .collect();
+    let split: Vec<&str> = "split chat --at 262144 --yes --wait".split(' ').collect();
     let (code, text) = run(&place, &split);
     assert_eq!(code, Some(0), "{text}");
     assert_eq!(place.exit_code(&["down"]), 0);

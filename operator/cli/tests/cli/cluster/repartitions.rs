@@ -14,11 +14,7 @@ const PEERS: usize = 12;
 
 /// Runs `tim`, checks its exit code, and returns its standard output and standard error.
 fn streams(place: &Place, line: &str, code: i32) -> (String, String) {
-    let mut command = place.tim(&line.split_whitespace().collect::<Vec<_>>());
-    if !line.contains("--timeout") {
-        command.args(["--timeout", "2m"]);
-    }
-    let output = command.output().unwrap();
+    let output = place.run(&line.split_whitespace().collect::<Vec<_>>());
     let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     assert_eq!(
         output.status.code(),

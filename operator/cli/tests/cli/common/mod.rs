@@ -9,6 +9,7 @@
 
 pub(crate) mod probe;
 pub(crate) mod schema;
+pub(crate) mod wait;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -16,11 +17,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Output, Stdio};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use wait::Wait;
 
-/// Nothing that is waited for takes longer, even on a busy machine.
+/// The longest time without progress: within a [`Wait`], or for the response to one request.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
-const LOOK: Duration = Duration::from_millis(20);
+/// Replaces the total time limit of a command that waits. [`Place::run`] ends it on lack of progress instead.
+const NO_TIMEOUT: &str = "--timeout=1h";
 
 /// A folder with a cluster's file in it.
 pub(crate) struct Place {
@@ -79,9 +82,9 @@ pub(crate) fn ensure_node_program() {
 impl Place {
     /// An empty folder.
     pub(crate) fn empty() -> Self {
-        Self {
-            folder: tempfile::tempdir().unwrap(),
-        }
+        let folder = tempfile::tempdir().unwrap();
+        wait::watch_logs(folder.path());
+        Self { folder }
     }
 
     /// With the project's example in it, as `chat.yaml`.
@@ -102,11 +105,27 @@ impl Place {
         std::fs::write(self.file(), text.replace(from, to)).unwrap();
     }
 
+    /// Appends `spec.listeners` to the manifest, each with its further fields. A declared port must be free, so every
+    /// listener gets one of its own.
+    pub(crate) fn declare_listeners<const N: usize>(&self, listeners: [(&str, &str); N]) -> [u16; N] {
+        let mut text = std::fs::read_to_string(self.file()).unwrap() + "  listeners:\n";
+        let ports = listeners.map(|(name, fields)| {
+            let port = tim_test_support::free_port().unwrap();
+            text.push_str(&format!("  - {{name: {name}, port: {port}, {fields}}}\n"));
+            port
+        });
+        std::fs::write(self.file(), text).unwrap();
+        ports
+    }
+
     /// `tim` in this folder, its output not a terminal.
     pub(crate) fn tim(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(program());
+        let has = |prefix: &str| arguments.iter().any(|argument| argument.starts_with(prefix));
+        let waits = has("--detach") || has("--wait") || matches!(arguments, ["down" | "recover", ..]);
         command
             .args(arguments)
+            .args((waits && !has("--timeout")).then_some(NO_TIMEOUT))
             .current_dir(self.folder.path())
             // Whatever runs this test, `tim` was not started through cargo.
             .env_remove("CARGO")
@@ -123,7 +142,24 @@ impl Place {
 
     /// Runs to the end.
     pub(crate) fn run(&self, arguments: &[&str]) -> Output {
-        self.tim(arguments).output().unwrap()
+        let files = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
+        let [stdout, stderr] = files.each_ref().map(|file| file.reopen().unwrap());
+        let mut child = self.tim(arguments).stdout(stdout).stderr(stderr).spawn().unwrap();
+        let read = || files.each_ref().map(|file| std::fs::read(file).unwrap());
+        let printed = || String::from_utf8_lossy(&read().concat()).into_owned();
+        let mut wait = Wait::new();
+        while child.try_wait().unwrap().is_none() {
+            if !wait.is_progressing(printed) {
+                let _ = (child.kill(), child.wait());
+                panic!("tim {arguments:?} never ends\n{}\n{}", printed(), self.logs());
+            }
+        }
+        let (status, [stdout, stderr]) = (child.wait().unwrap(), read());
+        Output {
+            status,
+            stdout,
+            stderr,
+        }
     }
 
     /// Runs to the end and gives the exit code.
@@ -149,18 +185,17 @@ impl Place {
         what: &str,
         wanted: impl Fn(&serde_json::Value) -> bool,
     ) -> serde_json::Value {
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::new();
         loop {
             let status = self.status();
             if wanted(&status) {
                 return status;
             }
             assert!(
-                Instant::now() < deadline,
+                wait.is_progressing(|| format!("{status:#}")),
                 "never {what}: {status:#}\n{}",
                 self.logs()
             );
-            std::thread::sleep(LOOK);
         }
     }
 
@@ -173,15 +208,14 @@ impl Place {
 
     /// The ends of all logs, for a test that fails.
     pub(crate) fn logs(&self) -> String {
-        let clusters = entries(&self.folder.path().join(".tim"));
-        let logs = clusters.flat_map(|cluster| entries(&cluster.path().join("logs")));
-        logs.map(|log| {
-            let text = std::fs::read_to_string(log.path()).unwrap_or_default();
-            let lines: Vec<&str> = text.lines().rev().take(15).collect();
-            let end: Vec<&str> = lines.into_iter().rev().collect();
-            format!("== {}\n{}\n", log.path().display(), end.join("\n"))
-        })
-        .collect()
+        log_files(self.folder.path())
+            .map(|log| {
+                let text = std::fs::read_to_string(&log).unwrap_or_default();
+                let lines: Vec<&str> = text.lines().rev().take(15).collect();
+                let end: Vec<&str> = lines.into_iter().rev().collect();
+                format!("== {}\n{}\n", log.display(), end.join("\n"))
+            })
+            .collect()
     }
 }
 
@@ -226,6 +260,11 @@ pub(crate) fn supervisor(folder: &Path) -> Option<u64> {
     holder(&folder.join(".tim/chat.lock"))
 }
 
+fn log_files(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let logs = entries(&folder.join(".tim")).flat_map(|cluster| entries(&cluster.path().join("logs")));
+    logs.map(|log| log.path())
+}
+
 fn entries(directory: &Path) -> impl Iterator<Item = std::fs::DirEntry> + use<> {
     std::fs::read_dir(directory).into_iter().flatten().flatten()
 }
@@ -266,7 +305,7 @@ pub(crate) fn http(url: &str, method: &str, path: &str) -> String {
 fn request(url: &str, what: &str, headers: &str) -> String {
     let authority = url.split("//").nth(1).unwrap().split('/').next().unwrap();
     let mut stream = TcpStream::connect(authority).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
     write!(
         stream,
         "{what} HTTP/1.1\r\nHost: {authority}\r\n{headers}\r\n\r\n"
@@ -291,10 +330,9 @@ pub(crate) fn upgrades(url: &str, path: &str) -> bool {
 
 /// Waits until that is so.
 pub(crate) fn await_that(what: &str, wanted: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::new();
     while !wanted() {
-        assert!(Instant::now() < deadline, "never {what}");
-        std::thread::sleep(LOOK);
+        assert!(wait.is_progressing(String::new), "never {what}");
     }
 }
 
@@ -337,7 +375,7 @@ impl Running {
 
     /// Waits for a text in the output, and gives all of it.
     pub(crate) fn await_output(&self, wanted: &str) -> String {
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::new();
         loop {
             let output = self.output();
             if output.contains(wanted) {
@@ -345,10 +383,9 @@ impl Running {
             }
             let errors = self.errors();
             assert!(
-                Instant::now() < deadline,
+                wait.is_progressing(|| format!("{output}{errors}")),
                 "never {wanted:?} in\n{output}\n{errors}"
             );
-            std::thread::sleep(LOOK);
         }
     }
 
@@ -366,29 +403,21 @@ impl Running {
         self.await_end()
     }
 
-    /// What it has said last may still be on its way; who it has left behind may hold the pipe for longer.
-    fn await_rest(&self) {
-        const LIMIT: Duration = Duration::from_secs(2);
-        let deadline = Instant::now() + LIMIT;
-        while !self.readers.iter().all(JoinHandle::is_finished) && Instant::now() < deadline {
-            std::thread::sleep(LOOK);
-        }
-    }
-
     pub(crate) fn await_end(&mut self) -> ExitStatus {
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::new();
         loop {
             if let Some(status) = self.child.try_wait().unwrap() {
-                self.await_rest();
+                await_that("the end of its output", || {
+                    self.readers.iter().all(JoinHandle::is_finished)
+                });
                 return status;
             }
             assert!(
-                Instant::now() < deadline,
+                wait.is_progressing(|| self.output() + &self.errors()),
                 "never ends\n{}\n{}",
                 self.output(),
                 self.errors()
             );
-            std::thread::sleep(LOOK);
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tim_client::wire::Encoding;
 use tim_client::{Address, Client, Credentials, Events, Options, ReconnectPolicy, Server, register};
 
@@ -17,8 +17,6 @@ const SEND_MAX: Duration = Duration::from_secs(2);
 /// One message.
 #[derive(Debug, Clone)]
 pub(crate) struct Attempt {
-    /// When it was sent.
-    pub(crate) began: Instant,
     /// Why it failed, if it did.
     pub(crate) error: Option<String>,
 }
@@ -121,10 +119,8 @@ async fn send(
     while !stop.load(Ordering::Relaxed) {
         let is_quiet = quiet.lock().await;
         if !*is_quiet {
-            let began = Instant::now();
             let outcome = sender.send_text(&to, "still there?").await;
             let attempt = Attempt {
-                began,
                 error: outcome.err().map(|error| error.to_string()),
             };
             attempts.lock().unwrap().push(attempt);
