@@ -104,9 +104,9 @@ pub static NO_LEADER: Cause = Cause {
     name: "no_control_leader",
     reason: "NoControlLeader",
     what: "The control group (Raft) has no leader.",
-    why: "It has no quorum: a majority of its voters must be reachable.",
+    why: "An election has not finished, or a majority of its voters is unreachable.",
     meaning: "Messaging continues. Partition map changes wait until a leader is elected.",
-    remedy: "restore the missing nodes; if they or their volumes are lost, run tim recover CLUSTER",
+    remedy: "run tim status, which shows whether the quorum is lost and what to do",
     severity: Severity::Retried,
 };
 
