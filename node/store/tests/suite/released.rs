@@ -1,11 +1,17 @@
-//! Every row that a released node has written is read back. `e2e/fixtures/generate.py` has the scenario.
+//! Every row that a released node has written is read back. `e2e/fixtures/generator` has the scenarios.
+
+#[path = "released/messenger.rs"]
+mod messenger;
+#[path = "released/replicated.rs"]
+mod replicated;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 
-use tim_core::conversation::Entry;
+use tim_core::conversation::{ConversationState, Entry, Room, RoomMember};
 use tim_core::id::{AccountId, ConversationId, Epoch, RoomId, Seq, Slot};
 use tim_core::placement;
+use tim_store::keys::StorageKey;
 use tim_store::{
     BlockQuery, Database, EntriesAfter, FenceState, Happened, PositionQuery, Recipient, StandingQuery,
 };
@@ -19,6 +25,9 @@ use crate::support::{
 on_every_engine!(released_data_is_read_whole);
 
 const NAMES: [&str; 6] = ["alice", "bob", "carol", "dave", "erin", "mallory"];
+
+/// The only release without the messenger extension, data centres and federation.
+const FIRST_RELEASE: &str = "bf082fe";
 
 /// The entries of each conversation, oldest first, as kind and sender. Repetitions are listed once.
 const CONVERSATIONS: [(&str, &str); 7] = [
@@ -57,7 +66,7 @@ const TEXTS: [(&str, u64, &str); 7] = [
 ];
 
 /// Tables without user data. `prepare`, `check_cluster` and the node test in `tim-cli` cover those that a cluster still reads.
-const CONTROL_TABLES: &str = "'tim_migration', 'tim_binding', 'tim_bootstrap', 'tim_account_rule', 'tim_fence', 'tim_copy', 'tim_change'";
+const CONTROL_TABLES: &str = "'tim_migration', 'tim_binding', 'tim_bootstrap', 'tim_account_rule', 'tim_fence', 'tim_copy', 'tim_change', 'tim_storage_key'";
 
 /// The two databases of a fixture, and a count of the rows that have been read from them.
 struct Released {
@@ -65,8 +74,9 @@ struct Released {
     databases: Vec<Database>,
     facts: HashMap<String, String>,
     read: BTreeMap<&'static str, usize>,
-    /// The tables of the release, before any migration.
-    tables: String,
+    /// The tables of the release, before any migration. Listed only on SQLite.
+    tables: Vec<String>,
+    has_messenger: bool,
 }
 
 async fn released_data_is_read_whole(engine: Engine) {
@@ -76,8 +86,10 @@ async fn released_data_is_read_whole(engine: Engine) {
         released.read_accounts().await;
         released.read_tokens().await;
         released.read_conversations().await;
-        released.read_room().await;
         released.read_queues().await;
+        if released.has_messenger {
+            released.read_messenger().await;
+        }
         released.check_nothing_is_unread().await;
         released.check_writes_continue().await;
     }
@@ -85,6 +97,24 @@ async fn released_data_is_read_whole(engine: Engine) {
 
 fn contains(bytes: &[u8], text: &str) -> bool {
     String::from_utf8_lossy(bytes).contains(text)
+}
+
+/// Parses a fact that lists keys in hexadecimal.
+fn key_ring(fact: &str) -> Vec<StorageKey> {
+    let byte = |key: &str, index: usize| u8::from_str_radix(&key[2 * index..][..2], 16).unwrap();
+    fact.split(' ')
+        .map(|key| StorageKey::new(std::array::from_fn(|index| byte(key, index))))
+        .collect()
+}
+
+/// Copies a SQLite database of an extracted cluster.
+fn copy_sqlite(directory: &Path, cluster: &str, name: &str, to: &Fresh) {
+    for suffix in ["", "-wal"] {
+        let file = directory.join(format!(".tim/{cluster}/data/{name}.db{suffix}"));
+        if suffix.is_empty() || file.exists() {
+            std::fs::copy(file, to.directory.path().join(format!("d0.db{suffix}"))).unwrap();
+        }
+    }
 }
 
 impl Released {
@@ -97,28 +127,24 @@ impl Released {
             Engine::MariaDb => "mariadb",
         };
         let facts = fixture::extract(release, name, directory.path()).unwrap();
-        let byte = |index: usize| u8::from_str_radix(&facts["storage_key"][2 * index..][..2], 16).unwrap();
-        let key = std::array::from_fn(byte);
-        let (mut databases, mut tables) = (Vec::new(), String::new());
+        let ring = key_ring(&facts["storage_key"]);
+        let (mut databases, mut tables) = (Vec::new(), Vec::new());
         for (side, name) in sides.iter().zip(["d0", "d1"]) {
             if engine == Engine::Sqlite {
-                for suffix in ["", "-wal"] {
-                    let file = directory.path().join(format!(".tim/chat/data/{name}.db{suffix}"));
-                    if file.exists() {
-                        std::fs::copy(file, side.directory.path().join(format!("d0.db{suffix}"))).unwrap();
-                    }
-                }
+                copy_sqlite(directory.path(), "chat", name, side);
                 let text = format!(
-                    "SELECT group_concat(name, ' ') FROM (SELECT name FROM sqlite_master \
-                     WHERE type = 'table' AND name NOT IN ({CONTROL_TABLES}) ORDER BY name)"
+                    "SELECT group_concat(name, ' ') FROM sqlite_master \
+                     WHERE type = 'table' AND name NOT IN ({CONTROL_TABLES})"
                 );
-                tables = side.sql(&text).await;
+                tables = side.sql(&text).await.split(' ').map(str::to_owned).collect();
             } else {
                 let dump = std::fs::read_to_string(directory.path().join(format!("{name}.sql"))).unwrap();
                 Raw::open(side).await.run(&dump).await;
             }
-            let (_, database) = node_with("default.chat", key, name, &side.dsn);
+            let (store, database) = node_with("default.chat", *ring[0], name, &side.dsn);
+            store.extend_keys(&ring).unwrap();
             database.prepare().await.unwrap();
+            assert_eq!(database.key_state().unwrap().completed as usize, ring.len());
             databases.push(database);
         }
         Self {
@@ -127,6 +153,7 @@ impl Released {
             facts,
             read: BTreeMap::new(),
             tables,
+            has_messenger: !release.ends_with(FIRST_RELEASE),
         }
     }
 
@@ -148,8 +175,8 @@ impl Released {
     fn conversation(&self, name: &str) -> ConversationId {
         match name.split_once(' ') {
             Some((one, other)) => placement::direct_conversation(&self.id(one), &self.id(other)),
-            None if name == "room" => {
-                placement::room_conversation(&RoomId::new(&self.facts["room"]).unwrap())
+            None if name.ends_with("room") => {
+                placement::room_conversation(&RoomId::new(&self.facts[name]).unwrap())
             }
             None => placement::system_conversation(&self.id(name)),
         }
@@ -158,7 +185,8 @@ impl Released {
     fn name_of(&self, id: &AccountId) -> &'static str {
         NAMES
             .into_iter()
-            .find(|name| self.id(name) == *id)
+            .chain(messenger::NAMES)
+            .find(|name| self.facts.get(*name).is_some_and(|fact| fact == id.as_str()))
             .unwrap_or("system")
     }
 
@@ -205,18 +233,8 @@ impl Released {
                     "{name}"
                 ),
             }
-            let list = database
-                .lists_of(&[(id, epoch)])
-                .await
-                .unwrap()
-                .remove(0)
-                .unwrap();
             self.count("tim_account", 1);
-            self.count(
-                "tim_account_conversation",
-                list.conversations.len() + list.classes.len(),
-            );
-            listed.extend(list.conversations.iter().map(|entry| entry.conversation));
+            listed.extend(self.read_list(name).await);
         }
         assert_eq!(
             listed,
@@ -225,6 +243,22 @@ impl Released {
                 .map(|(name, _)| self.conversation(name))
                 .collect()
         );
+    }
+
+    /// Returns an account's conversations.
+    async fn read_list(&mut self, name: &str) -> Vec<ConversationId> {
+        let id = self.id(name);
+        let (database, epoch) = self.place(id.as_bytes());
+        let mut lists = database.lists_of(&[(id, epoch)]).await.unwrap();
+        let list = lists.remove(0).unwrap();
+        self.count(
+            "tim_account_conversation",
+            list.conversations.len() + list.classes.len(),
+        );
+        list.conversations
+            .iter()
+            .map(|entry| entry.conversation)
+            .collect()
     }
 
     async fn read_tokens(&mut self) {
@@ -253,46 +287,70 @@ impl Released {
         database.entries_after(query).await.unwrap()
     }
 
+    /// Returns the entries in the form of [`CONVERSATIONS`].
+    fn outline<'a>(&self, entries: impl IntoIterator<Item = &'a Entry>) -> String {
+        let show = |entry: &Entry| format!("{:?}/{}", entry.kind, self.name_of(&entry.sender));
+        let mut shown: Vec<String> = entries.into_iter().map(show).collect();
+        shown.dedup();
+        shown.join(" ")
+    }
+
+    async fn read_conversation(&mut self, name: &str) -> (ConversationState, Vec<Entry>) {
+        let entries = self.entries(name).await;
+        let conversation = self.conversation(name);
+        let (database, epoch) = self.place(&conversation.0);
+        let states = database.open_conversations(&[(conversation, epoch)]).await;
+        let state = states.unwrap().remove(0).unwrap();
+        let trimmed = database.trimmed_up_to(epoch, &conversation).await.unwrap().0;
+        assert_eq!(state.head.0, trimmed + entries.len() as u64, "{name}");
+        self.count("tim_conversation", 1);
+        self.count("tim_message", entries.len());
+        self.count("tim_trimmed", usize::from(trimmed > 0));
+        self.count("tim_room", usize::from(state.room.is_some()));
+        (state, entries)
+    }
+
+    /// Returns the highest of a member's cursors.
+    async fn read_cursors(&mut self, name: &str, member: &str) -> Option<u64> {
+        let (conversation, account) = (self.conversation(name), self.id(member));
+        let (database, epoch) = self.place(&conversation.0);
+        let query = PositionQuery {
+            conversation,
+            epoch,
+            account,
+        };
+        let position = database.positions(&[query]).await.unwrap().remove(0).unwrap();
+        self.count("tim_member", position.cursors.len());
+        position.cursors.iter().map(|cursor| cursor.cursor.0).max()
+    }
+
+    async fn read_member(&mut self, room: &str, member: &str) -> Option<RoomMember> {
+        let (conversation, account) = (self.conversation(room), self.id(member));
+        let (database, epoch) = self.place(&conversation.0);
+        let query = StandingQuery {
+            conversation,
+            epoch,
+            account,
+        };
+        let member = database.standings(&[query]).await.unwrap().remove(0).unwrap();
+        self.count("tim_room_member", usize::from(member.is_some()));
+        member
+    }
+
     async fn read_conversations(&mut self) {
         let mut cursors = HashMap::new();
         for (name, expected) in CONVERSATIONS {
-            let entries = self.entries(name).await;
-            let show = |entry: &Entry| format!("{:?}/{}", entry.kind, self.name_of(&entry.sender));
-            let mut shown: Vec<String> = entries.iter().map(show).collect();
-            shown.dedup();
-            assert_eq!(shown.join(" "), expected, "{name}");
+            let (state, entries) = self.read_conversation(name).await;
+            assert_eq!(self.outline(&entries), expected, "{name}");
             assert!(
                 !entries.iter().any(|entry| contains(&entry.body, "erased")),
                 "{name}"
             );
-            let conversation = self.conversation(name);
-            let (database, epoch) = self.place(&conversation.0);
-            let state = database
-                .open_conversations(&[(conversation, epoch)])
-                .await
-                .unwrap();
-            let trimmed = database.trimmed_up_to(epoch, &conversation).await.unwrap().0;
-            assert_eq!(
-                state[0].as_ref().unwrap().head.0,
-                trimmed + entries.len() as u64,
-                "{name}"
-            );
-            self.count("tim_conversation", 1);
-            self.count("tim_message", entries.len());
-            self.count("tim_trimmed", usize::from(trimmed > 0));
             for member in NAMES {
-                let account = self.id(member);
-                let query = PositionQuery {
-                    conversation,
-                    epoch,
-                    account,
-                };
-                let position = database.positions(&[query]).await.unwrap().remove(0).unwrap();
-                self.count("tim_member", position.cursors.len());
-                cursors.insert(
-                    (name, member),
-                    position.cursors.iter().map(|cursor| cursor.cursor.0).max(),
-                );
+                cursors.insert((name, member), self.read_cursors(name, member).await);
+            }
+            if name == "room" {
+                self.read_room(&state.room.unwrap()).await;
             }
         }
         assert_eq!(
@@ -307,28 +365,14 @@ impl Released {
         }
     }
 
-    async fn read_room(&mut self) {
-        let conversation = self.conversation("room");
-        let (database, epoch) = self.place(&conversation.0);
-        let mut states = database
-            .open_conversations(&[(conversation, epoch)])
-            .await
-            .unwrap();
-        let room = states.remove(0).unwrap().room.unwrap();
+    async fn read_room(&mut self, room: &Room) {
         assert_eq!(room.profile.topic.as_deref(), Some("Tea party"));
         assert_eq!(
             (&room.founder, room.private, room.members),
             (&self.id("alice"), true, 2)
         );
-        self.count("tim_room", 1);
         for name in NAMES {
-            let account = self.id(name);
-            let query = StandingQuery {
-                conversation,
-                epoch,
-                account,
-            };
-            let member = database.standings(&[query]).await.unwrap().remove(0).unwrap();
+            let member = self.read_member("room", name).await;
             let standing = member.map(|member| member.standing);
             assert_eq!(
                 standing.is_some_and(|it| it.is_member()),
@@ -340,14 +384,15 @@ impl Released {
                 name == "mallory",
                 "{name}"
             );
-            self.count("tim_room_member", usize::from(standing.is_some()));
         }
     }
 
     /// Blocks, deletions and the outbox.
     async fn read_queues(&mut self) {
         let (mut blocks, mut deletions, mut events) = (Vec::new(), Vec::new(), Vec::new());
+        let mut push_notices = Vec::new();
         for database in &self.databases {
+            push_notices.extend(database.push_notices(i64::MAX, 0, 500).await.unwrap());
             let query = BlockQuery {
                 now_ms: 0,
                 said_after_ms: 0,
@@ -376,14 +421,15 @@ impl Released {
             happened.iter().map(|it| std::mem::discriminant(*it)).collect();
         assert_eq!(
             kinds.len(),
-            4,
-            "messages, room messages, room changes and presence"
+            4 + usize::from(self.has_messenger),
+            "messages, room messages, room changes and presence; edits and reactions"
         );
         let is_last = |it: &&Happened| matches!(it, Happened::Message { entry, .. } if contains(&entry.body, "undelivered"));
         assert!(happened.iter().any(is_last));
         self.count("tim_account_block", blocks.len());
         self.count("tim_account_deletion", deletions.len());
-        self.count("tim_outbox", events.len());
+        assert!(push_notices.iter().all(|queued| queued.notice.is_some()));
+        self.count("tim_outbox", events.len() + push_notices.len());
     }
 
     async fn check_nothing_is_unread(&self) {
@@ -407,10 +453,10 @@ impl Released {
                 "{table}: {read} of {rows} rows were read"
             );
         }
-        if self.sides[0].engine == Engine::Sqlite {
-            assert_eq!(
-                self.read.keys().copied().collect::<Vec<_>>().join(" "),
-                self.tables
+        for table in self.tables.iter().map(String::as_str) {
+            assert!(
+                self.read.contains_key(table) || replicated::has_table(table),
+                "no test reads {table}"
             );
         }
     }

@@ -1,8 +1,14 @@
-//! `tim up` on a data directory that a released version has written. `e2e/fixtures/generate.py` has the scenario.
+//! `tim up` on a data directory that a released version has written. `e2e/fixtures/generator` has the scenarios.
 
 #![allow(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 
+mod encryption;
+mod extracted;
+mod messenger;
+mod several_clusters;
+
 use crate::common::{PATIENCE, Place, await_that, ensure_node_program};
+use extracted::{Extracted, has_messenger};
 use serde_json::json;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
@@ -32,6 +38,7 @@ fn write_manifest(place: &Place, webhook: &str) {
             "partitioning": {"layout": [{"from": 0, "database": "d0"}]},
             "drain": {"timeoutSeconds": 10},
             "config": {"inline": {
+                "sessions": {"per_account_max": 10},
                 "webhooks": {"url": webhook, "secret_file": secret, "include_content": true},
             }},
         },
@@ -84,15 +91,20 @@ fn released_data_directory_starts_and_serves_its_content() {
     ensure_node_program();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     for release in fixture::releases().unwrap() {
-        let place = Place::empty();
-        let facts = fixture::extract(&release, "sqlite", place.folder.path()).unwrap();
+        let extracted = Extracted::new(&release, "sqlite");
+        let Extracted { place, facts, .. } = &extracted;
         let received = Arc::<Mutex<String>>::default();
-        write_manifest(&place, &runtime.block_on(serve_webhook(Arc::clone(&received))));
+        write_manifest(place, &runtime.block_on(serve_webhook(Arc::clone(&received))));
         let _up = place.start(&["up", "chat.yaml"]);
         let status = place.await_healthy(1);
         let url = status["nodes"][0]["clientUrl"].as_str().unwrap();
-        let chat = async { tokio::time::timeout(PATIENCE, check_chat(url, &facts)).await };
+        let chat = async { tokio::time::timeout(PATIENCE, check_chat(url, facts)).await };
         runtime.block_on(Box::pin(chat)).unwrap();
+        if has_messenger(&release) {
+            runtime.block_on(Box::pin(messenger::check(url, facts)));
+            encryption::check_stored_devices(&extracted);
+            encryption::check_recovery(&extracted);
+        }
         await_that("the outbox is delivered", || {
             let received = received.lock().unwrap();
             ["hello bob", "hello room", "room.changed", "undelivered"]
@@ -106,10 +118,9 @@ fn released_data_directory_starts_and_serves_its_content() {
 fn stored_move_resumes_and_rolls_back() {
     ensure_node_program();
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let place = Place::empty();
     let fixtures = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../e2e/fixtures/level-2");
-    let facts = fixture::extract(&fixtures, "pending-move", place.folder.path()).unwrap();
-    write_manifest(&place, &runtime.block_on(serve_webhook(Arc::default())));
+    let Extracted { place, facts, .. } = &Extracted::new(&fixtures, "pending-move");
+    write_manifest(place, &runtime.block_on(serve_webhook(Arc::default())));
     let _up = place.start(&["up", "chat.yaml"]);
     let await_first_range_in = |database: &str| {
         await_that("the range has its database", || {
@@ -126,6 +137,6 @@ fn stored_move_resumes_and_rolls_back() {
     }
     let status = place.await_healthy(1);
     let url = status["nodes"][0]["clientUrl"].as_str().unwrap();
-    let chat = async { tokio::time::timeout(PATIENCE, check_chat(url, &facts)).await };
+    let chat = async { tokio::time::timeout(PATIENCE, check_chat(url, facts)).await };
     runtime.block_on(Box::pin(chat)).unwrap();
 }

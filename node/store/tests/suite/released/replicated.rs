@@ -1,0 +1,106 @@
+//! The databases of data centres and federated clusters. The `released` tests of `tim-cli` resume them.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use tim_store::Database;
+use tim_store::keys::StorageKey;
+use tim_store::rotation::RotationStep;
+use tim_test_support::fixture;
+
+use super::{FIRST_RELEASE, copy_sqlite, key_ring};
+use crate::support::{Engine, Fresh, node_with};
+
+/// The tables that a cluster on its own leaves empty.
+const DATA_CENTER_TABLES: [&str; 4] = ["tim_data_center", "tim_event", "tim_owed", "tim_replica"];
+const FEDERATION_TABLES: [&str; 5] = [
+    "tim_host",
+    "tim_hosting_task",
+    "tim_logged_record",
+    "tim_peer",
+    "tim_signed_event",
+];
+
+pub(super) fn has_table(table: &str) -> bool {
+    DATA_CENTER_TABLES.contains(&table) || FEDERATION_TABLES.contains(&table)
+}
+
+/// Returns the tables that have a value encrypted with the key of this ID. A value begins with a version and that ID.
+async fn tables_with_key(fresh: &Fresh, id: u32) -> BTreeSet<String> {
+    let columns = "SELECT group_concat(t.name || '.' || c.name, ' ') \
+        FROM sqlite_master t, pragma_table_info(t.name) c WHERE t.type = 'table' AND c.type = 'BLOB'";
+    let mut tables = BTreeSet::new();
+    for column in fresh.sql(columns).await.split(' ') {
+        let (table, _) = column.split_once('.').unwrap();
+        let count = format!("SELECT COUNT(*) FROM {table} WHERE substr({column}, 2, 4) = X'{id:08x}'");
+        if fresh.sql(&count).await != "0" {
+            tables.insert(table.to_owned());
+        }
+    }
+    tables
+}
+
+/// Opens a cluster's database and checks that every value decrypts: a key rotation leaves none with the old key.
+async fn open_and_decrypt(directory: &Path, cluster: &str, key: &str) -> (Fresh, Database) {
+    let fresh = Fresh::new(Engine::Sqlite).await;
+    copy_sqlite(directory, cluster, "sqlite", &fresh);
+    let mut ring = key_ring(key);
+    let (store, database) = node_with(&format!("default.{cluster}"), *ring[0], "sqlite", &fresh.dsn);
+    let old = store.extend_keys(&ring).unwrap().0 as u32;
+    database.prepare().await.unwrap();
+    assert!(
+        tables_with_key(&fresh, old).await.contains("tim_event"),
+        "{cluster}"
+    );
+
+    ring.push(StorageKey::new([2; 32]));
+    let new = store.extend_keys(&ring).unwrap().generation();
+    while database.rotate(new).await.unwrap() != RotationStep::Done {}
+    assert_eq!(tables_with_key(&fresh, old).await, BTreeSet::new(), "{cluster}");
+    (fresh, database)
+}
+
+async fn check_filled(fresh: &Fresh, tables: &[&str]) {
+    for table in tables {
+        assert_ne!(
+            fresh.sql(&format!("SELECT COUNT(*) FROM {table}")).await,
+            "0",
+            "{table}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn released_replicated_data_decrypts_and_keeps_its_backlog() {
+    let mut releases = fixture::releases().unwrap();
+    releases.retain(|release| !release.ends_with(FIRST_RELEASE));
+    assert!(!releases.is_empty(), "e2e/fixtures has only the first release");
+    for release in releases {
+        let directory = tempfile::tempdir().unwrap();
+        let facts = fixture::extract(&release, "data-centers", directory.path()).unwrap();
+        for cluster in ["east", "west"] {
+            let (fresh, database) = open_and_decrypt(directory.path(), cluster, &facts["storage_key"]).await;
+            check_filled(&fresh, &DATA_CENTER_TABLES).await;
+            assert!(database.total_backlog().await.unwrap().rows > 0, "{cluster}");
+        }
+
+        let directory = tempfile::tempdir().unwrap();
+        let facts = fixture::extract(&release, "federation", directory.path()).unwrap();
+        for (cluster, user) in [("alpha", "alice"), ("beta", "bob"), ("gamma", "alice")] {
+            let key = &facts[&format!("{cluster}_storage_key")];
+            let (fresh, database) = open_and_decrypt(directory.path(), cluster, key).await;
+            let hosted = database.hosted_addresses(None).await.unwrap();
+            let hosted: Vec<_> = hosted
+                .iter()
+                .map(|host| host.record.address.to_string())
+                .collect();
+            assert_eq!(hosted, [facts[user].as_str()]);
+            let tasks = database.next_hosting_tasks(100).await.unwrap();
+            assert!(tasks.iter().all(|queued| queued.task.is_some()), "{cluster}");
+            if cluster == "alpha" {
+                check_filled(&fresh, &FEDERATION_TABLES).await;
+                assert!(database.total_backlog().await.unwrap().rows > 0);
+            }
+        }
+    }
+}

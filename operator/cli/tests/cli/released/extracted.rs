@@ -1,0 +1,127 @@
+//! A fixture's archive, extracted into a directory in which `tim` can run.
+
+use crate::common::{Place, Running, await_that};
+use serde_json::Value;
+use std::collections::HashMap;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use tim_test_support::{fixture, free_port};
+use tokio::net::TcpSocket;
+
+/// Returns whether a release has the messenger extension, encryption, data centres and federation.
+pub(super) fn has_messenger(release: &Path) -> bool {
+    !release.ends_with("bf082fe")
+}
+
+pub(super) fn releases_with_messenger() -> Vec<PathBuf> {
+    let mut releases = fixture::releases().unwrap();
+    releases.retain(|release| has_messenger(release));
+    assert!(!releases.is_empty(), "e2e/fixtures has only the first release");
+    releases
+}
+
+pub(super) struct Extracted {
+    pub(super) place: Place,
+    pub(super) facts: HashMap<String, String>,
+    /// Federated clusters dial each other's former ports. These sockets refuse that, and keep other tests off them.
+    _former_ports: Vec<TcpSocket>,
+}
+
+impl Extracted {
+    /// Extracts an archive, and moves its clusters to ports that no other test uses.
+    pub(super) fn new(release: &Path, archive: &str) -> Self {
+        let place = Place::empty();
+        let facts = fixture::extract(release, archive, place.folder.path()).unwrap();
+        let root = place.folder.path().join(".tim");
+        let (mut moved, mut former_ports) = (HashMap::new(), Vec::new());
+        let mut relocate = |ports: &mut Value| {
+            for (listener, port) in ports.as_object_mut().unwrap() {
+                let Some(former) = port.as_u64() else { continue };
+                *port = (*moved.entry(former).or_insert_with(|| free_port().unwrap())).into();
+                if listener == "border" || listener == "directory" {
+                    former_ports.extend(occupy(former.try_into().unwrap()));
+                }
+            }
+        };
+        edit_json(&root.join("ports.json"), |clusters| {
+            clusters
+                .as_object_mut()
+                .unwrap()
+                .values_mut()
+                .for_each(&mut relocate);
+        });
+        for entry in std::fs::read_dir(&root).unwrap() {
+            let name = entry.unwrap().file_name().into_string().unwrap();
+            let record = root.join(format!("{name}/nodes/{name}-0/process.json"));
+            edit_json(&record, |record| relocate(&mut record["ports"]));
+        }
+        Self {
+            place,
+            facts,
+            _former_ports: former_ports,
+        }
+    }
+
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.place.folder.path().join(name)
+    }
+
+    /// Runs a command that must succeed, and returns its output.
+    pub(super) fn run(&self, arguments: &str) -> String {
+        let output = self.place.run(&Vec::from_iter(arguments.split(' ')));
+        assert!(
+            output.status.success(),
+            "{arguments}: {output:?}\n{}",
+            self.place.logs()
+        );
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    pub(super) fn start(&self, arguments: &str) -> Running {
+        self.place.start(&Vec::from_iter(arguments.split(' ')))
+    }
+}
+
+/// Binds a port without listening, unless it is taken.
+fn occupy(port: u16) -> Option<TcpSocket> {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind((Ipv4Addr::LOCALHOST, port).into()).ok()?;
+    Some(socket)
+}
+
+/// Does nothing if the file does not exist.
+fn edit_json(file: &Path, edit: impl FnOnce(&mut Value)) {
+    if file.is_file() {
+        let mut value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+        edit(&mut value);
+        std::fs::write(file, value.to_string()).unwrap();
+    }
+}
+
+pub(super) fn enter_room(chat: &mut Running, room: &str) {
+    chat.type_line(&format!("/room join {room}"));
+    await_that("the chat is in the room", || {
+        chat.errors().contains("now chatting in room")
+    });
+}
+
+/// Ends a chat after `/history` in its current conversation, and returns the messages as `SENDER: TEXT`.
+pub(super) fn history_at_exit(mut chat: Running) -> Vec<String> {
+    chat.type_line("/history 100");
+    assert!(chat.finish().success(), "{}", chat.errors());
+    let output = chat.output();
+    let lines = output
+        .lines()
+        .filter_map(|line| line.strip_suffix("   (history)"));
+    // Each line has the message's number before the sender.
+    let message = |line: &str| {
+        line.split_once('#')
+            .unwrap()
+            .1
+            .split_once(' ')
+            .unwrap()
+            .1
+            .to_owned()
+    };
+    lines.map(message).collect()
+}

@@ -1,0 +1,75 @@
+//! A released version's data centres and federated clusters resume on new ports, and deliver what they still owed.
+
+use super::extracted::{Extracted, enter_room, history_at_exit, releases_with_messenger};
+use crate::common::{Running, ensure_node_program};
+
+/// Sends a message, and waits until the reader shows it.
+fn deliver(writer: &mut Running, text: &str, reader: &Running) {
+    writer.type_line(text);
+    reader.await_output(&format!(": {text}"));
+}
+
+#[test]
+fn released_data_centres_resume_replication() {
+    ensure_node_program();
+    for release in releases_with_messenger() {
+        let fixture = Extracted::new(&release, "data-centers");
+        fixture.run("up chat.yaml --detach --timeout=10m");
+        let mut alice = fixture.start("chat --cluster east --as alice bob");
+        let mut bob = fixture.start("chat --cluster west --as bob alice");
+        alice.await_output("bob: only in west");
+        bob.await_output("alice: only in east");
+        deliver(&mut alice, "new in east", &bob);
+        deliver(&mut bob, "new in west", &alice);
+        let expected = [
+            "alice: hello from east",
+            "bob: hello from west",
+            "alice: only in east",
+            "bob: only in west",
+            "alice: new in east",
+            "bob: new in west",
+        ];
+        enter_room(&mut bob, &fixture.facts["room"]);
+        deliver(&mut bob, "new in the room", &alice);
+        assert_eq!(history_at_exit(alice), expected);
+        assert_eq!(
+            history_at_exit(bob),
+            ["alice: hello room", "bob: new in the room"]
+        );
+    }
+}
+
+#[test]
+fn released_federated_clusters_resume_shipping() {
+    ensure_node_program();
+    for release in releases_with_messenger() {
+        let fixture = Extracted::new(&release, "federation");
+        // Only the stored device files can decrypt.
+        for name in ["alice.recovery", "bob.recovery"] {
+            std::fs::remove_file(fixture.path(name)).unwrap();
+        }
+        fixture.run("up chat.yaml --detach --timeout=10m");
+        let mut alice = fixture.start("chat --cluster alpha --as alice --network Bob");
+        let mut bob = fixture.start("chat --cluster beta --as bob --network Alice");
+        bob.await_output("Alice: beta is down");
+        deliver(&mut alice, "new in alpha", &bob);
+        deliver(&mut bob, "new in beta", &alice);
+        enter_room(&mut bob, &fixture.facts["room"]);
+        deliver(&mut bob, "new in the room", &alice);
+        let expected = [
+            "alice: hello from alpha",
+            "Bob: hello from beta",
+            "alice: beta is down",
+            "alice: new in alpha",
+            "Bob: new in beta",
+        ];
+        assert_eq!(history_at_exit(alice), expected);
+        assert_eq!(
+            history_at_exit(bob),
+            ["Alice: hello room", "bob: new in the room"]
+        );
+
+        let standby = fixture.start("chat --cluster gamma --as alice --network Bob");
+        assert_eq!(history_at_exit(standby)[..3], expected[..3]);
+    }
+}
