@@ -4,12 +4,12 @@
 
 use crate::support::database::{Kind, Server};
 use crate::support::load::Pair;
-use crate::support::{Cluster, PATIENCE, http, operator, replace_file};
+use crate::support::{Cluster, PATIENCE, http, operator, repartition, replace_file};
 use serde_json::Value;
 use std::process::Command;
 use std::time::Duration;
 use tim_core::feature::FeatureLevel;
-use tim_proto::control::v1::StartRepartitionRequest;
+use tim_proto::control::v1::{RepartitionPhase, StartRepartitionRequest};
 use tim_wire::{TimMessage, TimReq};
 use tokio::time::Instant;
 
@@ -20,17 +20,17 @@ const NEWEST: u8 = FeatureLevel::SUPPORTED.0;
 enum Build {
     Released,
     Current,
-    /// The current build, holding level 1.
-    Holding,
+    /// The current build, holding this level.
+    Holding(u8),
 }
 
 fn spawn(cluster: &mut Cluster, index: usize, build: Build) {
     let mut command = Command::new(match build {
         Build::Released => std::env::var("TIM_TEST_RELEASED_NODE").expect("run `e2e/test-all.sh upgrade`"),
-        Build::Current | Build::Holding => env!("CARGO_BIN_EXE_tim-node").to_owned(),
+        Build::Current | Build::Holding(_) => env!("CARGO_BIN_EXE_tim-node").to_owned(),
     });
-    if matches!(build, Build::Holding) {
-        command.env("TIM_UPGRADE__HOLD_FEATURE_LEVEL", "1");
+    if let Build::Holding(level) = build {
+        command.env("TIM_UPGRADE__HOLD_FEATURE_LEVEL", level.to_string());
     }
     command
         .args(["run", "--config"])
@@ -101,12 +101,12 @@ async fn new_cluster_serves_at_the_newest_level_from_the_start() {
 async fn level_rises_once_no_node_holds_it_and_outlives_the_raft_state() {
     let mut cluster = Cluster::prepare(2, &["d0", "d1"]);
     // The first node founds the control group, so the hold has to reach it from its peer.
-    start(&mut cluster, &[Build::Holding]).await;
+    start(&mut cluster, &[Build::Holding(1)]).await;
     until_status(&cluster, 0, "leader", |status| {
         status["control"]["isLeader"] == true
     })
     .await;
-    spawn(&mut cluster, 1, Build::Holding);
+    spawn(&mut cluster, 1, Build::Holding(1));
     until_status(&cluster, 0, "followed", |status| {
         status["control"]["learners"][0] == "chat-1"
     })
@@ -125,7 +125,7 @@ async fn level_rises_once_no_node_holds_it_and_outlives_the_raft_state() {
         cluster.kill(index);
         std::fs::remove_dir_all(cluster.nodes[index].directory.join("state")).unwrap();
     }
-    start(&mut cluster, &[Build::Holding]).await;
+    start(&mut cluster, &[Build::Holding(1)]).await;
     assert_eq!(cluster.status(0).await["featureLevel"]["active"], NEWEST);
     until_logged(&cluster, "cannot be lowered").await;
 }
@@ -183,9 +183,7 @@ async fn entries_from_a_newer_version_do_not_stall_a_conversation() {
 }
 
 async fn chat_goes_on(pairs: &[Pair]) {
-    for pair in pairs {
-        pair.more(30).await;
-    }
+    futures::future::join_all(pairs.iter().map(|pair| pair.more(30))).await;
 }
 
 async fn roll(cluster: &mut Cluster, pairs: &[Pair], nodes: &[usize], build: Build) {
@@ -195,14 +193,14 @@ async fn roll(cluster: &mut Cluster, pairs: &[Pair], nodes: &[usize], build: Bui
     }
 }
 
-/// Chats for longer than a raise takes, and checks that the given nodes are still at level 1.
-async fn level_stays(cluster: &Cluster, pairs: &[Pair], nodes: &[usize]) {
+/// Chats for longer than a raise takes, and checks that the given nodes are still at the level.
+async fn level_stays(cluster: &Cluster, pairs: &[Pair], nodes: &[usize], level: u8) {
     let end = Instant::now() + 2 * Duration::from_millis(tim_core::feature::upgrade::SETTLE_MS);
     while Instant::now() < end {
         chat_goes_on(pairs).await;
     }
     for index in nodes {
-        assert_eq!(cluster.status(*index).await["featureLevel"]["active"], 1);
+        assert_eq!(cluster.status(*index).await["featureLevel"]["active"], level);
     }
 }
 
@@ -210,11 +208,12 @@ async fn level_stays(cluster: &Cluster, pairs: &[Pair], nodes: &[usize]) {
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_rolling_upgrade_from_the_release_under_load() {
     let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
+    cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
+    cluster.write_configs();
     start(&mut cluster, &[Build::Released; 3]).await;
-    until_status(&cluster, 0, "three voters", |status| {
-        status["control"]["voters"][2].is_string()
-    })
-    .await;
+    repartition::await_control_group(&cluster).await;
+    let status = cluster.status(0).await;
+    let released = u8::try_from(status["featureLevel"]["active"].as_u64().unwrap()).unwrap();
     let mut pairs = Vec::new();
     for number in 0..6 {
         pairs.push(Pair::begin(&cluster, number, Duration::from_millis(50)).await);
@@ -222,53 +221,76 @@ async fn full_rolling_upgrade_from_the_release_under_load() {
     chat_goes_on(&pairs).await;
 
     // A held upgrade can be rolled back.
-    roll(&mut cluster, &pairs, &[0, 1, 2], Build::Holding).await;
-    level_stays(&cluster, &pairs, &[0, 1, 2]).await;
+    roll(&mut cluster, &pairs, &[0, 1, 2], Build::Holding(released)).await;
+    level_stays(&cluster, &pairs, &[0, 1, 2], released).await;
     roll(&mut cluster, &pairs, &[0, 1, 2], Build::Released).await;
 
-    // One released node keeps the level down, whether it runs or not.
     roll(&mut cluster, &pairs, &[0, 1], Build::Current).await;
-    if cluster.status(2).await["control"]["isLeader"] == true {
-        // A node hands its leadership over when it stops, and only a current leader could raise the level.
-        roll(&mut cluster, &pairs, &[2], Build::Released).await;
+    if released == NEWEST {
+        mixed_cluster_splits(&cluster, &pairs).await;
+    } else {
+        level_rises_after_the_last_released_node(&mut cluster, &pairs, released).await;
+        released_node_is_refused(&mut cluster, &pairs).await;
     }
-    until_logged(&cluster, "chat-2 runs an older version").await;
+    roll(&mut cluster, &pairs, &[2], Build::Current).await;
+    for (number, pair) in pairs.into_iter().enumerate() {
+        pair.check_stored(&cluster, number).await;
+    }
+}
+
+/// Returns the error code, if the split is refused.
+async fn start_split(cluster: &Cluster) -> Option<String> {
     let split = StartRepartitionRequest {
         operation_id: "while-mixed".to_owned(),
-        at: 1,
+        at: tim_core::placement::SLOT_COUNT / 2,
         target_database: "d1".to_owned(),
         ..Default::default()
     };
-    let reply = operator::connect(&cluster, 0)
-        .await
-        .start_repartition(split)
-        .await;
-    assert_eq!(reply.unwrap().into_inner().cause.unwrap().code, "TIM-R112");
-    level_stays(&cluster, &pairs, &[0, 1]).await;
-    cluster.kill(2);
-    level_stays(&cluster, &pairs, &[0, 1]).await;
+    repartition::start(&mut operator::connect(cluster, 0).await, split).await
+}
 
-    spawn(&mut cluster, 2, Build::Current);
-    for index in 0..3 {
-        until_level(&cluster, index, NEWEST).await;
+/// Versions with the same feature level store the same data, so they can repartition together.
+async fn mixed_cluster_splits(cluster: &Cluster, pairs: &[Pair]) {
+    repartition::await_control_group(cluster).await;
+    assert_eq!(start_split(cluster).await, None);
+    let mut control = operator::connect(cluster, 0).await;
+    repartition::until(&mut control, "while-mixed", |split| {
+        split.phase() == RepartitionPhase::Succeeded
+    })
+    .await;
+    chat_goes_on(pairs).await;
+}
+
+/// One released node keeps the level down, whether it runs or not.
+async fn level_rises_after_the_last_released_node(cluster: &mut Cluster, pairs: &[Pair], released: u8) {
+    if cluster.status(2).await["control"]["isLeader"] == true {
+        // A node hands its leadership over when it stops, and only a current leader could raise the level.
+        roll(cluster, pairs, &[2], Build::Released).await;
     }
-    chat_goes_on(&pairs).await;
+    until_logged(cluster, "chat-2 runs an older version").await;
+    assert_eq!(start_split(cluster).await.as_deref(), Some("TIM-R112"));
+    level_stays(cluster, pairs, &[0, 1], released).await;
+    cluster.kill(2);
+    level_stays(cluster, pairs, &[0, 1], released).await;
 
-    // The released node knows the partition map from its Raft state, so only its peers keep it out of the view.
+    spawn(cluster, 2, Build::Current);
+    for index in 0..3 {
+        until_level(cluster, index, NEWEST).await;
+    }
+    chat_goes_on(pairs).await;
+}
+
+/// The released node knows the partition map from its Raft state, so only its peers keep it out of the view.
+async fn released_node_is_refused(cluster: &mut Cluster, pairs: &[Pair]) {
     cluster.terminate(2).await;
     cluster.see_each_other(2).await;
-    spawn(&mut cluster, 2, Build::Released);
+    spawn(cluster, 2, Build::Released);
     let refused = |code, body: &str| code == 503 && body.contains("TIM-S106");
     cluster.until(2, "/readyz", "refused", refused).await;
-    until_logged(&cluster, "TIM-N105: ignoring a node").await;
-    chat_goes_on(&pairs).await;
+    until_logged(cluster, "TIM-N105: ignoring a node").await;
+    chat_goes_on(pairs).await;
     for index in 0..2 {
         let status = cluster.status(index).await;
         assert_eq!(status["view"]["members"].as_array().unwrap().len(), 2, "{status}");
-    }
-
-    roll(&mut cluster, &pairs, &[2], Build::Current).await;
-    for pair in pairs {
-        pair.check().await;
     }
 }
