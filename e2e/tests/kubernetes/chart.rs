@@ -108,7 +108,11 @@ async fn the_chart_works_as_a_part_of_another_chart() -> anyhow::Result<()> {
     let parent = tempfile::tempdir()?;
     std::fs::write(
         parent.path().join("Chart.yaml"),
-        "apiVersion: v2\nname: parent\nversion: 1.0.0\ndependencies:\n- {name: tim-operator, version: 0.1.0, condition: tim-operator.enabled}\n",
+        concat!(
+            "apiVersion: v2\nname: parent\nversion: 1.0.0\ndependencies:\n- {name: tim-operator, version: ",
+            env!("CARGO_PKG_VERSION"),
+            ", condition: tim-operator.enabled}\n"
+        ),
     )?;
     std::fs::write(
         parent.path().join("values.yaml"),
