@@ -17,7 +17,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.3.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -38,7 +38,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 automountServiceAccountToken: false
@@ -1826,7 +1826,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
     rbac.authorization.k8s.io/aggregate-to-view: "true"
@@ -1845,7 +1845,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
@@ -1867,7 +1867,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 rules:
@@ -2011,7 +2011,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tim-system-tim-operator}
@@ -2026,7 +2026,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 rules:
@@ -2048,7 +2048,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tim-operator-lease}
@@ -2064,7 +2064,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.3.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -2087,7 +2087,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.3.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -2108,7 +2108,7 @@ spec:
         app.kubernetes.io/managed-by: kubectl
         app.kubernetes.io/name: tim-operator
         app.kubernetes.io/part-of: timcluster
-        app.kubernetes.io/version: 0.1.0
+        app.kubernetes.io/version: 0.3.0
     spec:
       automountServiceAccountToken: true
       containers:
@@ -2127,7 +2127,7 @@ spec:
           value: info
         - name: TIM_OPERATOR_CONCURRENCY
           value: "16"
-        image: timcluster/tim-operator:0.1.0
+        image: timcluster/tim-operator:0.3.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 3
