@@ -287,7 +287,7 @@ async fn an_account_goes_while_a_node_dies_over_postgresql() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_account_goes_while_a_node_dies_over_mariadb() {
+async fn full_an_account_goes_while_a_node_dies_over_mariadb() {
     an_account_goes_while_a_node_dies(Some(Kind::MariaDb)).await;
 }
 

@@ -199,6 +199,6 @@ async fn each_kind_has_its_time_over_postgresql() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_kind_has_its_time_over_mariadb() {
+async fn full_each_kind_has_its_time_over_mariadb() {
     each_kind_has_its_time(Some(Kind::MariaDb)).await;
 }
