@@ -148,14 +148,14 @@ kubernetes_tier() {
 
 style_tier() {
     step "format" cargo fmt --all --check
-    step "shellcheck" shellcheck .ci/run e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run,push/install} e2e/cluster/provisioner node/{fuzz/run,chat/generate-sdk,e2ee/wasm/generate}
+    step "shellcheck" shellcheck .ci/run e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run,push/install} e2e/cluster/provisioner node/{testing/fuzz/run,edge/chat/generate-sdk,client/e2ee/wasm/generate}
     step "version" e2e/release/sync-version --check
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
     step "TypeScript types" e2e/browser/node_modules/.bin/tsc --project e2e/browser
     step "console types" e2e/browser/node_modules/.bin/tsc --project node/admin/console
-    step "chat page types" e2e/browser/node_modules/.bin/tsc --project node/chat
-    step "chat page's copy of the SDK" node/chat/generate-sdk --check
-    step "WebAssembly module" node/e2ee/wasm/generate --check
+    step "chat page types" e2e/browser/node_modules/.bin/tsc --project node/edge/chat
+    step "chat page's copy of the SDK" node/edge/chat/generate-sdk --check
+    step "WebAssembly module" node/client/e2ee/wasm/generate --check
     step "SDK types" e2e/browser/node_modules/.bin/tsc --project node/sdk --noEmit
     step "ruff" ruff check --no-cache --target-version py310 e2e/benchmark.py e2e/benchmarks e2e/fixtures e2e/interop e2e/push
     step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/benchmark.py e2e/fixtures/generate.py
@@ -182,7 +182,7 @@ docs_tier() {
 
 simulation_tier() { step "simulation, $SIMULATION_SEEDS seeds" cargo sim --seeds "$SIMULATION_SEEDS" --from 1; }
 
-fuzz_tier() { step "fuzz every decoder, $FUZZ_SECONDS s in all" node/fuzz/run "$FUZZ_SECONDS"; }
+fuzz_tier() { step "fuzz every decoder, $FUZZ_SECONDS s in all" node/testing/fuzz/run "$FUZZ_SECONDS"; }
 
 release_tier() {
     step "release archive" e2e/release/check archive

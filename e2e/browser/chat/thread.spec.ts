@@ -2,7 +2,7 @@
 
 import { expect, test } from "@playwright/test";
 
-const { Thread } = await import(new URL("../../../node/chat/thread.js", import.meta.url).href);
+const { Thread } = await import(new URL("../../../node/edge/chat/thread.js", import.meta.url).href);
 
 const message = (mid: number) => ({
   mid,

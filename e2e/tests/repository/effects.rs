@@ -36,7 +36,7 @@ fn fields(sources: &[Source]) -> Vec<Field> {
     let mut fields = Vec::new();
     for source in sources
         .iter()
-        .filter(|source| source.path.starts_with("node/config/src"))
+        .filter(|source| source.path.starts_with("node/shared/config/src"))
     {
         let mut owner = "";
         for line in source.text.lines() {
@@ -89,7 +89,7 @@ fn every_configuration_key_is_read_by_the_node() {
     );
     let readers: Vec<String> = sources
         .iter()
-        .filter(|source| source.path.starts_with("node/") && !source.path.starts_with("node/config/"))
+        .filter(|source| source.path.starts_with("node/") && !source.path.starts_with("node/shared/config/"))
         .map(|source| code(&source.text))
         .collect();
     let is_read = |path: &str, field: &Field| {
@@ -114,7 +114,7 @@ fn every_metric_is_emitted() {
     let sources = sources();
     let (telemetry, programs): (Vec<_>, Vec<_>) = sources
         .iter()
-        .partition(|source| source.path.starts_with("node/telemetry/"));
+        .partition(|source| source.path.starts_with("node/shared/telemetry/"));
     let programs: String = programs.iter().map(|source| code(&source.text)).collect();
     let compact: String = programs.split_whitespace().collect();
     let constants: BTreeSet<&str> = telemetry

@@ -14,9 +14,9 @@ use tim_e2e::generate::repository_root;
 const SOURCES: [&str; 3] = ["node", "operator", "crds"];
 /// Parts of them that no user meets: the catalogue itself, what only tests use.
 const NOT_PROGRAMS: [&str; 4] = [
-    "node/catalogue",
-    "node/simulator",
-    "node/fuzz",
+    "node/shared/catalogue",
+    "node/testing/simulator",
+    "node/testing/fuzz",
     "crds/src/testing",
 ];
 /// Endings of the files that may name a code.
@@ -24,7 +24,11 @@ const ENDINGS: [&str; 10] = ["rs", "md", "yaml", "yml", "tpl", "toml", "json", "
 
 /// Words that look like codes and are none: file, word, reason.
 const NO_CODES: [(&str, &str, &str); 3] = [
-    ("node/catalogue/src/tests.rs", "TIM-X999", "looked for in vain"),
+    (
+        "node/shared/catalogue/src/tests.rs",
+        "TIM-X999",
+        "looked for in vain",
+    ),
     ("operator/cli/tests/cli/frame.rs", "TIM-X999", "explained in vain"),
     ("e2e/tests/repository/error_codes.rs", "TIM-X999", "this list"),
 ];
@@ -353,7 +357,7 @@ fn every_cause_of_the_catalogue_has_its_place_on_the_page_and_is_told_by_somethi
 fn names_in_the_catalogue() -> std::collections::HashMap<String, String> {
     let mut paths = Vec::new();
     files(
-        &repository_root().join("node/catalogue/src"),
+        &repository_root().join("node/shared/catalogue/src"),
         &|_| true,
         &mut paths,
     );

@@ -54,7 +54,7 @@ macro_rules! files {
         &[$(File {
             path: $path,
             content_type: $content_type,
-            content: include_bytes!(concat!("../../chat/", $file)),
+            content: include_bytes!(concat!("../chat/", $file)),
         }),*]
     };
 }
@@ -64,7 +64,7 @@ const FILES: &[File] = files![
     "/chat/app.css" STYLE "app.css",
     "/chat/thread.css" STYLE "thread.css",
     "/chat/icon.svg" IMAGE "icon.svg",
-    "/chat/threat-model.txt" TEXT "../../docs/explanation/threat-model.md",
+    "/chat/threat-model.txt" TEXT "../../../docs/explanation/threat-model.md",
     "/chat/account_forms.js" SCRIPT "account_forms.js",
     "/chat/app.js" SCRIPT "app.js",
     "/chat/attachment_view.js" SCRIPT "attachment_view.js",
@@ -122,9 +122,9 @@ const FILES: &[File] = files![
     "/chat/sdk/synchronizer.js" SCRIPT "sdk/synchronizer.js",
     "/chat/sdk/wasm.js" SCRIPT "sdk/wasm.js",
     "/chat/sdk/wire.js" SCRIPT "sdk/wire.js",
-    "/chat/wasm/e2ee.js" SCRIPT "../sdk/wasm/e2ee.js",
-    "/chat/wasm/e2ee_bg.wasm" WASM "../sdk/wasm/e2ee_bg.wasm",
-    "/chat/wasm/LICENSES.txt" TEXT "../sdk/wasm/LICENSES.txt",
+    "/chat/wasm/e2ee.js" SCRIPT "../../sdk/wasm/e2ee.js",
+    "/chat/wasm/e2ee_bg.wasm" WASM "../../sdk/wasm/e2ee_bg.wasm",
+    "/chat/wasm/LICENSES.txt" TEXT "../../sdk/wasm/LICENSES.txt",
 ];
 
 /// What tells one version of the whole page from another: one that was loaded before an upgrade sees by it that there is

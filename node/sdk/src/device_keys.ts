@@ -52,7 +52,7 @@ export class DeviceKeys {
     });
   }
 
-  /** Runs an operation of node/e2ee/wasm. */
+  /** Runs an operation of node/client/e2ee/wasm. */
   run<Result = void>(operation: string, fields: object = {}): Promise<Result> {
     return this.#inTurn(async () => {
       this.#device ??= await this.#open();

@@ -1,7 +1,0 @@
-// Generated from node/sdk by: npm run sdk --prefix node/chat. Do not edit.
-export { Client } from "./client.js";
-export { indexedDbStore } from "./device_store.js";
-export { Code, TimError } from "./errors.js";
-export { register, requestToken } from "./http.js";
-export { conversationId, } from "./model.js";
-export { isNetworkId, parseAddress, } from "./network.js";

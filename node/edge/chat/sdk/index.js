@@ -1,0 +1,7 @@
+// Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
+export { Client } from "./client.js";
+export { indexedDbStore } from "./device_store.js";
+export { Code, TimError } from "./errors.js";
+export { register, requestToken } from "./http.js";
+export { conversationId, } from "./model.js";
+export { isNetworkId, parseAddress, } from "./network.js";
