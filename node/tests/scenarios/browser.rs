@@ -11,7 +11,7 @@ use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::load::Pair;
 use crate::support::nginx::{Nginx, X_FORWARDED_FOR, http_proxy};
 use crate::support::older_node::OlderNode;
-use crate::support::{Cluster, operator};
+use crate::support::{TestCluster, operator};
 use futures::{SinkExt as _, StreamExt as _};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -73,7 +73,7 @@ struct SplitSettings {
     rollback_window_seconds: u32,
 }
 
-async fn split(cluster: &Cluster, at: u32, rows_per_second: u64) {
+async fn split(cluster: &TestCluster, at: u32, rows_per_second: u64) {
     let request = StartRepartitionRequest {
         operation_id: "chat-split".to_owned(),
         at,
@@ -90,7 +90,7 @@ async fn split(cluster: &Cluster, at: u32, rows_per_second: u64) {
     assert_eq!(reply.unwrap().into_inner().cause, None);
 }
 
-async fn update_split(cluster: &Cluster, settings: SplitSettings) {
+async fn update_split(cluster: &TestCluster, settings: SplitSettings) {
     let request = UpdateRepartitionRequest {
         operation_id: "chat-split".to_owned(),
         paused: settings.paused,
@@ -107,7 +107,7 @@ async fn update_split(cluster: &Cluster, settings: SplitSettings) {
 }
 
 /// Waits until every node votes and the newest feature level is active.
-async fn settle(cluster: &Cluster) {
+async fn settle(cluster: &TestCluster) {
     let settled = |_, body: &str| {
         let status: Value = serde_json::from_str(body).unwrap_or_default();
         let (voters, level) = (status["control"]["voters"].as_array(), &status["featureLevel"]);
@@ -124,7 +124,7 @@ struct Background {
     push: Option<PushReceiver>,
 }
 
-async fn respond(cluster: &mut Cluster, background: &mut Background, request: Request) -> Value {
+async fn respond(cluster: &mut TestCluster, background: &mut Background, request: Request) -> Value {
     match request {
         Request::Log => return json!(cluster.log(0)),
         Request::AccountId(name) => return json!(IdScheme::default().account_id(&name, "")),
@@ -160,7 +160,7 @@ async fn respond(cluster: &mut Cluster, background: &mut Background, request: Re
     Value::Null
 }
 
-fn socket_urls(cluster: &Cluster) -> Vec<String> {
+fn socket_urls(cluster: &TestCluster) -> Vec<String> {
     let ports = cluster.nodes.iter().map(|node| node.client_port);
     ports.map(|port| format!("ws://127.0.0.1:{port}/tim")).collect()
 }
@@ -175,7 +175,7 @@ async fn serve(socket: TcpStream) -> Option<()> {
     }
     let databases = options.databases.unwrap_or_else(|| vec!["d0".to_owned()]);
     let databases: Vec<&str> = databases.iter().map(String::as_str).collect();
-    let mut cluster = Cluster::prepare(options.nodes.unwrap_or(1), &databases).steady();
+    let mut cluster = TestCluster::prepare(options.nodes.unwrap_or(1), &databases).steady();
     cluster.client_tls = options.tls;
     if options.attachments {
         cluster = cluster.with_attachments("file_bytes_max = 4194304");
@@ -231,7 +231,7 @@ async fn serve(socket: TcpStream) -> Option<()> {
 async fn converse(
     mut lines: Framed<TcpStream, LinesCodec>,
     mut response: Value,
-    cluster: &mut Cluster,
+    cluster: &mut TestCluster,
     mut background: Background,
 ) -> Option<()> {
     while lines.send(response.to_string()).await.is_ok()

@@ -10,7 +10,7 @@ use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
-use support::Cluster;
+use support::TestCluster;
 use support::administered::Administered;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
@@ -67,7 +67,7 @@ async fn is_a_client(name: &str, command: impl Fn() -> Command) {
 
 /// A message that is three times as large as many libraries take, and six times as large again in JSON.
 async fn takes_what_is_large(name: &str, command: impl Fn() -> Command) {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let mut receiver = Example::start(&mut command(), &[&cluster.client_url(0), "bob", "secret"]);
     let online = receiver.line("online as ").await.unwrap();
     let bob = online.trim_start_matches("online as ");
@@ -99,7 +99,7 @@ async fn stays_away_when_refused(name: &str, command: impl Fn() -> Command) {
 
 /// Two run the example; the node that both are on is killed half-way.
 async fn loses_nothing(name: &str, command: impl Fn() -> Command) {
-    let mut cluster = Cluster::start(3, &["d0", "d1"]).await;
+    let mut cluster = TestCluster::start(3, &["d0", "d1"]).await;
     cluster.see_each_other(3).await;
     let urls: Vec<String> = (0..3).map(|index| cluster.client_url(index)).collect();
     let urls = urls.join(",");

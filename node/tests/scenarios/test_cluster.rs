@@ -4,7 +4,7 @@
 
 use crate::support::load::Pair;
 use crate::support::repartition::await_control_group;
-use crate::support::{Cluster, loud_lines, virtual_time};
+use crate::support::{TestCluster, loud_lines, virtual_time};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -20,7 +20,7 @@ async fn time_waits_for_a_working_thread() {
 
 #[tokio::test(start_paused = true)]
 async fn nodes_follow_the_clock_and_no_timeout_fires_early() {
-    let cluster = Cluster::start(3, &["d0", "d1"]).await;
+    let cluster = TestCluster::start(3, &["d0", "d1"]).await;
     let uptime = async || cluster.status(2).await["uptimeSeconds"].as_u64().unwrap();
     let (before, started) = (uptime().await, Instant::now());
     let wall = tim_environment::clock::unix_time();
@@ -41,7 +41,7 @@ async fn nodes_follow_the_clock_and_no_timeout_fires_early() {
 
 #[tokio::test(start_paused = true)]
 async fn cut_and_crash_lose_no_message() {
-    let mut cluster = Cluster::start(3, &["d0", "d1"]).await;
+    let mut cluster = TestCluster::start(3, &["d0", "d1"]).await;
     await_control_group(&cluster).await;
     let pair = Pair::bound(&cluster, [0, 1], 0, Duration::from_millis(200)).await;
     pair.more(5).await;

@@ -3,7 +3,7 @@
 use crate::support::administered::Administered;
 use crate::support::database::{Kind, Server};
 use crate::support::raw::{self, Raw};
-use crate::support::{Cluster, PATIENCE, loud_lines};
+use crate::support::{PATIENCE, TestCluster, loud_lines};
 use serde_json::{Value, json};
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -64,7 +64,7 @@ impl Deployment {
     /// The cluster, once it serves.
     pub async fn running(&self) -> Arc<Running> {
         let start = || async {
-            let mut cluster = Cluster::prepare(self.n_nodes, &["d0", "d1"]).steady();
+            let mut cluster = TestCluster::prepare(self.n_nodes, &["d0", "d1"]).steady();
             if self.title.starts_with("postgresql") {
                 cluster = cluster.sharded();
             } else if self.title.starts_with("redis") {

@@ -1,7 +1,7 @@
 //! A cluster with administrators: a token of each role, and a console user.
 
 use super::raw::DOMAIN;
-use super::{Cluster, http};
+use super::{TestCluster, http};
 use serde_json::{Value, json};
 use std::io::Write as _;
 use std::process::{Command as Process, Stdio};
@@ -11,7 +11,7 @@ pub const FORM: &str = "application/x-www-form-urlencoded";
 
 /// A cluster and a token of each role.
 pub struct Administered {
-    pub cluster: Cluster,
+    pub cluster: TestCluster,
     pub read: String,
     pub operate: String,
     pub admin: String,
@@ -44,23 +44,23 @@ fn make_user(name: &str, password: &str) -> String {
 
 impl Administered {
     pub async fn start(nodes: usize, more: &str) -> Self {
-        Self::start_on(Cluster::prepare(nodes, &["d0", "d1"]), more).await
+        Self::start_on(TestCluster::prepare(nodes, &["d0", "d1"]), more).await
     }
 
-    /// The same where no node is killed or stopped, see [`Cluster::steady`].
+    /// The same where no node is killed or stopped, see [`TestCluster::steady`].
     pub async fn start_steady(nodes: usize, more: &str) -> Self {
-        Self::start_on(Cluster::prepare(nodes, &["d0", "d1"]).steady(), more).await
+        Self::start_on(TestCluster::prepare(nodes, &["d0", "d1"]).steady(), more).await
     }
 
     /// The same with the server API of tim 2.1, by the lines of its section.
     pub async fn start_with_server_api(nodes: usize, more: &str, server_api: &str) -> Self {
-        let mut cluster = Cluster::prepare(nodes, &["d0", "d1"]);
+        let mut cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
         server_api.clone_into(&mut cluster.server_api);
         Self::start_on(cluster, more).await
     }
 
     /// A cluster that is prepared, with administrators.
-    pub async fn start_on(mut cluster: Cluster, more: &str) -> Self {
+    pub async fn start_on(mut cluster: TestCluster, more: &str) -> Self {
         let made: Vec<_> = ["read", "operate", "admin"]
             .map(|role| make_token(role, role))
             .into();

@@ -1,9 +1,9 @@
 //! A cluster's attachment directory.
 
-use super::Cluster;
+use super::TestCluster;
 use std::path::{Path, PathBuf};
 
-impl Cluster {
+impl TestCluster {
     /// Stores attachments in a directory that the nodes share. `more` holds further lines of the section.
     pub fn with_attachments(mut self, more: &str) -> Self {
         self.attachments = format!("directory = {:?}\n{more}\n", self.attachments_directory());

@@ -1,6 +1,6 @@
 //! The databases of a cluster, past its nodes: what is there, and what a node that reaches no other has written.
 
-use super::{CLUSTER, Cluster};
+use super::{CLUSTER, TestCluster};
 use tim_core::id::{DatabaseName, Epoch};
 use tim_core::placement;
 use tim_store::replication::Topology;
@@ -10,12 +10,12 @@ use tim_store::{Database, Fence, FenceState, StorageKeys, Store, StoreConfig};
 pub struct Databases(Vec<(Database, Fence)>);
 
 impl Databases {
-    pub async fn of(cluster: &Cluster) -> Self {
+    pub async fn of(cluster: &TestCluster) -> Self {
         Self::with_topology(cluster, None).await
     }
 
     /// With a topology, appended entries become events and are owed to its peers.
-    pub async fn with_topology(cluster: &Cluster, topology: Option<Topology>) -> Self {
+    pub async fn with_topology(cluster: &TestCluster, topology: Option<Topology>) -> Self {
         let keys = StorageKeys::single([7; 32].into()).unwrap();
         let cluster_id = CLUSTER.to_owned();
         let store = Store::new(StoreConfig {

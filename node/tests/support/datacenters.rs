@@ -1,6 +1,6 @@
-//! Several data centres of real node processes, with a TCP proxy on each link.
+//! Several data centres of real nodes, with a TCP proxy on each link.
 //!
-//! Data centres are addressed by index: [`EAST`] is number 1, [`WEST`] number 2, and so on. `deployment[EAST]` is its [`Cluster`].
+//! Data centres are addressed by index: [`EAST`] is number 1, [`WEST`] number 2, and so on. `deployment[EAST]` is its [`TestCluster`].
 
 pub(super) mod backup;
 pub(super) mod proxy;
@@ -9,7 +9,7 @@ pub(super) mod proxy;
 pub use backup::Backup;
 
 use super::database::{Kind, Server};
-use super::{Cluster, authority, replace_file};
+use super::{TestCluster, authority, replace_file};
 use proxy::{Mode, Proxy};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ pub const SOUTH: usize = 3;
 pub const NAMES: [&str; 8] = ["east", "west", "north", "south", "e5", "e6", "e7", "e8"];
 
 struct Site {
-    cluster: Cluster,
+    cluster: TestCluster,
     resync: u64,
     retired: bool,
     /// The database server, and the names on it of `cluster.databases`. `None` for SQLite.
@@ -38,15 +38,15 @@ pub struct Deployment {
 }
 
 impl std::ops::Index<usize> for Deployment {
-    type Output = Cluster;
+    type Output = TestCluster;
 
-    fn index(&self, site: usize) -> &Cluster {
+    fn index(&self, site: usize) -> &TestCluster {
         &self.sites[site].cluster
     }
 }
 
 impl std::ops::IndexMut<usize> for Deployment {
-    fn index_mut(&mut self, site: usize) -> &mut Cluster {
+    fn index_mut(&mut self, site: usize) -> &mut TestCluster {
         &mut self.sites[site].cluster
     }
 }
@@ -70,11 +70,11 @@ impl Deployment {
 
     /// Adds an empty data centre to every member list and returns its index. [`Self::run`] starts it.
     pub fn add(&mut self, nodes: usize) -> usize {
-        self.adopt(Cluster::prepare(nodes, &["d0"]).steady())
+        self.adopt(TestCluster::prepare(nodes, &["d0"]).steady())
     }
 
     /// As [`Self::add`], for a cluster of the caller's. Its running nodes get the section when they are restarted.
-    pub fn adopt(&mut self, cluster: Cluster) -> usize {
+    pub fn adopt(&mut self, cluster: TestCluster) -> usize {
         let new = self.sites.len();
         self.sites.push(Site {
             cluster,

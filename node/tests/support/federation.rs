@@ -1,6 +1,6 @@
-//! Several federated clusters of real node processes, with a proxy in front of each border.
+//! Several federated clusters of real nodes, with a proxy in front of each border.
 //!
-//! Clusters are addressed by index, and `net[ALPHA]` is a [`Cluster`]. The directory's connections do not pass the proxies.
+//! Clusters are addressed by index, and `net[ALPHA]` is a [`TestCluster`]. The directory's connections do not pass the proxies.
 
 mod proxy;
 pub mod test_peer;
@@ -8,7 +8,7 @@ pub mod users;
 
 use super::datacenters::backup::copy_files;
 use super::datacenters::proxy::Mode;
-use super::{Cluster, authority, replace_file};
+use super::{TestCluster, authority, replace_file};
 use proxy::{Links, Proxy};
 use serde_json::Value;
 use std::io;
@@ -40,7 +40,7 @@ pub struct Settings {
 }
 
 struct Site {
-    cluster: Cluster,
+    cluster: TestCluster,
     settings: Settings,
     proxy: Proxy,
 }
@@ -55,20 +55,20 @@ pub struct Federation {
 }
 
 impl std::ops::Index<usize> for Federation {
-    type Output = Cluster;
+    type Output = TestCluster;
 
-    fn index(&self, site: usize) -> &Cluster {
+    fn index(&self, site: usize) -> &TestCluster {
         &self.sites[site].cluster
     }
 }
 
 impl std::ops::IndexMut<usize> for Federation {
-    fn index_mut(&mut self, site: usize) -> &mut Cluster {
+    fn index_mut(&mut self, site: usize) -> &mut TestCluster {
         &mut self.sites[site].cluster
     }
 }
 
-impl Cluster {
+impl TestCluster {
     /// Makes the cluster the only one of a network.
     pub fn federated(mut self) -> Self {
         let key = self.directory.path().join("federation.key");
@@ -97,11 +97,11 @@ impl Federation {
 
     /// Adds a cluster that joins through [`ALPHA`], and returns its index. [`Self::run`] starts it.
     pub fn add(&mut self, nodes: usize) -> usize {
-        self.adopt(Cluster::prepare(nodes, &["d0"]).steady())
+        self.adopt(TestCluster::prepare(nodes, &["d0"]).steady())
     }
 
     /// As [`Self::add`], for a cluster of the caller's. Its running nodes get the section when they are restarted.
-    pub fn adopt(&mut self, cluster: Cluster) -> usize {
+    pub fn adopt(&mut self, cluster: TestCluster) -> usize {
         let site = self.sites.len();
         let seed = self.seed(site);
         replace_file(

@@ -1,7 +1,7 @@
 //! Pairs that chat without a pause through whatever happens to the nodes, and the check that nothing was lost, doubled
 //! or reordered.
 
-use super::Cluster;
+use super::TestCluster;
 use super::raw::DOMAIN;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -23,19 +23,19 @@ pub struct Pair {
 }
 
 /// All nodes, beginning with that one.
-fn all_from(cluster: &Cluster, first: usize) -> Server {
+fn all_from(cluster: &TestCluster, first: usize) -> Server {
     let count = cluster.nodes.len();
     at(cluster, (0..count).map(|place| (first + place) % count))
 }
 
 /// These nodes, in this order.
-pub fn at(cluster: &Cluster, nodes: impl IntoIterator<Item = usize>) -> Server {
+pub fn at(cluster: &TestCluster, nodes: impl IntoIterator<Item = usize>) -> Server {
     let urls = nodes.into_iter().map(|node| cluster.client_url(node));
     Server::at(urls.map(|url| url.parse::<Address>().unwrap()))
 }
 
 /// A client that begins with that node and knows all.
-pub async fn client(cluster: &Cluster, name: &str, first: usize) -> (Client, Events) {
+pub async fn client(cluster: &TestCluster, name: &str, first: usize) -> (Client, Events) {
     connect(all_from(cluster, first), name).await
 }
 
@@ -54,19 +54,24 @@ async fn connect(server: Server, name: &str) -> (Client, Events) {
 
 impl Pair {
     /// Begins to chat; sender and receiver are on different nodes where there are several.
-    pub async fn begin(cluster: &Cluster, number: usize, pause: Duration) -> Self {
+    pub async fn begin(cluster: &TestCluster, number: usize, pause: Duration) -> Self {
         let servers = [all_from(cluster, number), all_from(cluster, number + 1)];
         Self::between(cluster, servers, number, pause).await
     }
 
     /// As [`Pair::begin`], with clients that know no other node than theirs: they wait for it, whatever becomes of it.
-    pub async fn bound(cluster: &Cluster, nodes: [usize; 2], number: usize, pause: Duration) -> Self {
+    pub async fn bound(cluster: &TestCluster, nodes: [usize; 2], number: usize, pause: Duration) -> Self {
         let servers = nodes.map(|node| at(cluster, [node]));
         Self::between(cluster, servers, number, pause).await
     }
 
     /// As [`Pair::begin`], with the given addresses for the sender and the receiver.
-    pub async fn between(cluster: &Cluster, servers: [Server; 2], number: usize, pause: Duration) -> Self {
+    pub async fn between(
+        cluster: &TestCluster,
+        servers: [Server; 2],
+        number: usize,
+        pause: Duration,
+    ) -> Self {
         let (one, other) = (format!("sender{number}"), format!("receiver{number}"));
         let accounts = cluster.friends(&one, &other).await;
         let to = accounts.1.clone();
@@ -111,7 +116,7 @@ impl Pair {
     }
 
     /// As [`Pair::check`], and the history must hold exactly the messages that were sent. `number` is the pair's.
-    pub async fn check_stored(self, cluster: &Cluster, number: usize) {
+    pub async fn check_stored(self, cluster: &TestCluster, number: usize) {
         let receiver = self.accounts.1.clone();
         let sent = self.finish().await;
         let (client, _events) = client(cluster, &format!("sender{number}"), 0).await;

@@ -78,7 +78,7 @@ pub struct Node {
 }
 
 /// A cluster in a temporary folder. Dropping it ends its nodes.
-pub struct Cluster {
+pub struct TestCluster {
     pub directory: TempDir,
     pub databases: Vec<String>,
     pub authority: Authority,
@@ -123,7 +123,7 @@ pub struct Cluster {
 /// Membership in which a node that stands still for a moment, as all do on a busy machine, is not taken for dead.
 const STEADY: &str = "suspicion_millis = 60000\nlate_tick_millis = 120000\n";
 
-/// The binary that [`Cluster::spawn`] runs: `TIM_TEST_NODE`, or else the one built with the tests.
+/// The binary that [`TestCluster::spawn`] runs: `TIM_TEST_NODE`, or else the one built with the tests.
 pub fn node_binary() -> PathBuf {
     std::env::var_os("TIM_TEST_NODE").map_or_else(|| env!("CARGO_BIN_EXE_tim-node").into(), PathBuf::from)
 }
@@ -135,7 +135,7 @@ pub fn loud_lines(log: &str) -> Vec<&str> {
         .collect()
 }
 
-impl Cluster {
+impl TestCluster {
     /// Files and ports of `count` nodes over SQLite databases; nothing runs yet.
     pub fn prepare(count: usize, databases: &[&str]) -> Self {
         let in_process = virtual_time::enter();
@@ -204,14 +204,14 @@ impl Cluster {
         });
     }
 
-    /// As [`Cluster::prepare`], and all nodes run and serve.
+    /// As [`TestCluster::prepare`], and all nodes run and serve.
     pub async fn start(count: usize, databases: &[&str]) -> Self {
         let mut cluster = Self::prepare(count, databases);
         cluster.run_all().await;
         cluster
     }
 
-    /// As [`Cluster::start`], and accounts may have ten devices of each class; by default they have one.
+    /// As [`TestCluster::start`], and accounts may have ten devices of each class; by default they have one.
     pub async fn start_for_many_devices(count: usize, databases: &[&str]) -> Self {
         Self::prepare(count, databases).run_for_many_devices().await
     }
@@ -231,7 +231,7 @@ impl Cluster {
         self
     }
 
-    /// As [`Cluster::start_for_many_devices`], of a cluster that is prepared.
+    /// As [`TestCluster::start_for_many_devices`], of a cluster that is prepared.
     pub async fn run_for_many_devices(mut self) -> Self {
         self.extra = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n".to_owned();
         self.run_all().await;
@@ -576,7 +576,7 @@ log_filter = "info,tim_node=debug"
     }
 }
 
-impl Drop for Cluster {
+impl Drop for TestCluster {
     fn drop(&mut self) {
         for node in &mut self.nodes {
             if let Some(running) = node.running.take() {

@@ -1,7 +1,7 @@
 //! A member of the cluster as a node of an older version is: it takes part in gossip and proves who it is, and the calls that
 //! are asked of it are none that it knows.
 
-use super::{CLUSTER, Cluster, PATIENCE};
+use super::{CLUSTER, PATIENCE, TestCluster};
 use arc_swap::ArcSwap;
 use axum::http::{HeaderMap, HeaderValue, Uri};
 use std::net::SocketAddr;
@@ -35,7 +35,7 @@ struct Heard {
 
 impl OlderNode {
     /// Serves in place of a node that is prepared and does not run.
-    pub async fn join(cluster: &Cluster, index: usize) -> Self {
+    pub async fn join(cluster: &TestCluster, index: usize) -> Self {
         let node = &cluster.nodes[index];
         let name = NodeName::new(&node.name).unwrap();
         let address = SocketAddr::from(([127, 0, 0, 1], node.peer_port));

@@ -1,6 +1,6 @@
 //! What an operator asks of a node, over mutual TLS with the operator's certificate.
 
-use super::{CLUSTER, Cluster};
+use super::{CLUSTER, TestCluster};
 use std::net::SocketAddr;
 use tim_cluster::links::operator_channel;
 use tim_cluster::tls::{Material, PeerIdentity, Trust};
@@ -8,7 +8,7 @@ use tim_core::id::NodeName;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
 use tonic::transport::Channel;
 
-pub async fn connect(cluster: &Cluster, index: usize) -> NodeControlClient<Channel> {
+pub async fn connect(cluster: &TestCluster, index: usize) -> NodeControlClient<Channel> {
     let tls = cluster.directory.path().join("tls");
     if !tls.join("operator.crt").exists() {
         cluster.authority.write_operator(&tls, CLUSTER);

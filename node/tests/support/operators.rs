@@ -1,6 +1,6 @@
 //! A database of the operator's own, with tables that the cluster knows by statements alone.
 
-use super::Cluster;
+use super::TestCluster;
 use super::database::{Kind, Server};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -42,7 +42,7 @@ impl Operators {
     }
 
     /// What a cluster's configuration says of it: keys of `accounts.database` besides where it is.
-    pub fn configuration(&self, cluster: &Cluster, statements: &str) -> String {
+    pub fn configuration(&self, cluster: &TestCluster, statements: &str) -> String {
         let file = cluster.directory.path().join("users.dsn");
         std::fs::write(&file, &self.dsn).unwrap();
         format!(

@@ -1,6 +1,6 @@
 //! People in rooms, for the tests that have them talk there.
 
-use super::Cluster;
+use super::TestCluster;
 use super::raw::Raw;
 use std::collections::BTreeMap;
 use tim_wire::structs::{business, message_kind, node_kind, operation};
@@ -13,7 +13,7 @@ pub const OPEN: i64 = 2;
 
 /// Accounts of a cluster and their sessions, spread over its nodes.
 pub struct People {
-    pub cluster: Cluster,
+    pub cluster: TestCluster,
     pub ids: BTreeMap<&'static str, String>,
     pub sessions: BTreeMap<&'static str, Raw>,
 }
@@ -21,12 +21,12 @@ pub struct People {
 impl People {
     /// On a cluster of its own of which no node is killed or stopped.
     pub async fn online(nodes: usize, names: &[&'static str]) -> Self {
-        let mut cluster = Cluster::prepare(nodes, &["d0", "d1"]).steady();
+        let mut cluster = TestCluster::prepare(nodes, &["d0", "d1"]).steady();
         cluster.run_all().await;
         Self::online_at(cluster, names).await
     }
 
-    pub async fn online_at(cluster: Cluster, names: &[&'static str]) -> Self {
+    pub async fn online_at(cluster: TestCluster, names: &[&'static str]) -> Self {
         let mut people = Self {
             cluster,
             ids: BTreeMap::new(),

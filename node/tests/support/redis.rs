@@ -1,7 +1,7 @@
 //! Clusters with Redis as their presence store.
 
 use super::database::Redis;
-use super::{Cluster, replace_file};
+use super::{TestCluster, replace_file};
 use std::cell::Cell;
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ thread_local! {
     static IS_SELECTED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs a test so that every cluster it prepares uses [`Cluster::on_redis`].
+/// Runs a test so that every cluster it prepares uses [`TestCluster::on_redis`].
 pub fn select(test: impl FnOnce()) {
     struct Selection;
     impl Drop for Selection {
@@ -22,7 +22,7 @@ pub fn select(test: impl FnOnce()) {
     test();
 }
 
-impl Cluster {
+impl TestCluster {
     pub(super) fn on_selected_store(self) -> Self {
         if IS_SELECTED.get() { self.on_redis() } else { self }
     }

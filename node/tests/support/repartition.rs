@@ -1,6 +1,6 @@
 //! Starts and observes repartitions through the control API.
 
-use super::{Cluster, PATIENCE, operator};
+use super::{PATIENCE, TestCluster, operator};
 use std::time::Duration;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
 use tim_proto::control::v1::{
@@ -10,7 +10,7 @@ use tonic::transport::Channel;
 
 pub type Control = NodeControlClient<Channel>;
 
-async fn await_everywhere(cluster: &Cluster, what: &str, wanted: impl Fn(&serde_json::Value) -> bool) {
+async fn await_everywhere(cluster: &TestCluster, what: &str, wanted: impl Fn(&serde_json::Value) -> bool) {
     for index in 0..cluster.nodes.len() {
         let fits = |code, body: &str| code == 200 && wanted(&serde_json::from_str(body).unwrap());
         cluster.until(index, "/status", what, fits).await;
@@ -18,7 +18,7 @@ async fn await_everywhere(cluster: &Cluster, what: &str, wanted: impl Fn(&serde_
 }
 
 /// Waits until every node votes, knows a leader and has the partition map in its control state.
-pub async fn await_control_group(cluster: &Cluster) {
+pub async fn await_control_group(cluster: &TestCluster) {
     await_everywhere(cluster, "a control group leader", |status| {
         let control = &status["control"];
         control["leader"].is_string()

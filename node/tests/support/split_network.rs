@@ -9,7 +9,7 @@
 //!   198.51.100.1  clients-port ─────────────── 198.51.100.2   client and admin ports
 //! ```
 
-use super::Cluster;
+use super::TestCluster;
 use std::process::Command;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -68,7 +68,7 @@ impl SplitNetwork {
     }
 
     /// Starts all nodes. Node 0's client and admin ports are forwarded from loopback, where the test helpers expect them.
-    pub async fn run(&self, cluster: &mut Cluster) {
+    pub async fn run(&self, cluster: &mut TestCluster) {
         let peer_address = |(index, node): (usize, &super::Node)| {
             format!("192.0.2.{}:{}", if index == 0 { 2 } else { 1 }, node.peer_port)
         };

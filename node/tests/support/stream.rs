@@ -1,7 +1,7 @@
 //! Virtual rooms and big data, as raw clients use them.
 
 use super::raw::Raw;
-use super::{Cluster, PATIENCE};
+use super::{PATIENCE, TestCluster};
 use bytes::Bytes;
 use tim_core::id::{Generation, NodeName, VirtualRoomId};
 use tim_core::placement;
@@ -129,7 +129,7 @@ pub fn big_frame(command: Command, target: &str, data: &[u8]) -> Bytes {
 }
 
 /// The relay of a room and its backup, as places in the cluster.
-pub fn owners(cluster: &Cluster, room: &str) -> Vec<usize> {
+pub fn owners(cluster: &TestCluster, room: &str) -> Vec<usize> {
     let info = |name: &str| NodeInfo {
         name: NodeName::new(name).unwrap(),
         zone: String::new(),
@@ -145,7 +145,7 @@ pub fn owners(cluster: &Cluster, room: &str) -> Vec<usize> {
 }
 
 /// Makes rooms until one lies as wanted.
-pub async fn room_with_relay(cluster: &Cluster, owner: &mut Raw, relay: usize) -> String {
+pub async fn room_with_relay(cluster: &TestCluster, owner: &mut Raw, relay: usize) -> String {
     let deadline = Instant::now() + PATIENCE;
     while Instant::now() < deadline {
         let room = owner.create_room().await;

@@ -2,7 +2,7 @@
 //! heard everything, once, and in one order.
 
 use super::load::{LAST, client, in_order, receive_until, send_until_stopped};
-use super::{Cluster, PATIENCE};
+use super::{PATIENCE, TestCluster};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -31,7 +31,7 @@ struct Member {
 
 impl TalkingRoom {
     /// Makes a room with one member at each node, who begin to talk. A member knows all nodes.
-    pub async fn begin(cluster: &Cluster, number: usize, pause: Duration) -> Self {
+    pub async fn begin(cluster: &TestCluster, number: usize, pause: Duration) -> Self {
         let names: Vec<String> = (0..cluster.nodes.len())
             .map(|place| format!("talker{number}-{place}"))
             .collect();
@@ -89,7 +89,7 @@ impl TalkingRoom {
 
 impl Member {
     async fn begin(
-        cluster: &Cluster,
+        cluster: &TestCluster,
         (place, name): (usize, &str),
         names: &[String],
         room: &str,
@@ -131,7 +131,7 @@ async fn in_time(texts: JoinHandle<Texts>, what: &str) -> Texts {
 }
 
 /// An open room of the first, with the others in it.
-async fn room_of(cluster: &Cluster, names: &[String]) -> String {
+async fn room_of(cluster: &TestCluster, names: &[String]) -> String {
     let mut ids = Vec::new();
     for name in names {
         ids.push(cluster.register(0, name).await);

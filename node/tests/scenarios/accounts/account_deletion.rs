@@ -12,7 +12,7 @@ use crate::support::administered::Administered;
 use crate::support::database::{Kind, Server};
 use crate::support::databases::Databases;
 use crate::support::raw::{self, Raw};
-use crate::support::{Cluster, PATIENCE, operator};
+use crate::support::{PATIENCE, TestCluster, operator};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_core::conversation::Standing;
@@ -31,7 +31,7 @@ const MORE: &str =
 
 /// A cluster whose databases are of one engine, and their server.
 async fn start(nodes: usize, kind: Option<Kind>) -> (Administered, Option<Server>) {
-    let cluster = Cluster::prepare(nodes, &["d0", "d1"]);
+    let cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
     let server = kind.map(|kind| Server::start(kind).unwrap());
     if let Some(server) = &server {
         for name in &cluster.databases {
@@ -129,7 +129,7 @@ impl Databases {
 }
 
 /// Whose turn a deletion is.
-fn turn_of(cluster: &Cluster, account: &AccountId) -> usize {
+fn turn_of(cluster: &TestCluster, account: &AccountId) -> usize {
     let key = [b"deletion\0", account.as_bytes()].concat();
     let score = |index: &usize| placement::score(&key, &NodeName::new(&cluster.nodes[*index].name).unwrap());
     (0..cluster.nodes.len()).max_by_key(score).unwrap()

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use crate::support::administered::Administered;
 use crate::support::database::Kind;
 use crate::support::operators::Operators;
@@ -26,7 +26,7 @@ const LOGIN: &str = "login = \"SELECT id, hash FROM people WHERE name = ?\"";
 const MANY_SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
 
 /// The account ID, or the error code.
-async fn log_in(cluster: &Cluster, name: &str, password: &str) -> Result<String, i32> {
+async fn log_in(cluster: &TestCluster, name: &str, password: &str) -> Result<String, i32> {
     let mut client = Raw::connect(cluster.nodes[0].client_port).await;
     client
         .send_struct(Command::Auth, &raw::auth(name, password))
@@ -47,8 +47,8 @@ async fn people(operators: &Operators, id_type: &str, rows: &[String]) {
 }
 
 /// A node that would stay away from the database for a minute after a failure.
-async fn node(operators: &Operators, statements: &str) -> Cluster {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+async fn node(operators: &Operators, statements: &str) -> TestCluster {
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     let section = operators.configuration(&cluster, statements);
     cluster.extra = section.replace("rest_millis = 100", "rest_millis = 60000") + MANY_SESSIONS;
     cluster.run_all().await;

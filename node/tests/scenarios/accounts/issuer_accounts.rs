@@ -5,7 +5,7 @@
 use crate::support::administered::Administered;
 use crate::support::raw::{self, Raw};
 use crate::support::receiver::Receiver;
-use crate::support::{Cluster, http};
+use crate::support::{TestCluster, http};
 use aws_lc_rs::rsa::{KeyPair as RsaKeyPair, KeySize};
 use aws_lc_rs::signature::{self, Ed25519KeyPair, KeyPair as _};
 use axum::http::{HeaderMap, StatusCode};
@@ -22,7 +22,7 @@ const NAMES: &str = "[accounts]\nids = \"names\"\n";
 const MANY_SESSIONS: &str = "[sessions]\nper_account_max = 20\nper_device_class_max = 20\n";
 
 /// The section `[accounts.jwt]`, which further keys can continue.
-fn issuer(cluster: &Cluster) -> String {
+fn issuer(cluster: &TestCluster) -> String {
     let file = cluster.directory.path().join("jwt.secret");
     std::fs::write(&file, SECRET).unwrap();
     format!(
@@ -62,28 +62,28 @@ fn outcome(ack: TimAck) -> Result<String, i32> {
     }
 }
 
-async fn session(cluster: &Cluster, node: usize, auth: &TimAuth) -> (Raw, Result<String, i32>) {
+async fn session(cluster: &TestCluster, node: usize, auth: &TimAuth) -> (Raw, Result<String, i32>) {
     let mut client = Raw::connect(cluster.nodes[node].client_port).await;
     client.send_struct(Command::Auth, auth).await;
     let ack = client.login_answer().await;
     (client, outcome(ack))
 }
 
-async fn log_in(cluster: &Cluster, auth: &TimAuth) -> Result<String, i32> {
+async fn log_in(cluster: &TestCluster, auth: &TimAuth) -> Result<String, i32> {
     session(cluster, 0, auth).await.1
 }
 
-async fn post(cluster: &Cluster, command: Command, auth: &TimAuth) -> TimAck {
+async fn post(cluster: &TestCluster, command: Command, auth: &TimAuth) -> TimAck {
     raw::post(cluster.nodes[0].client_port, command, Encoding::Json, auth).await
 }
 
-async fn restart(cluster: &mut Cluster, extra: String) {
+async fn restart(cluster: &mut TestCluster, extra: String) {
     cluster.kill(0);
     cluster.extra = extra;
     cluster.run_all().await;
 }
 
-async fn change_password(cluster: &Cluster, name: &str, old: &str, new: &str) {
+async fn change_password(cluster: &TestCluster, name: &str, old: &str, new: &str) {
     let (mut client, _) = session(cluster, 0, &password(name, old)).await;
     let change = TimReq {
         rtype: Some(business::MODIFY_AUTH),
@@ -97,7 +97,7 @@ async fn change_password(cluster: &Cluster, name: &str, old: &str, new: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn an_issuer_disables_registration_and_takes_over_older_accounts() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = MANY_SESSIONS.to_owned();
     cluster.run_all().await;
     let (carol, token) = (password("carol", "mine"), signed(&claims("carol")));
@@ -131,7 +131,7 @@ async fn an_issuer_disables_registration_and_takes_over_older_accounts() {
 
 #[tokio::test(start_paused = true)]
 async fn a_token_login_locks_every_password_but_an_administrators() {
-    let cluster = Cluster::prepare(2, &["d0"]);
+    let cluster = TestCluster::prepare(2, &["d0"]);
     let more = format!(
         "{NAMES}{MANY_SESSIONS}{}allow_registration = true",
         issuer(&cluster)
@@ -186,7 +186,7 @@ async fn a_token_login_locks_every_password_but_an_administrators() {
 async fn the_callback_sees_only_verified_tokens() {
     let receiver = Receiver::start().await;
     receiver.says(b"\x01");
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!(
         "{NAMES}users = \"anyone\"\n{}[accounts.callback]\ntimeout_millis = 30000\nurl = \"http://127.0.0.1:{}/auth\"\n",
         issuer(&cluster),
@@ -211,7 +211,7 @@ async fn the_callback_sees_only_verified_tokens() {
 
 #[tokio::test(start_paused = true)]
 async fn every_subject_has_its_own_account_and_large_tokens_fit_the_limit() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     let limits = "[limits]\nlogin_frame_bytes_max = 16384\n";
     cluster.extra = format!("{NAMES}{MANY_SESSIONS}{limits}{}", issuer(&cluster));
     cluster.run_all().await;
@@ -290,7 +290,7 @@ async fn key_sets_are_read_as_providers_publish_them() {
     let url = format!("http://{}/", listener.local_addr().unwrap());
     let router = axum::Router::new().route("/", axum::routing::get(publish));
     tokio::spawn(async move { axum::serve(listener, router).await });
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     let algorithms = r#"["RS256", "PS384", "PS512", "EdDSA"]"#;
     cluster.extra =
         format!("{NAMES}{MANY_SESSIONS}{ISSUER}algorithms = {algorithms}\njwks_url = \"{url}\"\n");

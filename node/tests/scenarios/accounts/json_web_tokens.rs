@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use crate::support::messenger::{messenger_auth, request};
 use crate::support::raw::{Raw, auth};
 use axum::http::StatusCode;
@@ -88,7 +88,7 @@ impl Issuer {
     }
 }
 
-async fn login(cluster: &Cluster, node: usize, token: &str, name: Option<&str>) -> (Raw, TimAck) {
+async fn login(cluster: &TestCluster, node: usize, token: &str, name: Option<&str>) -> (Raw, TimAck) {
     let mut client = Raw::connect(cluster.nodes[node].client_port).await;
     let auth = TimAuth {
         token: Some(Token::Text(token.to_owned())),
@@ -108,7 +108,7 @@ fn code(ack: &TimAck) -> Option<i32> {
 async fn who_has_a_token_of_the_issuer_is_in_and_nobody_else() {
     let (issuer, signer) = (Issuer::start().await, Signer::new("one"));
     issuer.publishes(&signer);
-    let mut cluster = Cluster::prepare(2, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
     cluster.extra = issuer.section()
         + "allow_registration = true\n[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
     cluster.run_all().await;
@@ -177,7 +177,7 @@ async fn only_the_own_token_confirms_a_deletion(mut client: Raw, signer: &Signer
 #[tokio::test(start_paused = true)]
 async fn keys_that_come_late_and_change_are_found() {
     let issuer = Issuer::start().await;
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = issuer.section();
     cluster.run_all().await;
     let (first, second) = (Signer::new("one"), Signer::new("two"));
@@ -196,7 +196,7 @@ async fn keys_that_come_late_and_change_are_found() {
 }
 
 /// Keys are read again at most every ten seconds.
-async fn gets_in(cluster: &Cluster, signer: &Signer, name: &str) {
+async fn gets_in(cluster: &TestCluster, signer: &Signer, name: &str) {
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
         let (_, ack) = login(cluster, 0, &signer.token(name, 60), None).await;

@@ -2,13 +2,13 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use crate::support::raw::{self, Raw, auth};
 use crate::support::receiver::Receiver;
 use serde_json::Value;
 use tim_wire::{Command, Encoding, TimAck, TimAuth, Token};
 
-async fn login(cluster: &Cluster, password: &str) -> (Raw, TimAck) {
+async fn login(cluster: &TestCluster, password: &str) -> (Raw, TimAck) {
     let mut client = Raw::connect(cluster.nodes[0].client_port).await;
     client.send_struct(Command::Auth, &auth("alice", password)).await;
     let ack = client.login_answer().await;
@@ -22,7 +22,7 @@ fn code(ack: &TimAck) -> Option<i32> {
 #[tokio::test(start_paused = true)]
 async fn who_is_asked_decides_and_the_password_as_well() {
     let receiver = Receiver::start().await;
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     let port = receiver.port;
     cluster.extra = format!(
         "[accounts.callback]\nurl = \"http://127.0.0.1:{port}/auth?key=hidden\"\ntimeout_millis = 30000\n"
@@ -64,7 +64,7 @@ async fn who_is_asked_decides_and_the_password_as_well() {
 #[tokio::test(start_paused = true)]
 async fn nobody_gets_a_token_round_who_is_asked() {
     let receiver = Receiver::start().await;
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!(
         "[accounts]\nids = \"names\"\nusers = \"anyone\"\n[accounts.callback]\nurl = \"http://127.0.0.1:{}/auth\"\n",
         receiver.port

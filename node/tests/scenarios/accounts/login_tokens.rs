@@ -5,7 +5,7 @@
 use crate::support::administered::{Administered, JSON};
 use crate::support::operators::Operators;
 use crate::support::raw::{self, DOMAIN, Raw, auth};
-use crate::support::{Cluster, http, reference};
+use crate::support::{TestCluster, http, reference};
 use serde_json::{Value, json};
 use tim_wire::structs::business;
 use tim_wire::{Command, Encoding, TimAck, TimAuth, TimReq, Token};
@@ -114,7 +114,7 @@ async fn users_of_a_database_get_tokens_by_their_names() {
     ] {
         operators.run(statement).await;
     }
-    let cluster = Cluster::prepare(1, &["d0"]);
+    let cluster = TestCluster::prepare(1, &["d0"]);
     let login = "login = \"SELECT id FROM people WHERE name = ? AND secret = ?\"";
     let users = operators.configuration(&cluster, login);
     let it = Administered::start_on(cluster, &format!("tim_2_0_api = true\n{users}")).await;
@@ -169,7 +169,7 @@ async fn a_login_by_token_is_shown_with_what_the_token_was_asked_for_with() {
 
 #[tokio::test(start_paused = true)]
 async fn a_login_that_names_somebody_else_uses_no_token_up() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\ntoken_lifetime_seconds = 600\n".to_owned();
     cluster.run_all().await;
     let port = cluster.nodes[0].client_port;
@@ -189,7 +189,7 @@ async fn a_login_that_names_somebody_else_uses_no_token_up() {
 
 #[tokio::test(start_paused = true)]
 async fn a_token_of_an_earlier_login_is_in_no_passwords_way() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;
     let alice = cluster.register(0, "alice").await;
     let given = raw::post(port, Command::Token, Encoding::Json, &auth("alice", "secret")).await;

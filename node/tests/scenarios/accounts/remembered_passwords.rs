@@ -6,7 +6,7 @@ use crate::support;
 use crate::support::administered::Administered;
 use crate::support::older_node::OlderNode;
 use crate::support::raw::{self, Raw, auth};
-use crate::support::{Cluster, http};
+use crate::support::{TestCluster, http};
 use serde_json::json;
 use std::time::Duration;
 use tim_core::id::{AccountId, Generation, NodeName};
@@ -25,7 +25,7 @@ const IS_REMEMBERED: &str = "/tim.peer.v1.Passwords/IsRemembered";
 const REMEMBER: &str = "/tim.peer.v1.Passwords/Remember";
 
 /// A figure of a node about passwords, by where they are known.
-async fn figure(cluster: &Cluster, node: usize, name: &str, source: &str) -> u64 {
+async fn figure(cluster: &TestCluster, node: usize, name: &str, source: &str) -> u64 {
     let (_, metrics) = http::get(cluster.nodes[node].admin_port, "/metrics")
         .await
         .unwrap();
@@ -43,12 +43,12 @@ fn read(metrics: &str, name: &str, source: &str) -> u64 {
     })
 }
 
-async fn checked(cluster: &Cluster, node: usize, source: &str) -> u64 {
+async fn checked(cluster: &TestCluster, node: usize, source: &str) -> u64 {
     figure(cluster, node, "tim_password_checked", source).await
 }
 
 /// How many tags these nodes keep for others, all of them together.
-async fn kept(cluster: &Cluster, nodes: &[usize]) -> u64 {
+async fn kept(cluster: &TestCluster, nodes: &[usize]) -> u64 {
     let mut kept = 0;
     for node in nodes {
         kept += figure(cluster, *node, "tim_password_remembered_count", "owners").await;
@@ -57,7 +57,7 @@ async fn kept(cluster: &Cluster, nodes: &[usize]) -> u64 {
 }
 
 /// Waits until these nodes keep so many.
-async fn kept_by_owners(cluster: &Cluster, nodes: &[usize], count: u64) {
+async fn kept_by_owners(cluster: &TestCluster, nodes: &[usize], count: u64) {
     let wait = async {
         while kept(cluster, nodes).await != count {
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -67,7 +67,7 @@ async fn kept_by_owners(cluster: &Cluster, nodes: &[usize], count: u64) {
     assert!(in_time.is_ok(), "the owners do not keep {count}");
 }
 
-async fn try_login(cluster: &Cluster, node: usize, name: &str, password: &str) -> (Raw, TimAck) {
+async fn try_login(cluster: &TestCluster, node: usize, name: &str, password: &str) -> (Raw, TimAck) {
     let mut client = Raw::connect(cluster.nodes[node].client_port).await;
     client.send_struct(Command::Auth, &auth(name, password)).await;
     let ack = client.login_answer().await;
@@ -75,7 +75,7 @@ async fn try_login(cluster: &Cluster, node: usize, name: &str, password: &str) -
 }
 
 /// The code of the refusal; nothing for a login.
-async fn refusal(cluster: &Cluster, node: usize, name: &str, password: &str) -> Option<i32> {
+async fn refusal(cluster: &TestCluster, node: usize, name: &str, password: &str) -> Option<i32> {
     let (_, ack) = try_login(cluster, node, name, password).await;
     assert_eq!(ack.ok, ack.error.is_none(), "{ack:?}");
     ack.error.and_then(|error| error.code)
@@ -105,7 +105,7 @@ fn owners(account: &str, nodes: usize) -> Vec<usize> {
 }
 
 /// Logs in where the password is not known; whether an owner knew it, and how long that took.
-async fn known_by_owners(cluster: &Cluster, node: usize, name: &str) -> (bool, Duration) {
+async fn known_by_owners(cluster: &TestCluster, node: usize, name: &str) -> (bool, Duration) {
     let figures = async || {
         let mut figures = [0; 3];
         for (figure, source) in figures.iter_mut().zip(["node", "owners", "hash"]) {
@@ -125,7 +125,7 @@ async fn known_by_owners(cluster: &Cluster, node: usize, name: &str) -> (bool, D
 
 #[tokio::test(start_paused = true)]
 async fn who_comes_back_from_a_killed_node_costs_no_hash() {
-    let mut cluster = Cluster::start_for_many_devices(3, &["d0"]).await;
+    let mut cluster = TestCluster::start_for_many_devices(3, &["d0"]).await;
     let (mut accounts, mut sessions) = (Vec::new(), Vec::new());
     for name in names() {
         let account = cluster.register(0, &name).await;
@@ -161,7 +161,7 @@ async fn who_comes_back_from_a_killed_node_costs_no_hash() {
 
 #[tokio::test(start_paused = true)]
 async fn new_owners_are_told_of_live_sessions() {
-    let mut cluster = Cluster::start(3, &["d0"]).await;
+    let mut cluster = TestCluster::start(3, &["d0"]).await;
     let mut sessions = Vec::new();
     for name in names() {
         cluster.register(1, &name).await;
@@ -176,7 +176,7 @@ async fn new_owners_are_told_of_live_sessions() {
 
 #[tokio::test(start_paused = true)]
 async fn what_live_sessions_logged_in_with_is_not_forgotten() {
-    let mut cluster = Cluster::prepare(3, &["d0"]);
+    let mut cluster = TestCluster::prepare(3, &["d0"]);
     cluster.passwords = "remembered_seconds = 15\n".to_owned();
     let cluster = cluster.run_for_many_devices().await;
     let (mut registered, mut kept_elsewhere) = (0, None);
@@ -234,7 +234,7 @@ async fn an_old_or_wrong_password_gets_in_nowhere() {
 
 #[tokio::test(start_paused = true)]
 async fn owners_are_not_asked_for_whoever_has_guessed_too_often() {
-    let mut cluster = Cluster::prepare(3, &["d0"]);
+    let mut cluster = TestCluster::prepare(3, &["d0"]);
     cluster.extra = "[limits]\nfailed_logins_per_address_per_minute = 1\n".to_owned();
     cluster.run_all().await;
     cluster.register(0, "anna").await;
@@ -265,7 +265,7 @@ async fn owners_are_not_asked_for_whoever_has_guessed_too_often() {
 
 #[tokio::test(start_paused = true)]
 async fn an_older_node_costs_a_hash_and_nothing_else() {
-    let mut cluster = Cluster::prepare(2, &["d0"]);
+    let mut cluster = TestCluster::prepare(2, &["d0"]);
     cluster.spawn(0);
     cluster.ready(0).await;
     let mut accounts = Vec::new();

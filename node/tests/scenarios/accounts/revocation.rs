@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use crate::support::administered::{Administered, JSON};
 use crate::support::databases::Databases;
 use crate::support::raw::{DOMAIN, Raw};
@@ -14,7 +14,7 @@ use tim_wire::structs::business;
 use tim_wire::{Command, TimReq};
 
 /// Opens one session of alice on each node.
-async fn sessions(cluster: &Cluster, password: &str) -> Vec<Raw> {
+async fn sessions(cluster: &TestCluster, password: &str) -> Vec<Raw> {
     let mut sessions = Vec::new();
     for node in &cluster.nodes {
         let mut session = Raw::connect(node.client_port).await;
@@ -44,7 +44,7 @@ async fn change_password(session: &mut Raw, old: &str, new: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn every_kind_of_password_change_ends_sessions_on_all_nodes() {
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     cluster.server_api = "enabled = true\nidle_timeout_millis = 60000".to_owned();
     let more = "tim_2_0_api = true\n[sessions]\nper_account_max = 9\nper_device_class_max = 9";
     let it = Administered::start_on(cluster, more).await;
@@ -89,7 +89,7 @@ async fn every_kind_of_password_change_ends_sessions_on_all_nodes() {
 
 #[tokio::test(start_paused = true)]
 async fn full_node_finds_a_revocation_that_it_was_not_notified_of() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let alice = AccountId::new(cluster.register(0, "alice").await).unwrap();
     cluster.register(0, "bob").await;
     let mut changer = cluster.login(0, "bob").await;

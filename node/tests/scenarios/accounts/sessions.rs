@@ -8,7 +8,7 @@ use crate::support::administered::Administered;
 use crate::support::databases::Databases;
 use crate::support::raw::{self, Raw};
 use crate::support::stream::big_frame;
-use crate::support::{Cluster, operator};
+use crate::support::{TestCluster, operator};
 use std::time::Duration;
 use tim_core::id::AccountId;
 use tim_proto::control::v1::{
@@ -42,15 +42,15 @@ on_one_node_and_on_three!(
     a_token_works_once_in_the_whole_cluster,
 );
 
-async fn cluster(nodes: usize, sessions: &str) -> Cluster {
-    let mut cluster = Cluster::prepare(nodes, &["d0", "d1"]);
+async fn cluster(nodes: usize, sessions: &str) -> TestCluster {
+    let mut cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
     cluster.extra = format!("[sessions]\n{sessions}\n");
     cluster.run_all().await;
     cluster
 }
 
 /// A login of a device of a class; the answer.
-async fn log_in(cluster: &Cluster, node: usize, auth: &TimAuth) -> (Raw, TimAck) {
+async fn log_in(cluster: &TestCluster, node: usize, auth: &TimAuth) -> (Raw, TimAck) {
     let mut client = Raw::connect(cluster.nodes[node % cluster.nodes.len()].client_port).await;
     client.encoding = Encoding::Json;
     client.send_struct(Command::Auth, auth).await;
@@ -285,7 +285,7 @@ async fn nobody_yields_to_a_session_that_is_no_more() {
 #[tokio::test(start_paused = true)]
 async fn ids_come_from_the_seed_or_are_the_names() {
     let with = async |accounts: &str| {
-        let mut cluster = Cluster::prepare(1, &["d0"]);
+        let mut cluster = TestCluster::prepare(1, &["d0"]);
         cluster.extra = format!("[accounts]\n{accounts}\n");
         cluster.run_all().await;
         cluster

@@ -5,7 +5,7 @@
 use crate::support::administered::Administered;
 use crate::support::databases::Databases;
 use crate::support::raw::{self, Raw, while_there};
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{PATIENCE, TestCluster};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::{Command, Encoding, LoginToken, Tid, TimAuth, Token, WireStruct};
@@ -17,7 +17,7 @@ async fn start(nodes: usize, sessions: &str) -> Administered {
 }
 
 /// Returns a login as timgo and atim send it: the token as text, with name and domain.
-async fn token_login(cluster: &Cluster, name: &str) -> TimAuth {
+async fn token_login(cluster: &TestCluster, name: &str) -> TimAuth {
     let port = cluster.nodes[0].client_port;
     let issued = raw::post(port, Command::Token, Encoding::Thrift, &raw::auth(name, "secret")).await;
     TimAuth {
@@ -28,7 +28,7 @@ async fn token_login(cluster: &Cluster, name: &str) -> TimAuth {
 }
 
 /// Returns the session, or the error code.
-async fn log_in(cluster: &Cluster, node: usize, auth: &TimAuth) -> Result<Raw, i32> {
+async fn log_in(cluster: &TestCluster, node: usize, auth: &TimAuth) -> Result<Raw, i32> {
     let mut client = Raw::connect(cluster.nodes[node].client_port).await;
     client.send_struct(Command::Auth, auth).await;
     match client.login_answer().await.error {

@@ -13,7 +13,7 @@ use crate::support::database::Kind;
 use crate::support::databases::Databases;
 use crate::support::operators::Operators;
 use crate::support::raw::{self, DOMAIN, Raw};
-use crate::support::{Cluster, PATIENCE, reference};
+use crate::support::{PATIENCE, TestCluster, reference};
 use serde_json::json;
 use std::time::Duration;
 use tim_core::id::AccountId;
@@ -64,7 +64,7 @@ async fn ask(client: &mut Raw, rtype: i32, node: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn anyone_logs_in_and_writes_to_anyone() {
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     cluster.extra = "[accounts]\nids = \"names\"\nusers = \"anyone\"\n".to_owned();
     // The section of passwords stands before that in the file; tables may come in any order.
     cluster.run_all().await;
@@ -136,7 +136,7 @@ async fn fill(operators: &Operators) {
 }
 
 /// Each is named with what it lacks and what to do.
-async fn wrong_statements_end_the_start(cluster: &mut Cluster) {
+async fn wrong_statements_end_the_start(cluster: &mut TestCluster) {
     let right = cluster.extra.clone();
     let login = "SELECT id FROM people WHERE name = ? AND secret = ?";
     let roster = "SELECT other FROM friends WHERE one = ?";
@@ -189,7 +189,7 @@ async fn presence_reaches(anna: &mut Raw, friends: [&mut Raw; 2]) {
 }
 
 /// Whether there is such an account cannot be said now, and a no would end programs that greet whoever comes.
-async fn a_greeting_is_not_refused_for_a_moment(cluster: &Cluster, anna: &mut Raw) {
+async fn a_greeting_is_not_refused_for_a_moment(cluster: &TestCluster, anna: &mut Raw) {
     let greeting = TimPresence {
         to_tid: Some(Tid::of("stranger")),
         ..TimPresence::default()
@@ -210,7 +210,7 @@ async fn a_greeting_is_not_refused_for_a_moment(cluster: &Cluster, anna: &mut Ra
 async fn users_of_a_database(kind: Option<Kind>) {
     let operators = Operators::new(kind);
     fill(&operators).await;
-    let mut cluster = Cluster::prepare(2, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
     let file = cluster.directory.path().join("users.dsn");
     std::fs::write(&file, &operators.dsn).unwrap();
     cluster.extra = format!(
@@ -359,7 +359,7 @@ async fn anyone_who_is_deleted_may_come_back() {
 /// A node whose users are in a database of the operator's, which is asked each time who may write to whom.
 async fn node_with_users_of(operators: &Operators) -> Administered {
     fill(operators).await;
-    let cluster = Cluster::prepare(1, &["d0", "d1"]);
+    let cluster = TestCluster::prepare(1, &["d0", "d1"]);
     let file = cluster.directory.path().join("users.dsn");
     std::fs::write(&file, &operators.dsn).unwrap();
     let more = format!(
@@ -387,7 +387,7 @@ async fn a_deleted_user_of_a_database_may_come_back() {
 /// A node that can ask a database of the operator's who exists.
 async fn node_that_knows_who_exists(operators: &Operators) -> Administered {
     fill(operators).await;
-    let cluster = Cluster::prepare(1, &["d0"]);
+    let cluster = TestCluster::prepare(1, &["d0"]);
     let statements = "login = \"SELECT id FROM people WHERE name = ? AND secret = ?\"\n\
                       exists = \"SELECT COUNT(*) FROM people WHERE id = ?\"";
     let users = operators.configuration(&cluster, statements);
@@ -470,7 +470,7 @@ async fn who_comes_under_a_name_reads_nothing_of_two_who_were_deleted() {
 }
 
 /// What the nodes have stored of an account's password.
-async fn stored_hash(cluster: &Cluster, account: &AccountId) -> String {
+async fn stored_hash(cluster: &TestCluster, account: &AccountId) -> String {
     let (database, epoch) = Databases::of(cluster).await.at(account.as_bytes());
     let found = database.find_account(epoch, account).await.unwrap();
     found.unwrap().password_hash
@@ -537,7 +537,7 @@ async fn hashes_of_the_reference_engine_are_taken_and_replaced() {
 
 #[tokio::test(start_paused = true)]
 async fn strangers_may_write_where_that_is_said() {
-    let mut cluster = Cluster::prepare(2, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
     cluster.extra = "[accounts]\nstrangers_may_write = true\n".to_owned();
     cluster.run_all().await;
     let anna_id = cluster.register(0, "anna").await;

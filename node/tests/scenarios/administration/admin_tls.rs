@@ -4,7 +4,7 @@
 
 use crate::support::administered::Administered;
 use crate::support::thrift_client::{ThriftClient, Value, only};
-use crate::support::{CLUSTER, Cluster, PATIENCE, http};
+use crate::support::{CLUSTER, PATIENCE, TestCluster, http};
 use std::process::Command as Process;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 /// Whoever has the cluster's authority, and expects the node's name.
-fn client_config(cluster: &Cluster) -> Arc<rustls::ClientConfig> {
+fn client_config(cluster: &TestCluster) -> Arc<rustls::ClientConfig> {
     let identity = PeerIdentity::Node {
         cluster_id: CLUSTER.to_owned(),
         name: NodeName::new(&cluster.nodes[0].name).unwrap(),
@@ -29,7 +29,7 @@ fn client_config(cluster: &Cluster) -> Arc<rustls::ClientConfig> {
 }
 
 /// The answer and the certificate it came under; nothing while nobody answers.
-async fn get(cluster: &Cluster, path: &str) -> Option<(http::Answer, Vec<u8>)> {
+async fn get(cluster: &TestCluster, path: &str) -> Option<(http::Answer, Vec<u8>)> {
     let tls = TlsConnector::from(client_config(cluster));
     let port = cluster.nodes[0].admin_port;
     let stream = TcpStream::connect(("127.0.0.1", port)).await.ok()?;
@@ -55,7 +55,7 @@ async fn until<T>(mut wanted: impl AsyncFnMut() -> Option<T>) -> T {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_admin_port_speaks_tls_and_a_drain_still_finds_it() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.admin_tls = true;
     cluster.spawn(0);
     let ready = async |path: &str| {

@@ -4,7 +4,7 @@
 
 use crate::support::administered::{Administered, FORM, JSON, make_token};
 use crate::support::raw::{self, DOMAIN, Raw};
-use crate::support::{Cluster, PATIENCE, http, replace_file};
+use crate::support::{PATIENCE, TestCluster, http, replace_file};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::{Command, TimAuth, TimReq, Token};
@@ -28,7 +28,7 @@ fn told(problem: &Value) -> (&str, &str) {
 
 #[tokio::test(start_paused = true)]
 async fn without_tokens_nobody_is_let_in_and_is_told_how() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].admin_port;
     for headers in [&[][..], &[("Authorization", "Bearer admin")][..]] {
         let (code, body) = http::request_with(port, ("GET", "/api/v1/blocks"), headers, b"")
@@ -55,7 +55,7 @@ async fn without_tokens_nobody_is_let_in_and_is_told_how() {
 
 #[tokio::test(start_paused = true)]
 async fn the_token_that_was_made_with_the_cluster_opens_every_interface() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     let file = cluster.directory.path().join("administrator.token");
     let token = "chosen-by-the-operator-of-chat";
     std::fs::write(&file, token).unwrap();
@@ -92,7 +92,7 @@ async fn the_token_that_was_made_with_the_cluster_opens_every_interface() {
 
 #[tokio::test(start_paused = true)]
 async fn a_token_that_somebody_has_chosen_waits_with_the_wrong_ones() {
-    let cluster = Cluster::prepare(1, &["d0"]);
+    let cluster = TestCluster::prepare(1, &["d0"]);
     let file = cluster.directory.path().join("administrator.token");
     let chosen = "chosen-by-the-operator-of-chat";
     std::fs::write(&file, chosen).unwrap();
@@ -549,7 +549,7 @@ async fn a_token_that_is_taken_out_of_the_file_stops_counting() {
 
 #[tokio::test(start_paused = true)]
 async fn a_token_may_stand_in_the_configuration_itself() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     let (token, lines) = make_token("ops", "read");
     cluster.extra = lines.replace("[[tokens]]", "[[admin.tokens]]");
     cluster.run_all().await;

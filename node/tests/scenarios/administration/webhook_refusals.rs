@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{PATIENCE, TestCluster};
 use axum::http::StatusCode;
 use serde_json::Value;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ async fn endpoint(fixed: Arc<AtomicBool>) -> (u16, mpsc::UnboundedReceiver<Value
 async fn oversized_event_loses_its_content_and_rejected_event_is_deferred() {
     let fixed = Arc::new(AtomicBool::new(false));
     let (port, mut messages) = endpoint(Arc::clone(&fixed)).await;
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     let secret = cluster.directory.path().join("webhook.secret");
     std::fs::write(&secret, "secret").unwrap();
     cluster.extra = format!(

@@ -5,7 +5,7 @@
 use crate::support::administered::Administered;
 use crate::support::raw::Raw;
 use crate::support::receiver::{Receiver, Told};
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{PATIENCE, TestCluster};
 use aws_lc_rs::hmac;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,8 +25,8 @@ on_redis!(full_on_redis:
 const SECRET: &str = "only the two of us know";
 
 /// A cluster that tells the receiver; nothing runs yet.
-fn prepare(nodes: usize, receiver: &Receiver, more: &str) -> Cluster {
-    let mut cluster = Cluster::prepare(nodes, &["d0", "d1"]);
+fn prepare(nodes: usize, receiver: &Receiver, more: &str) -> TestCluster {
+    let mut cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
     let secret = cluster.directory.path().join("webhook.secret");
     std::fs::write(&secret, format!("{SECRET}\n")).unwrap();
     let port = receiver.port;
@@ -60,7 +60,7 @@ fn of_account(receiver: &Receiver, kind: &str, account: &str) -> bool {
         .any(|event| event["account"] == account)
 }
 
-async fn friends(cluster: &Cluster, nodes: [usize; 2]) -> (Raw, Raw, [String; 2]) {
+async fn friends(cluster: &TestCluster, nodes: [usize; 2]) -> (Raw, Raw, [String; 2]) {
     let ids = [
         cluster.register(nodes[0], "alice").await,
         cluster.register(nodes[1], "bob").await,
@@ -283,7 +283,7 @@ async fn who_does_not_come_back_after_everything_has_died_is_told_to_have_gone()
 }
 
 /// Waits until one of the nodes says in its status that events are not accepted.
-async fn is_told_by_a_node(cluster: &Cluster) {
+async fn is_told_by_a_node(cluster: &TestCluster) {
     let told = async {
         loop {
             for index in 0..cluster.nodes.len() {

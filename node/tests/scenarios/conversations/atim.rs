@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use crate::support::raw::Raw;
 use tim_wire::structs::{business, node_kind};
 use tim_wire::{Command, Encoding, TimNodes, TimReq, TimRoomBean, TimUserBean, WireStruct};
@@ -14,7 +14,7 @@ const ORIGIN: &str = "Origin: https://example.org\r\n";
 const KEY: &str = "Sec-WebSocket-Key: 89tQYTX6jyQgQdIykpeYXQ==\r\n";
 
 /// Logs in without padding, after a handshake that starts with `headers`.
-async fn log_in(cluster: &Cluster, name: &str, headers: [&str; 2]) -> Raw {
+async fn log_in(cluster: &TestCluster, name: &str, headers: [&str; 2]) -> Raw {
     let address = ("127.0.0.1", cluster.nodes[0].client_port);
     let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
     let request = format!(
@@ -34,7 +34,7 @@ async fn log_in(cluster: &Cluster, name: &str, headers: [&str; 2]) -> Raw {
 
 #[tokio::test(start_paused = true)]
 async fn oversized_frames_are_truncated_or_reported_whatever_the_login_length() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
     // timgo behind nginx differs from atim only in the order of these two headers.
     let mut timgo = log_in(&cluster, "alice", [KEY, ORIGIN]).await;
@@ -80,7 +80,7 @@ async fn query(client: &mut Raw, id: &str) -> TimNodes {
 
 #[tokio::test(start_paused = true)]
 async fn profile_requests_without_a_type_are_inferred_from_their_content() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let account = cluster.register(0, "alice").await;
     let mut client = cluster.login(0, "alice").await;
     let create = TimReq {

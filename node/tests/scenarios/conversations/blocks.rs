@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use crate::support::administered::Administered;
 use crate::support::people::{OPEN, PRIVATE, People};
 use crate::support::raw::{DOMAIN, Raw};
@@ -81,7 +81,7 @@ async fn rooms_carry_no_invitation_or_request_text_past_a_block() {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_addressed_to_the_blocker_arrives_where_non_friends_may_write() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[accounts]\nallow_non_friend_messages = true\n".to_owned();
     cluster.run_all().await;
     let mut people = People::online_at(cluster, &["alice", "bob", "carol"]).await;

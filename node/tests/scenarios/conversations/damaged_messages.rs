@@ -5,7 +5,7 @@
 
 use crate::support::databases::Databases;
 use crate::support::raw::Raw;
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{PATIENCE, TestCluster};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ fn found_later(body: &Bytes) -> Bytes {
 }
 
 /// Stores messages from one account to another in the database of a node that is away.
-async fn store(cluster: &Cluster, [from, to]: &[AccountId; 2], texts: &[&str]) {
+async fn store(cluster: &TestCluster, [from, to]: &[AccountId; 2], texts: &[&str]) {
     let conversation = placement::direct_conversation(from, to);
     let (database, epoch) = Databases::of(cluster).await.at(&conversation.0);
     let asked = [(conversation, epoch)];
@@ -76,7 +76,7 @@ async fn store(cluster: &Cluster, [from, to]: &[AccountId; 2], texts: &[&str]) {
 }
 
 /// Bob with a client that speaks JSON: for it a message is read before it is written.
-async fn bob(cluster: &Cluster) -> Raw {
+async fn bob(cluster: &TestCluster) -> Raw {
     let mut bob = Raw::connect(cluster.nodes[0].client_port).await;
     bob.encoding = Encoding::Json;
     bob.login("bob", "secret").await;
@@ -89,7 +89,7 @@ fn texts(messages: Vec<TimMessage>) -> Vec<String> {
 }
 
 /// Waits until nothing is left that Bob has not confirmed, durably.
-async fn nothing_waits(cluster: &Cluster) {
+async fn nothing_waits(cluster: &TestCluster) {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let mut bob = bob(cluster).await;
@@ -105,7 +105,7 @@ async fn nothing_waits(cluster: &Cluster) {
 
 #[tokio::test(start_paused = true)]
 async fn a_damaged_message_holds_up_nothing() {
-    let mut cluster = Cluster::start(1, &["d0"]).await;
+    let mut cluster = TestCluster::start(1, &["d0"]).await;
     let (alice, bob_id) = cluster.friends("alice", "bob").await;
     let both = [&alice, &bob_id].map(|id| AccountId::new(id).unwrap());
     cluster.terminate(0).await;

@@ -2,7 +2,7 @@
 
 use crate::support;
 use crate::support::raw::{self, Raw};
-use crate::support::{Cluster, http};
+use crate::support::{TestCluster, http};
 use std::time::Duration;
 use tim_client::SendError;
 use tim_wire::frame::{client_frame, empty_client_frame};
@@ -11,7 +11,7 @@ use tim_wire::{Command, Encoding, TimAck, TimAuth, TimMessage, TimMessageList, T
 
 #[tokio::test(start_paused = true)]
 async fn two_users_chat_in_both_encodings() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
     for encoding in Encoding::ALL {
         let mut one = Raw::connect(cluster.nodes[0].client_port).await;
@@ -48,7 +48,7 @@ async fn two_users_chat_in_both_encodings() {
 
 #[tokio::test(start_paused = true)]
 async fn registration_token_and_login_of_both_generations() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;
     let id = cluster.register(0, "tim1").await;
     assert_eq!(id, "UHuS8PoK2LX", "ids are derived as the reference derives them");
@@ -95,7 +95,7 @@ async fn registration_token_and_login_of_both_generations() {
 
 #[tokio::test(start_paused = true)]
 async fn wrong_logins_are_refused_and_strangers_are_cut_off() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\nlogin_timeout_millis = 5000\n".to_owned();
     cluster.run_all().await;
     let port = cluster.nodes[0].client_port;
@@ -122,7 +122,7 @@ async fn wrong_logins_are_refused_and_strangers_are_cut_off() {
 
 #[tokio::test(start_paused = true)]
 async fn messages_wait_for_who_is_away_and_come_in_order() {
-    let cluster = Cluster::start(1, &["d0", "d1"]).await;
+    let cluster = TestCluster::start(1, &["d0", "d1"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
     let mut sender = cluster.login(0, "alice").await;
     for number in 0..35 {
@@ -151,7 +151,7 @@ async fn messages_wait_for_who_is_away_and_come_in_order() {
 
 #[tokio::test(start_paused = true)]
 async fn a_backlog_is_pushed_to_clients_that_do_not_ask() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\noffline_grace_millis = 300\n".to_owned();
     cluster.run_all().await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -165,7 +165,7 @@ async fn a_backlog_is_pushed_to_clients_that_do_not_ask() {
 
 #[tokio::test(start_paused = true)]
 async fn what_is_not_confirmed_is_sent_again_under_a_new_number() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\nconfirm_timeout_millis = 300\n".to_owned();
     cluster.run_all().await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -191,7 +191,7 @@ async fn what_is_not_confirmed_is_sent_again_under_a_new_number() {
 
 #[tokio::test(start_paused = true)]
 async fn what_was_taken_back_before_its_confirmation_is_not_sent_again() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut sender = cluster.login(0, "alice").await;
     let mut receiver = cluster.login(0, "bob").await;
@@ -211,7 +211,7 @@ async fn what_was_taken_back_before_its_confirmation_is_not_sent_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_clients_own_retry_is_recognised() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut sender = cluster.login(0, "alice").await;
     let mut receiver = cluster.login(0, "bob").await;
@@ -230,7 +230,7 @@ async fn a_clients_own_retry_is_recognised() {
 
 #[tokio::test(start_paused = true)]
 async fn friendship_is_asked_granted_and_told() {
-    let cluster = Cluster::start(1, &["d0", "d1"]).await;
+    let cluster = TestCluster::start(1, &["d0", "d1"]).await;
     let (alice, bob) = (
         cluster.register(0, "alice").await,
         cluster.register(0, "bob").await,
@@ -272,7 +272,7 @@ async fn friendship_is_asked_granted_and_told() {
 #[tokio::test(start_paused = true)]
 #[allow(clippy::too_many_lines, reason = "a table of cases")]
 async fn wrong_frames_are_answered_with_what_is_wrong_and_the_connection_stays() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
     let mut client = cluster.login(0, "alice").await;
     let message = |ms_type, od_type, to: &str| TimMessage {
@@ -349,7 +349,7 @@ async fn wrong_frames_are_answered_with_what_is_wrong_and_the_connection_stays()
 
 #[tokio::test(start_paused = true)]
 async fn a_refusal_names_its_message_and_a_message_too_large_is_in_nobodys_way() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[limits]\nframe_bytes_max = 16777216\n".to_owned();
     cluster.run_all().await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -390,7 +390,7 @@ async fn a_refusal_names_its_message_and_a_message_too_large_is_in_nobodys_way()
 
 #[tokio::test(start_paused = true)]
 async fn history_is_paged_from_the_newest() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut client = cluster.login(0, "alice").await;
     let mut mids = Vec::new();
@@ -428,7 +428,7 @@ async fn history_is_paged_from_the_newest() {
 
 #[tokio::test(start_paused = true)]
 async fn ports_say_what_they_are() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let node = &cluster.nodes[0];
     for (port, path, code, words) in [
         (node.client_port, "/", 200, "clients connect"),

@@ -10,7 +10,7 @@
 use crate::support::administered::Administered;
 use crate::support::database::{Kind, Server};
 use crate::support::raw::Raw;
-use crate::support::{Cluster, PATIENCE, http};
+use crate::support::{PATIENCE, TestCluster, http};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::structs::{message_kind, operation};
@@ -38,7 +38,7 @@ async fn history(client: &mut Raw, peer: &str) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn what_is_too_much_goes_and_chat_goes_on() {
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     cluster.extra =
         "[storage.retention]\nentries_per_conversation_max = 5\ninterval_seconds = 1\n".to_owned();
     cluster.run_all().await;
@@ -113,7 +113,7 @@ async fn system_message_waits(it: &Administered) -> bool {
 }
 
 async fn only_one_kind_goes(server: Option<&Server>, kind: &str, key: &str) {
-    let cluster = Cluster::prepare(1, &["d0", "d1"]);
+    let cluster = TestCluster::prepare(1, &["d0", "d1"]);
     for name in server.iter().flat_map(|_| &cluster.databases) {
         let server = server.unwrap();
         let dsn = server.dsn(&server.create_database().unwrap());

@@ -3,7 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use crate::support::people::{OPEN, PRIVATE, People, to_room};
 use std::time::Duration;
 use tim_wire::structs::{business, message_kind, operation};
@@ -311,7 +311,7 @@ async fn nobody_is_written_to_by_whom_they_have_blocked(nodes: usize) {
 }
 
 async fn a_silent_member_delays_nobody(nodes: usize) {
-    let mut cluster = Cluster::prepare(nodes, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
     cluster.extra = "[sessions]\nconfirm_timeout_millis = 60000\n".to_owned();
     cluster.run_all().await;
     let mut people = People::online_at(cluster, &["a", "b", "c"]).await;

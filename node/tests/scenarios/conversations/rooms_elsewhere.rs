@@ -12,7 +12,7 @@ mod talk;
 use crate::support::administered::Administered;
 use crate::support::database::Kind;
 use crate::support::raw::Raw;
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{PATIENCE, TestCluster};
 use serde_json::json;
 use std::time::Duration;
 use tables::{NOT_REMEMBERED, ROOM_MEMBERS, Tables};
@@ -296,7 +296,7 @@ async fn a_room_larger_than_rooms_may_be_is_told() {
 #[tokio::test(start_paused = true)]
 async fn a_statement_of_no_use_ends_the_start() {
     let tables = Tables::with(&[]).await;
-    let mut cluster = Cluster::prepare(1, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     let right = tables.configuration(&cluster, "");
     for (wrong, told) in [
         (
@@ -322,7 +322,7 @@ async fn a_statement_of_no_use_ends_the_start() {
 #[tokio::test(start_paused = true)]
 async fn administrators_see_what_stands_there_and_change_it_there() {
     let tables = Tables::with(&[("tea", &["anna", "otto"])]).await;
-    let cluster = Cluster::prepare(1, &["d0", "d1"]);
+    let cluster = TestCluster::prepare(1, &["d0", "d1"]);
     let more = tables.configuration(&cluster, NOT_REMEMBERED);
     let it = Administered::start_on(cluster, &more).await;
     let read = async |path: &str| it.call(0, &it.admin, ("GET", path), json!(null)).await;

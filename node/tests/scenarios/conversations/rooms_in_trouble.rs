@@ -4,7 +4,7 @@
 
 use crate::support::people::{OPEN, People};
 use crate::support::talking_room::TalkingRoom;
-use crate::support::{Cluster, operator};
+use crate::support::{TestCluster, operator};
 use std::time::Duration;
 use tim_proto::control::v1::{
     RepartitionOperation, RepartitionPhase, RepartitionStatusRequest, StartRepartitionRequest,
@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 
 #[tokio::test(start_paused = true)]
 async fn killed_nodes_lose_double_and_reorder_nothing_of_a_room() {
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]).sharded();
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
     cluster.run_all().await;
     // Several, so that each node is home of some.
     let mut rooms = Vec::new();
@@ -43,7 +43,7 @@ async fn more(rooms: &[TalkingRoom], count: usize) {
 
 #[tokio::test(start_paused = true)]
 async fn rooms_move_with_a_split_while_people_talk() {
-    let mut cluster = Cluster::prepare(1, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
     cluster.run_all().await;
     let mut people = People::online_at(cluster, &["a", "b", "c"]).await;

@@ -6,7 +6,7 @@
 use crate::support::databases::Databases;
 use crate::support::raw::{self, Raw};
 use crate::support::socket::Socket;
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{PATIENCE, TestCluster};
 use std::time::Duration;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::placement;
@@ -26,7 +26,7 @@ fn auth(class: i8) -> TimAuth {
 }
 
 /// A device of Bob's.
-async fn device(cluster: &Cluster, class: i8) -> Raw {
+async fn device(cluster: &TestCluster, class: i8) -> Raw {
     let node = usize::from(class.unsigned_abs()) % cluster.nodes.len();
     let mut device = Raw::connect(cluster.nodes[node].client_port).await;
     device.send_struct(Command::Auth, &auth(class)).await;
@@ -35,7 +35,7 @@ async fn device(cluster: &Cluster, class: i8) -> Raw {
 }
 
 /// One that was there for a moment; the texts that have waited for it.
-async fn visit(cluster: &Cluster, class: i8) -> Vec<String> {
+async fn visit(cluster: &TestCluster, class: i8) -> Vec<String> {
     let mut device = device(cluster, class).await;
     let waited = device.offline().await;
     device.close().await;
@@ -44,7 +44,7 @@ async fn visit(cluster: &Cluster, class: i8) -> Vec<String> {
 }
 
 /// Everything that has waited for a device, once its confirmations are durable.
-async fn read_all(cluster: &Cluster, class: i8) -> Vec<String> {
+async fn read_all(cluster: &TestCluster, class: i8) -> Vec<String> {
     let mut all = Vec::new();
     loop {
         let waited = visit(cluster, class).await;
@@ -63,7 +63,7 @@ async fn read_all(cluster: &Cluster, class: i8) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn what_somebody_wrote_before_closing_politely_has_not_waited() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
     let mut telephone = device(&cluster, TELEPHONE).await;
     telephone.say(&alice_id, "good night").await;
@@ -126,7 +126,7 @@ async fn say_in_new_room(founder: &mut Raw, member: &str, text: &str) {
 }
 
 async fn a_laptop_misses_nothing(nodes: usize) {
-    let cluster = Cluster::start_for_many_devices(nodes, &["d0", "d1"]).await;
+    let cluster = TestCluster::start_for_many_devices(nodes, &["d0", "d1"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
     alice.say(&bob, "long ago").await;
@@ -178,7 +178,7 @@ async fn waits_for(device: &mut Raw) -> Vec<(Option<String>, Option<i32>)> {
 }
 
 async fn one_device_tells_who_has_become_a_friend(nodes: usize) {
-    let cluster = Cluster::start_for_many_devices(nodes, &["d0", "d1"]).await;
+    let cluster = TestCluster::start_for_many_devices(nodes, &["d0", "d1"]).await;
     let bob = cluster.register(0, "bob").await;
     let (carol, _) = (
         cluster.register(0, "carol").await,
@@ -216,7 +216,7 @@ async fn one_device_tells_who_has_become_a_friend(nodes: usize) {
 }
 
 async fn each_device_tells_who_still_wants_to_join(nodes: usize) {
-    let cluster = Cluster::start_for_many_devices(nodes, &["d0", "d1"]).await;
+    let cluster = TestCluster::start_for_many_devices(nodes, &["d0", "d1"]).await;
     cluster.register(0, "bob").await;
     let mut telephone = device(&cluster, TELEPHONE).await;
     telephone.offline().await;
@@ -265,7 +265,7 @@ async fn reads_up_to(socket: &mut Socket, command: Command) {
 
 #[tokio::test(start_paused = true)]
 async fn what_a_device_has_not_read_of_another_one_waits_for_it() {
-    let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
+    let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let (alice, _) = cluster.friends("alice", "bob").await;
     let mut laptop = device(&cluster, LAPTOP).await;
     // The test looks into the telephone's socket. The telephone itself reads nothing: it answers no ping of WebSocket.
@@ -286,7 +286,7 @@ async fn what_a_device_has_not_read_of_another_one_waits_for_it() {
 
 #[tokio::test(start_paused = true)]
 async fn what_a_device_has_read_of_another_one_is_not_given_again() {
-    let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
+    let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let (alice, _) = cluster.friends("alice", "bob").await;
     let mut laptop = device(&cluster, LAPTOP).await;
     let mut telephone = device(&cluster, TELEPHONE).await;

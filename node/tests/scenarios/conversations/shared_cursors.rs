@@ -6,19 +6,19 @@
     reason = "tests stop at the first surprise"
 )]
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use crate::support::raw::{self, Raw};
 use tim_wire::{Command, Encoding, TimAuth};
 
-async fn cluster(cursors: &str) -> Cluster {
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
+async fn cluster(cursors: &str) -> TestCluster {
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     cluster.extra = format!("[sessions]\nper_account_max = 10\nper_device_class_max = 10\n{cursors}\n");
     cluster.run_all().await;
     cluster
 }
 
 /// A device of a class; what has waited for it.
-async fn device(cluster: &Cluster, node: usize, class: i8) -> (Raw, Vec<String>) {
+async fn device(cluster: &TestCluster, node: usize, class: i8) -> (Raw, Vec<String>) {
     let mut client = Raw::connect(cluster.nodes[node].client_port).await;
     let auth = TimAuth {
         termtyp: Some(class),
@@ -32,7 +32,7 @@ async fn device(cluster: &Cluster, node: usize, class: i8) -> (Raw, Vec<String>)
 }
 
 /// Waits until what a device has confirmed is durable: then another one of its class is given nothing.
-async fn is_durable(cluster: &Cluster, class: i8) {
+async fn is_durable(cluster: &TestCluster, class: i8) {
     loop {
         let (client, waited) = device(cluster, 0, class).await;
         client.close().await;

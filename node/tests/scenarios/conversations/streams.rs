@@ -5,7 +5,7 @@
 use crate::support;
 use crate::support::raw::Raw;
 use crate::support::stream::{Heard, big_frame, owners, room_with_relay};
-use crate::support::{Cluster, http};
+use crate::support::{TestCluster, http};
 use bytes::Bytes;
 use std::time::Duration;
 use tim_client::{Client, Credentials, Event, Events, Options, RequestError, Server, StreamForm};
@@ -20,7 +20,7 @@ on_redis!(full_on_redis:
 /// After this much silence more frames are pushed. The simulator checks the failover time, in virtual time.
 const SILENCE: Duration = Duration::from_secs(1);
 
-async fn login(cluster: &Cluster, node: usize, name: &str, encoding: Encoding) -> Raw {
+async fn login(cluster: &TestCluster, node: usize, name: &str, encoding: Encoding) -> Raw {
     let mut raw = Raw::connect(cluster.nodes[node].client_port).await;
     raw.encoding = encoding;
     raw.login(name, "secret").await;
@@ -44,7 +44,7 @@ fn as_binary(room: &str, body: &[u8]) -> Heard {
 }
 
 /// Both push forms to both subscription forms, in both encodings, each on the given nodes.
-async fn all_forms(cluster: &Cluster, owner: &str, pusher: usize, subscribers: usize) {
+async fn all_forms(cluster: &TestCluster, owner: &str, pusher: usize, subscribers: usize) {
     for encoding in Encoding::ALL {
         let mut push = login(cluster, pusher, "owner", encoding).await;
         let room = push.create_room().await;
@@ -74,7 +74,7 @@ async fn all_forms(cluster: &Cluster, owner: &str, pusher: usize, subscribers: u
 
 #[tokio::test(start_paused = true)]
 async fn all_forms_combine() {
-    let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
+    let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let owner = cluster.register(0, "owner").await;
     cluster.register(0, "reader").await;
     all_forms(&cluster, &owner, 0, 0).await;
@@ -82,7 +82,7 @@ async fn all_forms_combine() {
 
 #[tokio::test(start_paused = true)]
 async fn bad_requests_are_answered_by_field() {
-    let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
+    let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     cluster.register(0, "owner").await;
     let reader = cluster.register(0, "reader").await;
     let mut client = cluster.login(0, "owner").await;
@@ -150,7 +150,7 @@ async fn bad_requests_are_answered_by_field() {
 
 #[tokio::test(start_paused = true)]
 async fn rights_are_granted_and_withdrawn_and_rooms_end() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\nvirtual_room_idle_seconds = 10\n".to_owned();
     cluster.run_all().await;
     let owner_id = cluster.register(0, "owner").await;
@@ -209,7 +209,7 @@ async fn rights_are_granted_and_withdrawn_and_rooms_end() {
 
 #[tokio::test(start_paused = true)]
 async fn a_subscriber_that_does_not_read_loses_the_oldest_and_delays_nobody() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[limits]\nstream_bytes_per_session_max = 65536\n".to_owned();
     cluster.run_all().await;
     let (_, slow_id) = cluster.friends("owner", "slow").await;
@@ -253,7 +253,7 @@ async fn a_subscriber_that_does_not_read_loses_the_oldest_and_delays_nobody() {
 
 #[tokio::test(start_paused = true)]
 async fn big_data_in_all_forms_and_pieces() {
-    let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
+    let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
     let stranger = cluster.register(0, "stranger").await;
     let mut one = cluster.login(0, "alice").await;
@@ -310,7 +310,7 @@ async fn big_data_in_all_forms_and_pieces() {
 #[tokio::test(start_paused = true)]
 async fn big_data_in_pieces_that_announces_too_much_is_refused_and_passed_over() {
     const LENGTH_MAX: usize = 5_000;
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!("[limits]\nbig_data_bytes_max = {LENGTH_MAX}\n");
     cluster.run_all().await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
@@ -333,14 +333,14 @@ async fn big_data_in_pieces_that_announces_too_much_is_refused_and_passed_over()
 
 #[tokio::test(start_paused = true)]
 async fn nobody_without_login_makes_the_node_keep_a_beginning() {
-    let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
+    let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let mut stranger = Raw::connect(cluster.nodes[0].client_port).await;
     stranger.send(Bytes::from_static(b"\x60\0\x01\0\0abcdef")).await;
     assert_eq!(stranger.closed().await, Some(1008));
 }
 
 async fn streams_and_big_data_cross_nodes() {
-    let cluster = Cluster::prepare(3, &["d0", "d1"]).steady();
+    let cluster = TestCluster::prepare(3, &["d0", "d1"]).steady();
     let cluster = cluster.run_for_many_devices().await;
     let owner_id = cluster.register(0, "owner").await;
     cluster.register(0, "reader").await;
@@ -408,7 +408,7 @@ async fn push_and_check(pusher: &mut Raw, reader: &mut Raw, room: &str, from: &m
 
 /// A stream from the first node to the last, with its relay between them.
 struct Streaming {
-    cluster: Cluster,
+    cluster: TestCluster,
     owner: Raw,
     reader: Raw,
     room: String,
@@ -417,7 +417,10 @@ struct Streaming {
 
 impl Streaming {
     async fn begin(binary: bool) -> Self {
-        let cluster = Cluster::prepare(3, &["d0"]).steady().run_for_many_devices().await;
+        let cluster = TestCluster::prepare(3, &["d0"])
+            .steady()
+            .run_for_many_devices()
+            .await;
         cluster.register(0, "owner").await;
         cluster.register(0, "reader").await;
         let mut owner = cluster.login(0, "owner").await;
@@ -512,7 +515,7 @@ async fn a_stream_goes_on_when_the_node_of_its_relay_leaves() {
 
 #[tokio::test(start_paused = true)]
 async fn the_client_library_streams() {
-    let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
+    let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let (owner_id, friend_id) = cluster.friends("owner", "friend").await;
     let (owner, _) = connect(&cluster, "owner").await;
     let (friend, mut events) = connect(&cluster, "friend").await;
@@ -556,7 +559,7 @@ async fn the_client_library_streams() {
     }
 }
 
-async fn connect(cluster: &Cluster, name: &str) -> (Client, Events) {
+async fn connect(cluster: &TestCluster, name: &str) -> (Client, Events) {
     let server = Server::at([cluster.client_url(0).parse().unwrap()]);
     let options = Options::new(
         server,
@@ -578,7 +581,7 @@ async fn next(events: &mut Events) -> Event {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_with_every_byte_comes_through_json() {
-    let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
+    let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let owner_id = cluster.register(0, "owner").await;
     let mut client = login(&cluster, 0, "owner", Encoding::Json).await;
     let room = client.create_room().await;

@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::raw::{self, Raw};
-use crate::support::{Cluster, load};
+use crate::support::{TestCluster, load};
 use std::collections::BTreeMap;
 use tim_wire::structs::{business, node_kind, operation};
 use tim_wire::{
@@ -24,7 +24,7 @@ on_one_node_and_on_three!(
 );
 
 struct Two {
-    cluster: Cluster,
+    cluster: TestCluster,
     alice: String,
     bob: String,
     one: Raw,
@@ -34,7 +34,7 @@ struct Two {
 impl Two {
     /// Alice on the first node, Bob on the last, friends.
     async fn friends(nodes: usize) -> Self {
-        let cluster = Cluster::prepare(nodes, &["d0", "d1"]).steady();
+        let cluster = TestCluster::prepare(nodes, &["d0", "d1"]).steady();
         let cluster = cluster.run_for_many_devices().await;
         let (alice, bob) = cluster.friends("alice", "bob").await;
         let one = cluster.login(0, "alice").await;
@@ -48,7 +48,7 @@ impl Two {
         }
     }
 
-    async fn bob(cluster: &Cluster) -> Raw {
+    async fn bob(cluster: &TestCluster) -> Raw {
         let last = cluster.nodes.len() - 1;
         let mut other = Raw::connect(cluster.nodes[last].client_port).await;
         other.encoding = Encoding::Json;

@@ -3,7 +3,7 @@
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::load::at;
 use crate::support::raw::DOMAIN;
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{PATIENCE, TestCluster};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tim_client::{Client, Credentials, Event, Events, Options};
@@ -15,7 +15,7 @@ const EARLY: usize = 20;
 const ALL: usize = 200;
 
 /// The client knows only this cluster, and shows every repeated delivery.
-async fn connect(cluster: &Cluster, name: &str) -> (Client, Events) {
+async fn connect(cluster: &TestCluster, name: &str) -> (Client, Events) {
     let mut options = Options::new(at(cluster, [0]), Credentials::password(name, "secret", DOMAIN));
     options.limits.remembered_max = 0;
     options.limits.send_timeout = PATIENCE;

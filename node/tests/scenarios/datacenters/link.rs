@@ -4,19 +4,19 @@ use crate::support::administered::make_token;
 use crate::support::authority::base64_key;
 use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, NORTH, WEST};
-use crate::support::{Cluster, PATIENCE, http, operator, replace_file};
+use crate::support::{PATIENCE, TestCluster, http, operator, replace_file};
 use serde_json::Value;
 use std::time::Duration;
 use tim_core::id::DataCenterNumber;
 use tim_proto::control::v1::{DataCenterPhase, DataCenterState, StatusRequest};
 
 /// Waits until `/readyz` of the first node has this status and names this code.
-async fn until_readyz(cluster: &Cluster, status: u16, code: &str) {
+async fn until_readyz(cluster: &TestCluster, status: u16, code: &str) {
     let fits = |actual, body: &str| actual == status && body.contains(code);
     cluster.until(0, "/readyz", code, fits).await;
 }
 
-async fn until_metric(cluster: &Cluster, name: &str, peer: &str, wanted: impl Fn(f64) -> bool) {
+async fn until_metric(cluster: &TestCluster, name: &str, peer: &str, wanted: impl Fn(f64) -> bool) {
     let fits = |line: &str| {
         let value = line.rsplit(' ').next().and_then(|value| value.parse().ok());
         line.starts_with(name) && line.contains(&format!("\"{peer}\"")) && value.is_some_and(&wanted)
@@ -27,7 +27,7 @@ async fn until_metric(cluster: &Cluster, name: &str, peer: &str, wanted: impl Fn
 }
 
 /// Counts the rows that the only database of a cluster owes to a data centre.
-async fn owed_rows(cluster: &Cluster, site: usize) -> u64 {
+async fn owed_rows(cluster: &TestCluster, site: usize) -> u64 {
     let (database, _) = Databases::of(cluster).await.at(b"");
     let peer = DataCenterNumber(u8::try_from(site + 1).unwrap());
     database.backlog(peer).await.unwrap().rows
@@ -182,7 +182,7 @@ async fn wrong_clock_is_reported_and_keeps_causal_order() {
 #[tokio::test(start_paused = true)]
 async fn full_replication_begins_only_when_every_node_is_configured() {
     let mut sites = Deployment::default();
-    sites.adopt(Cluster::start(2, &["d0", "d1"]).await);
+    sites.adopt(TestCluster::start(2, &["d0", "d1"]).await);
     sites.add(1);
     sites[EAST].register(0, "alice").await;
     sites.spawn(WEST);

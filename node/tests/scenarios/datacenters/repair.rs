@@ -4,7 +4,7 @@ use crate::support::database::Kind;
 use crate::support::datacenters::{Backup, Deployment, EAST, NORTH, WEST};
 use crate::support::load::Pair;
 use crate::support::raw::{Raw, auth};
-use crate::support::{CLUSTER, Cluster, PATIENCE, http};
+use crate::support::{CLUSTER, PATIENCE, TestCluster, http};
 use std::path::Path;
 use std::process::Command as Process;
 use std::time::Duration;
@@ -28,7 +28,7 @@ async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     }
 }
 
-async fn try_login(cluster: &Cluster, auth: &TimAuth) -> Option<Raw> {
+async fn try_login(cluster: &TestCluster, auth: &TimAuth) -> Option<Raw> {
     let mut session = Raw::connect(cluster.nodes[0].client_port).await;
     session.send_struct(Command::Auth, auth).await;
     session.login_answer().await.ok.then_some(session)
@@ -75,7 +75,7 @@ async fn send(session: &mut Raw, to: &str, text: &str) -> (i64, String) {
 }
 
 /// Makes two registered accounts friends. Each is given as its name and ID.
-async fn befriend(cluster: &Cluster, one: (&str, &str), other: (&str, &str)) {
+async fn befriend(cluster: &TestCluster, one: (&str, &str), other: (&str, &str)) {
     let (mut first, mut second) = (cluster.login(0, one.0).await, cluster.login(0, other.0).await);
     first.add_friend(other.1).await;
     second.notice(4).await;
@@ -131,14 +131,14 @@ impl Released {
     }
 
     /// Returns an empty cluster with the fixture's storage key.
-    fn cluster(&self, databases: &[&str]) -> Cluster {
-        let cluster = Cluster::prepare(1, databases).steady();
+    fn cluster(&self, databases: &[&str]) -> TestCluster {
+        let cluster = TestCluster::prepare(1, databases).steady();
         let key = self.0.path().join(".tim/chat/keys/storage.key");
         std::fs::copy(key, cluster.directory.path().join("storage.key")).unwrap();
         cluster
     }
 
-    fn filled_cluster(&self) -> Cluster {
+    fn filled_cluster(&self) -> TestCluster {
         let cluster = self.cluster(&["d0", "d1"]);
         // The harness has its own cluster ID and node volume.
         let rebind = format!(
@@ -168,7 +168,7 @@ impl Released {
         }
     }
 
-    async fn histories(&self, cluster: &Cluster) -> Vec<Texts> {
+    async fn histories(&self, cluster: &TestCluster) -> Vec<Texts> {
         let mut histories = Vec::new();
         for (name, kind, with) in [
             ("alice", DIRECT, "bob"),
@@ -243,7 +243,7 @@ async fn released_cluster_gains_a_data_center_under_load() {
 }
 
 /// Whether a data centre has everything that [`backup_is_restored`] wrote after the backup.
-async fn is_refilled(cluster: &Cluster, chats: &[(String, Texts)]) -> bool {
+async fn is_refilled(cluster: &TestCluster, chats: &[(String, Texts)]) -> bool {
     let mut alice = cluster.login(0, "alice").await;
     let mut holds = count_friends(&mut alice).await == chats.len();
     for (with, sent) in chats {
@@ -256,7 +256,7 @@ async fn is_refilled(cluster: &Cluster, chats: &[(String, Texts)]) -> bool {
         && try_login(cluster, &auth("bob", "secret")).await.is_none()
 }
 
-async fn change_password(cluster: &Cluster, name: &str) {
+async fn change_password(cluster: &TestCluster, name: &str) {
     let change = TimReq {
         rtype: Some(business::MODIFY_AUTH),
         req_str: Some("secret".to_owned()),
@@ -357,7 +357,7 @@ async fn full_restored_mariadb_is_refilled() {
 #[tokio::test(start_paused = true)]
 async fn list_is_refilled_when_only_its_database_loses_commits() {
     let mut deployment = Deployment::prepare(&[1]);
-    deployment.adopt(Cluster::prepare(1, &["d0", "d1"]).steady());
+    deployment.adopt(TestCluster::prepare(1, &["d0", "d1"]).steady());
     deployment.run_all().await;
     let database_of = |id: &[u8]| {
         if placement::slot(id).0 < SLOT_COUNT / 2 {
@@ -384,7 +384,7 @@ async fn list_is_refilled_when_only_its_database_loses_commits() {
         (&name, friend.as_str()),
     )
     .await;
-    let has_friend = async |cluster: &Cluster| match try_login(cluster, &auth("alice", "secret")).await {
+    let has_friend = async |cluster: &TestCluster| match try_login(cluster, &auth("alice", "secret")).await {
         Some(mut session) => count_friends(&mut session).await == 1,
         None => false,
     };

@@ -8,7 +8,7 @@ use crate::support::load::{self, Pair};
 use crate::support::people::{OPEN, to_room};
 use crate::support::raw::Raw;
 use crate::support::repartition::{self, await_control_group};
-use crate::support::{Cluster, PATIENCE, http, operator};
+use crate::support::{PATIENCE, TestCluster, http, operator};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 use tim_core::conversation::{ConversationBatch, ConversationOutcome, Operation, Submission};
@@ -39,7 +39,7 @@ impl User {
         Self { id, raw }
     }
 
-    async fn at(cluster: &Cluster, name: &str, id: &str) -> Self {
+    async fn at(cluster: &TestCluster, name: &str, id: &str) -> Self {
         let (id, raw) = (id.to_owned(), cluster.login(0, name).await);
         Self { id, raw }
     }
@@ -180,7 +180,7 @@ async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
 }
 
 /// Returns the sum of a metric's series on the first node.
-async fn metric(cluster: &Cluster, name: &str) -> f64 {
+async fn metric(cluster: &TestCluster, name: &str) -> f64 {
     let (_, metrics) = http::get(cluster.nodes[0].admin_port, "/metrics").await.unwrap();
     let series = metrics
         .lines()
@@ -567,7 +567,7 @@ async fn full_backlog_of_many_conversations_is_shipped_over_a_slow_link() {
 }
 
 /// Moves every slot but the first to `d1`.
-async fn split(cluster: &Cluster) {
+async fn split(cluster: &TestCluster) {
     await_control_group(cluster).await;
     let mut control = operator::connect(cluster, 0).await;
     let request = StartRepartitionRequest {
@@ -588,7 +588,7 @@ async fn split(cluster: &Cluster) {
 async fn split_while_replicating(engine: Option<Kind>) {
     let mut deployment = Deployment::default();
     for _ in [EAST, WEST] {
-        let mut cluster = Cluster::prepare(1, &["d0", "d1"]).steady();
+        let mut cluster = TestCluster::prepare(1, &["d0", "d1"]).steady();
         cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
         deployment.adopt(cluster);
     }

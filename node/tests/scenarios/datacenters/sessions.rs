@@ -4,7 +4,7 @@ use crate::support::administered::make_token;
 use crate::support::datacenters::{Deployment, EAST, NAMES, NORTH, WEST};
 use crate::support::raw::Raw;
 use crate::support::receiver::Receiver;
-use crate::support::{Cluster, PATIENCE, http};
+use crate::support::{PATIENCE, TestCluster, http};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::structs::operation;
@@ -164,7 +164,7 @@ async fn exchange_transient_frames(from: &mut User, to: &mut User) {
     }
 }
 
-async fn route(cluster: &Cluster, query: &str) -> Vec<Value> {
+async fn route(cluster: &TestCluster, query: &str) -> Vec<Value> {
     let (path, origin) = (format!("/route{query}"), [("Origin", "https://page.example")]);
     let response = http::exchange(cluster.nodes[0].client_port, "GET", &path, &origin)
         .await
@@ -178,7 +178,7 @@ async fn route(cluster: &Cluster, query: &str) -> Vec<Value> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transient_frames_cross_and_an_account_is_offline_only_without_any_session() {
     let mut deployment = Deployment::prepare(&[2]);
-    deployment.adopt(Cluster::prepare(2, &["d0"]).steady().on_redis());
+    deployment.adopt(TestCluster::prepare(2, &["d0"]).steady().on_redis());
     let sites = Sites::start(deployment, 2).await;
     let mut alice = sites.online((EAST, 0), "alice").await;
     let mut bob = sites.online((WEST, 1), "bob").await;
@@ -271,6 +271,6 @@ async fn foreign_sessions_stay_online_when_the_gateway_stops() {
 
 #[tokio::test(start_paused = true)]
 async fn route_is_empty_without_data_centers() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     assert_eq!(route(&cluster, "?account=alice").await, [""; 0]);
 }

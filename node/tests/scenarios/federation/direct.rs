@@ -9,7 +9,7 @@ use crate::support::federation::users::{
 use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::messenger::{request, with_peer};
 use crate::support::raw::{DOMAIN, Raw, auth, post};
-use crate::support::{Cluster, http};
+use crate::support::{TestCluster, http};
 use bytes::Bytes;
 use tim_wire::extension::message::{EDIT, REACTION};
 use tim_wire::extension::{TimKeyBox, TimRequest, TimSessionName, op};
@@ -281,7 +281,7 @@ async fn addresses_are_kept_apart_from_local_accounts_and_end_with_their_owner()
 }
 
 /// Returns the status of a call to the admin API.
-async fn administer(cluster: &Cluster, token: &str, (method, path): (&str, &str), body: &str) -> u16 {
+async fn administer(cluster: &TestCluster, token: &str, (method, path): (&str, &str), body: &str) -> u16 {
     let (bearer, path) = (format!("Bearer {token}"), format!("/api/v1/{path}"));
     let headers = [
         ("Authorization", bearer.as_str()),
@@ -352,7 +352,7 @@ async fn refuse_mixed_and_unsupported(local: &mut Raw, user: &mut User, friend: 
 
 #[tokio::test(start_paused = true)]
 async fn account_named_like_an_address_works_locally_and_prevents_federation() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[accounts]\nids = \"names\"\n".to_owned();
     cluster.run_all().await;
     let name = Master(1).address().to_string();

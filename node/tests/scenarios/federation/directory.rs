@@ -189,7 +189,7 @@ async fn peers_update_only_known_records_and_read_only_those_of_hosts() {
 
 #[tokio::test(start_paused = true)]
 async fn ports_are_closed_without_the_section() {
-    let mut cluster = crate::support::Cluster::prepare(1, &["d0"]);
+    let mut cluster = crate::support::TestCluster::prepare(1, &["d0"]);
     let ports = [cluster.nodes[0].border_port, cluster.nodes[0].directory_port];
     cluster.listeners = format!(
         "border = \"127.0.0.1:{}\"\ndirectory = \"127.0.0.1:{}\"\n",

@@ -5,7 +5,7 @@
 use crate::support::federation::users::{Master, Owner, User, befriend, ciphertext, eventually, join};
 use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::repartition;
-use crate::support::{Cluster, operator};
+use crate::support::{TestCluster, operator};
 use std::process::Command;
 use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
 
@@ -82,7 +82,7 @@ async fn events_survive_a_restart_a_restore_and_the_expiry_of_their_rows() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn owed_events_follow_a_split_and_outlast_their_gateway() {
     let mut net = Federation::default();
-    let mut cluster = Cluster::prepare(2, &["d0", "d3"]).steady();
+    let mut cluster = TestCluster::prepare(2, &["d0", "d3"]).steady();
     cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
     net.adopt(cluster);
     net.add(1);

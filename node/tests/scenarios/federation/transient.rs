@@ -4,7 +4,7 @@
 
 use crate::support::federation::users::{Master, User, befriend, eventually, in_chat, join};
 use crate::support::federation::{ALPHA, BETA, Federation};
-use crate::support::{Cluster, http};
+use crate::support::{TestCluster, http};
 use tim_wire::extension::message::{ATTACHMENT, ATTACHMENT_NAME};
 use tim_wire::extension::{TimRequest, event, op};
 use tim_wire::structs::operation::REVOKE;
@@ -76,7 +76,7 @@ async fn check_attachment(net: &Federation, alice: &mut User, bob: &mut User) {
 #[tokio::test(start_paused = true)]
 async fn typing_presence_and_attachments_reach_a_friend_on_another_cluster() {
     let mut net = Federation::default();
-    net.adopt(Cluster::prepare(1, &["d0"]).with_attachments(""));
+    net.adopt(TestCluster::prepare(1, &["d0"]).with_attachments(""));
     net.add(1);
     net.run_all().await;
     let (_alice, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;

@@ -7,7 +7,7 @@ use crate::support::databases::Databases;
 use crate::support::raw::{self, Raw};
 use crate::support::socket::{self, Socket};
 use crate::support::stream::big_frame;
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{PATIENCE, TestCluster};
 use std::sync::Mutex;
 use std::time::Duration;
 use tim_core::id::AccountId;
@@ -17,7 +17,7 @@ use tim_wire::{Command, Encoding, TimReq, WireStruct};
 const KIB: usize = 1 << 10;
 
 /// The most memory that a node's process has had, in KiB.
-fn peak_kib(cluster: &Cluster) -> usize {
+fn peak_kib(cluster: &TestCluster) -> usize {
     let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.pid(0))).unwrap();
     let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse().unwrap()
@@ -28,7 +28,7 @@ async fn thousands_of_half_frames_before_a_login_take_the_memory_that_is_stated(
     const STRANGERS: usize = 3_000;
     /// docs/explanation/threat-model.md
     const STATED_KIB: usize = 48;
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[sessions]\nlogin_timeout_millis = 300000\n".to_owned();
     cluster.run_all().await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
@@ -75,7 +75,7 @@ fn stated_kib(limit_mib: usize) -> usize {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_frames_that_never_end_take_the_memory_that_is_stated() {
     const LIMIT_MIB: usize = 16;
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!(
         "[limits]\nframe_bytes_max = {FRAME_BYTES_MAX}\ninbound_bytes_per_node_max = {}\n",
         LIMIT_MIB << 20
@@ -117,7 +117,7 @@ struct Lock(
 );
 
 impl Lock {
-    async fn hold(cluster: &Cluster, account: &str) -> Self {
+    async fn hold(cluster: &TestCluster, account: &str) -> Self {
         let account = AccountId::new(account).unwrap();
         let (database, epoch) = Databases::of(cluster).await.at(account.as_bytes());
         let (release, released) = std::sync::mpsc::channel::<()>();
@@ -167,7 +167,7 @@ async fn is_refused(sender: &mut Raw, command: Command) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn messages_that_wait_for_a_database_take_the_memory_that_is_stated() {
     const LIMIT_MIB: usize = 16;
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!(
         "[limits]\nframe_bytes_max = {FRAME_BYTES_MAX}\nsubmitted_bytes_per_node_max = {}\n[accounts]\nstrangers_may_write = true\n",
         LIMIT_MIB << 20
@@ -226,7 +226,7 @@ async fn of_large_requests_that_are_not_answered_the_oldest_yield_and_none_is_in
     const ASKING: usize = 12;
     /// Each counts four times its size.
     const ROOM_FOR: usize = 2;
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!("[limits]\ninbound_bytes_per_node_max = {}\n", 16 << 20);
     cluster.run_all().await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -282,7 +282,7 @@ async fn live_streams_that_nobody_reads_take_the_memory_that_is_stated() {
     /// docs/explanation/threat-model.md: live streams on their way, and the frames at hand of each core.
     const ON_THEIR_WAY: usize = 16 * MIB;
     const AT_HAND: usize = 40 * MIB;
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!("[limits]\noutbound_bytes_per_node_max = {UNREAD_MAX}\n");
     cluster.run_all().await;
     cluster.register(0, "owner").await;

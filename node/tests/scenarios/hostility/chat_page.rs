@@ -1,7 +1,7 @@
 //! The routes of the chat page: what is served, under which policy, and that it can be switched off.
 
 use crate::support;
-use crate::support::{Cluster, http};
+use crate::support::{TestCluster, http};
 use std::collections::BTreeMap;
 
 /// All files together, without compression and without the encryption module, which is loaded on demand.
@@ -24,7 +24,7 @@ fn linked(path: &str, text: &str) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn the_page_and_all_it_links_to_come_with_type_policy_and_tag() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;
     let (_, start) = http::get(port, "/").await.unwrap();
     assert!(start.contains("href=\"chat\""), "{start}");
@@ -94,7 +94,7 @@ async fn the_page_and_all_it_links_to_come_with_type_policy_and_tag() {
 
 #[tokio::test(start_paused = true)]
 async fn it_is_told_whether_people_may_register_what_nodes_are_called_and_its_version() {
-    let cluster = Cluster::start(2, &["d0"]).await;
+    let cluster = TestCluster::start(2, &["d0"]).await;
     let about = async |port| {
         let (code, text) = http::get(port, "/chat/about").await.unwrap();
         assert_eq!(code, 200);
@@ -111,7 +111,7 @@ async fn it_is_told_whether_people_may_register_what_nodes_are_called_and_its_ve
         assert_eq!(told["nodes"][place]["name"], node.name);
         assert_eq!(told["nodes"][place]["mark"].as_i64(), mark);
     }
-    let mut closed = Cluster::prepare(1, &["d0"]);
+    let mut closed = TestCluster::prepare(1, &["d0"]);
     closed.extra = "[sessions]\ncommands_off = [14]\n".to_owned();
     closed.run_all().await;
     assert_eq!(about(closed.nodes[0].client_port).await["registration"], false);
@@ -119,7 +119,7 @@ async fn it_is_told_whether_people_may_register_what_nodes_are_called_and_its_ve
 
 #[tokio::test(start_paused = true)]
 async fn it_can_be_switched_off() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.listeners = "chat_page = false\n".to_owned();
     cluster.run_all().await;
     let port = cluster.nodes[0].client_port;

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use crate::support::raw::{self, Raw};
 use bytes::Bytes;
 use tim_wire::frame::client_frame;
@@ -122,7 +122,7 @@ fn wrong_requests(bob: &str, stranger: &str) -> Vec<Mistake> {
 
 #[tokio::test(start_paused = true)]
 async fn common_mistakes_are_understood_from_their_answers_alone() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!("[limits]\nframe_bytes_max = {FRAME_BYTES_MAX}\n");
     cluster.run_all().await;
     let port = cluster.nodes[0].client_port;

@@ -5,7 +5,7 @@
 
 use crate::support::raw::{self, Raw};
 use crate::support::socket::{self, Socket};
-use crate::support::{Cluster, http, loud_lines};
+use crate::support::{TestCluster, http, loud_lines};
 use bytes::Bytes;
 use std::time::Duration;
 use tim_wire::frame::{client_frame, empty_client_frame};
@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, oneshot};
 
 /// Two friends who chat while others do harm.
 struct Peaceful {
-    cluster: Cluster,
+    cluster: TestCluster,
     alice: Raw,
     bob: Raw,
     bob_id: String,
@@ -23,7 +23,7 @@ struct Peaceful {
 
 impl Peaceful {
     async fn begin(extra: &str) -> Self {
-        let mut cluster = Cluster::prepare(1, &["d0"]);
+        let mut cluster = TestCluster::prepare(1, &["d0"]);
         cluster.extra = extra.to_owned();
         cluster.run_all().await;
         let (_, bob_id) = cluster.friends("alice", "bob").await;
@@ -537,7 +537,7 @@ async fn many_questions_at_once_are_all_answered() {
 #[tokio::test(start_paused = true)]
 async fn a_question_that_would_wait_too_long_is_refused() {
     const DEVICES: usize = 12;
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = format!(
         "[limits]\naccount_requests_per_second = 2\n[sessions]\nper_account_max = {DEVICES}\nper_device_class_max = {DEVICES}\n"
     );

@@ -4,7 +4,7 @@
 
 use crate::support::raw::{self, Raw};
 use crate::support::socket::{self, Socket};
-use crate::support::{Cluster, http};
+use crate::support::{TestCluster, http};
 use std::time::Duration;
 use tim_wire::structs::{business, node_kind, operation};
 use tim_wire::{
@@ -18,7 +18,7 @@ const SMALL_FRAME: usize = 8 * KIB;
 
 #[tokio::test(start_paused = true)]
 async fn a_login_is_small_and_what_follows_it_may_be_large() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
     // As programs do that do not wait for the answer to their login.
@@ -50,7 +50,7 @@ async fn a_login_is_small_and_what_follows_it_may_be_large() {
 
 #[tokio::test(start_paused = true)]
 async fn a_frame_that_stands_still_is_given_up() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let port = cluster.nodes[0].client_port;
     cluster.register(0, "alice").await;
     cluster.register(0, "bob").await;
@@ -85,7 +85,7 @@ async fn a_frame_that_stands_still_is_given_up() {
 }
 
 /// Messages of so many KiB from one friend to the other.
-async fn talk(cluster: &Cluster, kibibytes: &[usize]) -> String {
+async fn talk(cluster: &TestCluster, kibibytes: &[usize]) -> String {
     let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
     for size in kibibytes {
@@ -98,7 +98,7 @@ async fn talk(cluster: &Cluster, kibibytes: &[usize]) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn a_message_of_any_length_comes_in_a_frame_that_browsers_take() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
     let mut bob = Socket::upgraded(cluster.nodes[0].client_port).await;
@@ -114,7 +114,7 @@ async fn a_message_of_any_length_comes_in_a_frame_that_browsers_take() {
 
 #[tokio::test(start_paused = true)]
 async fn what_waited_comes_in_frames_that_every_client_takes() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     talk(&cluster, &[1, 2, 3, 3, 20, 1, 1]).await;
     let mut bob = cluster.login(0, "bob").await;
     bob.ask_offline().await;
@@ -134,7 +134,7 @@ async fn what_waited_comes_in_frames_that_every_client_takes() {
 }
 
 /// Logs in until a message of 2 KiB has come, with a client that closes over frames larger than it takes; the lengths of all in KiB.
-async fn read_in_small_frames(cluster: &Cluster, frame_bytes_max: usize) -> Vec<usize> {
+async fn read_in_small_frames(cluster: &TestCluster, frame_bytes_max: usize) -> Vec<usize> {
     /// What has been confirmed is saved behind the end of a session, and the next one may be faster.
     const LOGINS_MAX: usize = 100;
     let mut sizes = Vec::new();
@@ -163,7 +163,7 @@ async fn read_in_small_frames(cluster: &Cluster, frame_bytes_max: usize) -> Vec<
 
 #[tokio::test(start_paused = true)]
 async fn who_has_closed_over_a_large_frame_gets_the_message_truncated() {
-    let cluster = Cluster::start_for_many_devices(1, &["d0"]).await;
+    let cluster = TestCluster::start_for_many_devices(1, &["d0"]).await;
     let alice_id = talk(&cluster, &[3, 20, 2]).await;
     let mut sizes = read_in_small_frames(&cluster, SMALL_FRAME).await;
     sizes.dedup();
@@ -182,7 +182,7 @@ async fn who_has_closed_over_a_large_frame_gets_the_message_truncated() {
 
 #[tokio::test(start_paused = true)]
 async fn who_closes_over_it_again_gets_what_follows() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra =
         "[sessions]\nlogin_interval_seconds = 0\n[limits]\natim_frame_bytes_max = 32768\n".to_owned();
     cluster.run_all().await;
@@ -194,7 +194,7 @@ async fn who_closes_over_it_again_gets_what_follows() {
 
 #[tokio::test(start_paused = true)]
 async fn a_page_of_history_is_bounded_and_every_message_is_reached() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let alice_id = talk(&cluster, &[700, 1, 700, 1, 3_000, 700, 1, 1]).await;
     let mut bob = cluster.login(0, "bob").await;
     // As webtim does: from the smallest number that it has.
@@ -229,7 +229,7 @@ async fn a_page_of_history_is_bounded_and_every_message_is_reached() {
 #[tokio::test(start_paused = true)]
 async fn the_profiles_of_any_number_are_answered_in_small_frames() {
     const NAMES: usize = 150;
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let mut asked = Vec::new();
     for number in 0..NAMES {
         asked.push(cluster.register(0, &format!("user{number}")).await);
@@ -280,7 +280,7 @@ async fn the_profiles_of_any_number_are_answered_in_small_frames() {
 }
 
 /// A session of a client that does as atim.
-async fn like_atim(cluster: &Cluster, name: &str) -> Raw {
+async fn like_atim(cluster: &TestCluster, name: &str) -> Raw {
     let mut client = Raw::connect(cluster.nodes[0].client_port).await;
     client.is_like_atim = true;
     client.login(name, "secret").await;
@@ -289,7 +289,7 @@ async fn like_atim(cluster: &Cluster, name: &str) -> Raw {
 
 #[tokio::test(start_paused = true)]
 async fn who_takes_only_small_frames_stays_connected_whatever_others_write() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let alice_id = talk(&cluster, &[1, 20, 2]).await;
     let mut alice = cluster.login(0, "alice").await;
     let profile = TimUserBean {
@@ -341,7 +341,7 @@ async fn who_takes_only_small_frames_stays_connected_whatever_others_write() {
 #[tokio::test(start_paused = true)]
 async fn a_list_of_any_length_is_answered_in_small_frames() {
     const NAMES: usize = 300;
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[accounts]\nids = \"names\"\nusers = \"anyone\"\n".to_owned();
     cluster.run_all().await;
     let mut client = like_atim(&cluster, "alice").await;
@@ -374,7 +374,7 @@ async fn a_list_of_any_length_is_answered_in_small_frames() {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_reads_slowly_gets_a_large_message_once() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
     let mut message = TimMessage::direct(&bob_id, operation::NORMAL);
@@ -400,7 +400,7 @@ async fn a_client_that_reads_slowly_gets_a_large_message_once() {
 async fn files_reach_whole_who_reads_slower_than_they_are_sent() {
     /// Together more than a socket holds, and less than may wait for a session.
     const PIECES: u8 = 120;
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
     let mut bob = cluster.login(0, "bob").await;

@@ -9,7 +9,7 @@ use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::{People, to_room};
 use crate::support::raw::Raw;
 use crate::support::repartition::{await_control_group, start, until};
-use crate::support::{Cluster, PATIENCE, http, operator, replace_file};
+use crate::support::{PATIENCE, TestCluster, http, operator, replace_file};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
@@ -133,7 +133,7 @@ async fn response(mut socket: TcpStream) -> String {
 }
 
 /// Kills the only node and starts it two hours later, when all paths and pending uploads have expired.
-async fn crash_and_restart_later(cluster: &mut Cluster) {
+async fn crash_and_restart_later(cluster: &mut TestCluster) {
     cluster.kill(0);
     cluster.nodes[0].clock_offset = Duration::from_hours(2);
     cluster.spawn(0);
@@ -160,7 +160,9 @@ async fn check_downloads(ports: [u16; 2], path: &str, content: &[u8]) {
 
 #[tokio::test(start_paused = true)]
 async fn room_members_download_a_file_until_its_message_is_revoked() {
-    let mut cluster = Cluster::prepare(2, &["d0", "d1"]).steady().with_attachments("");
+    let mut cluster = TestCluster::prepare(2, &["d0", "d1"])
+        .steady()
+        .with_attachments("");
     cluster.run_all().await;
     let ports = [0, 1].map(|node| cluster.nodes[node].client_port);
     let mut people = People::online_at(cluster, &["alice", "bob", "carol"]).await;
@@ -224,7 +226,7 @@ async fn room_members_download_a_file_until_its_message_is_revoked() {
 #[tokio::test(start_paused = true)]
 async fn failed_uploads_are_explained_and_leave_nothing_behind() {
     let limits = "file_bytes_max = 500000\nquota_bytes = 600000\nidle_timeout_millis = 2000";
-    let mut cluster = Cluster::prepare(1, &["d0"]).with_attachments(limits);
+    let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments(limits);
     cluster.run_all().await;
     let (port, id) = (cluster.nodes[0].client_port, cluster.register(0, "alice").await);
     let mut alice = cluster.login(0, "alice").await;
@@ -279,7 +281,7 @@ async fn failed_uploads_are_explained_and_leave_nothing_behind() {
 
 #[tokio::test(start_paused = true)]
 async fn files_survive_a_repartition_and_the_sweep_follows_crashes_and_account_deletion() {
-    let mut cluster = Cluster::prepare(1, &["d0", "d1"]).with_attachments("sweep_interval_seconds = 1");
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]).with_attachments("sweep_interval_seconds = 1");
     cluster.attachments += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
     let mut it = Administered::start_on(cluster, "[accounts.deletion]\nsettle_seconds = 1").await;
     let (port, id) = (it.cluster.nodes[0].client_port, it.register("alice").await);
@@ -349,7 +351,7 @@ async fn files_survive_a_repartition_and_the_sweep_follows_crashes_and_account_d
 async fn another_data_center_streams_a_file_from_its_origin() {
     let mut sites = Deployment::default();
     for _ in [EAST, WEST] {
-        sites.adopt(Cluster::prepare(1, &["d0"]).steady().with_attachments(""));
+        sites.adopt(TestCluster::prepare(1, &["d0"]).steady().with_attachments(""));
     }
     sites.run_all().await;
     let [east, west] = [EAST, WEST].map(|site| sites[site].nodes[0].client_port);
@@ -403,7 +405,7 @@ fn anonymous_kib(pid: u32) -> u64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
     let s3 = Seaweed::start().unwrap();
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     let [key_id, secret] = ["key-id", "secret"].map(|name| cluster.directory.path().join(name));
     replace_file(&key_id, &format!("\u{feff}{}\r\n", Seaweed::KEY_ID));
     replace_file(&secret, "wrong");

@@ -4,7 +4,7 @@
 
 use crate::support::people::{OPEN, People};
 use crate::support::raw::DOMAIN;
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{PATIENCE, TestCluster};
 use std::time::Duration;
 use tim_client::messenger::{Chat, ConversationList, MessengerOptions, TransferError, Update};
 use tim_client::{Client, Credentials, Events, Options, RequestError};
@@ -18,7 +18,7 @@ struct User {
 }
 
 impl User {
-    async fn connect(cluster: &Cluster, name: &str, encoding: Encoding) -> Self {
+    async fn connect(cluster: &TestCluster, name: &str, encoding: Encoding) -> Self {
         let options = Options::new(
             cluster.client_url(0).parse().unwrap(),
             Credentials::password(name, "secret", DOMAIN),
@@ -64,7 +64,7 @@ impl User {
 
 #[tokio::test(start_paused = true)]
 async fn messenger_calls_work_against_a_node() {
-    let mut cluster = Cluster::prepare(1, &["d0"]).with_attachments("file_bytes_max = 1000000");
+    let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments("file_bytes_max = 1000000");
     cluster.run_all().await;
     let mut people = People::online_at(cluster, &["alice", "bob"]).await;
     let room = people.room("alice", OPEN).await;

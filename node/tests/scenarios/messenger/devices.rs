@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use crate::support::administered::Administered;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::{in_room, messenger_auth, request, with_peer};
@@ -16,7 +16,7 @@ use tim_wire::structs::{business, operation};
 use tim_wire::{Command, Encoding, TimAuth, TimMessage, TimReq, TimRoomBean, Token};
 
 /// Returns the session and its offline messages' texts, or the error code.
-async fn log_in(cluster: &Cluster, node: usize, auth: &TimAuth) -> Result<(Raw, Vec<String>), i32> {
+async fn log_in(cluster: &TestCluster, node: usize, auth: &TimAuth) -> Result<(Raw, Vec<String>), i32> {
     let mut client = Raw::connect(cluster.nodes[node].client_port).await;
     client.send_struct(Command::Auth, auth).await;
     if let Some(error) = client.login_answer().await.error {
@@ -30,7 +30,7 @@ async fn log_in(cluster: &Cluster, node: usize, auth: &TimAuth) -> Result<(Raw, 
     ))
 }
 
-async fn device(cluster: &Cluster, node: usize, name: &str, id: &str) -> (Raw, Vec<String>) {
+async fn device(cluster: &TestCluster, node: usize, name: &str, id: &str) -> (Raw, Vec<String>) {
     let auth = messenger_auth(name, Some(id));
     log_in(cluster, node, &auth).await.unwrap()
 }
@@ -261,8 +261,8 @@ async fn devices_and_events_cross_data_centers() {
     assert!(laptop.ack(Command::Logout).await.ok);
 }
 
-async fn cluster_with_webhook() -> (Receiver, Cluster) {
-    let (receiver, mut cluster) = (Receiver::start().await, Cluster::prepare(1, &["d0"]));
+async fn cluster_with_webhook() -> (Receiver, TestCluster) {
+    let (receiver, mut cluster) = (Receiver::start().await, TestCluster::prepare(1, &["d0"]));
     let secret = cluster.directory.path().join("webhook.secret");
     std::fs::write(&secret, "only the two of us know").unwrap();
     cluster.extra = format!(

@@ -9,7 +9,7 @@ use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::{PRIVATE, to_room};
 use crate::support::raw::Raw;
 use crate::support::repartition::{await_control_group, start, until};
-use crate::support::{Cluster, PATIENCE, http, operator};
+use crate::support::{PATIENCE, TestCluster, http, operator};
 use serde_json::Value;
 use std::time::Duration;
 use tim_core::id::{AccountId, Seq};
@@ -25,18 +25,18 @@ const CONTENT: &[u8] = b"the content of the file";
 /// A data centre may not know yet that a session in the other one has ended.
 const SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
 
-fn one_node(databases: &[&str]) -> Cluster {
-    Cluster::prepare(1, databases).with_attachments("sweep_interval_seconds = 1")
+fn one_node(databases: &[&str]) -> TestCluster {
+    TestCluster::prepare(1, databases).with_attachments("sweep_interval_seconds = 1")
 }
 
-fn data_center() -> Cluster {
+fn data_center() -> TestCluster {
     let mut cluster = one_node(&["d0"]);
     SESSIONS.clone_into(&mut cluster.extra);
     cluster
 }
 
 /// Ends the grace period of an account's uploads. Until then the sweep keeps a file without a message, as not sent yet.
-async fn end_grace_period(cluster: &Cluster, owner: &AccountId) {
+async fn end_grace_period(cluster: &TestCluster, owner: &AccountId) {
     let (database, epoch) = Databases::of(cluster).await.at(owner.as_bytes());
     for mut attachment in database.scan_attachments(None).await.unwrap().0 {
         attachment.expires_ms = 0;
@@ -73,7 +73,7 @@ struct User {
 }
 
 impl User {
-    async fn login(cluster: &Cluster, name: &str, friend: &str) -> Self {
+    async fn login(cluster: &TestCluster, name: &str, friend: &str) -> Self {
         let port = cluster.nodes[0].client_port;
         let mut client = Raw::messenger(port, name, None, Encoding::Thrift).await;
         client.offline().await;
@@ -214,7 +214,7 @@ impl User {
 }
 
 /// Returns alice and bob, who are friends.
-async fn friends(cluster: &Cluster) -> (User, User) {
+async fn friends(cluster: &TestCluster) -> (User, User) {
     let (alice, bob) = cluster.friends("alice", "bob").await;
     (
         User::login(cluster, "alice", &bob).await,

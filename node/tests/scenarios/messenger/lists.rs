@@ -7,7 +7,7 @@ use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::to_room;
 use crate::support::raw::Raw;
 use crate::support::repartition::{await_control_group, start, until};
-use crate::support::{Cluster, operator};
+use crate::support::{TestCluster, operator};
 use serde_json::{Value, json};
 use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
 use tim_wire::extension::{TimConversation, TimRequest, TimResponse, contact, message, op};
@@ -132,7 +132,7 @@ async fn administer(site: &Administered, method: &str, path: &str, body: Value) 
 
 #[tokio::test(start_paused = true)]
 async fn list_follows_contacts_messages_and_rooms() {
-    let cluster = Cluster::prepare(1, &["d0", "d1"]);
+    let cluster = TestCluster::prepare(1, &["d0", "d1"]);
     let site = Administered::start_on(
         cluster,
         "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]",

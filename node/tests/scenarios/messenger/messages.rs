@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use crate::support::administered::Administered;
 use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::to_room;
@@ -397,7 +397,7 @@ async fn refused_requests_get_a_response() {
         ("[sessions]\ncommands_off = [98]\n", 4107, "sessions.commands_off"),
         ("[upgrade]\nhold_feature_level = 1\n", 4104, "feature level 2"),
     ] {
-        let mut cluster = Cluster::prepare(1, &["d0"]);
+        let mut cluster = TestCluster::prepare(1, &["d0"]);
         config.clone_into(&mut cluster.extra);
         cluster.run_all().await;
         cluster.register(0, "alice").await;

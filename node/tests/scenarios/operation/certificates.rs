@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::authority::Authority;
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{PATIENCE, TestCluster};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use std::path::PathBuf;
@@ -21,14 +21,14 @@ const NAME: &str = "localhost";
 
 /// A cluster of one node that shows certificates of an authority that is not its own.
 struct Public {
-    cluster: Cluster,
+    cluster: TestCluster,
     authority: Authority,
     folder: PathBuf,
 }
 
 impl Public {
     fn prepare() -> Self {
-        let mut cluster = Cluster::prepare(1, &["d0"]);
+        let mut cluster = TestCluster::prepare(1, &["d0"]);
         let folder = cluster.directory.path().join("public");
         std::fs::create_dir(&folder).unwrap();
         cluster.certificate = Some(folder.clone());

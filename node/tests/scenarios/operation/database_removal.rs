@@ -4,7 +4,7 @@
 
 use crate::support::load::Pair;
 use crate::support::repartition::{self, Control, await_control_group};
-use crate::support::{Cluster, operator, replace_file};
+use crate::support::{TestCluster, operator, replace_file};
 use std::path::PathBuf;
 use std::time::Duration;
 use tim_proto::control::v1::{
@@ -14,12 +14,12 @@ use tim_proto::control::v1::{
 
 const IN_USE: &str = "TIM-S121";
 
-fn file(cluster: &Cluster, database: &str) -> PathBuf {
+fn file(cluster: &TestCluster, database: &str) -> PathBuf {
     cluster.directory.path().join(format!("data/{database}.db"))
 }
 
 /// Rewrites `storage.databases` in the configuration of every node.
-fn configure(cluster: &mut Cluster, databases: &[&str]) {
+fn configure(cluster: &mut TestCluster, databases: &[&str]) {
     let before = format!("databases = {:?}", cluster.databases);
     cluster.databases = databases.iter().map(ToString::to_string).collect();
     for database in databases {
@@ -37,7 +37,7 @@ fn configure(cluster: &mut Cluster, databases: &[&str]) {
 }
 
 /// Waits until every node has exactly these databases, all open, and refuses no removal.
-async fn await_open(cluster: &Cluster, databases: &[&str]) {
+async fn await_open(cluster: &TestCluster, databases: &[&str]) {
     let fits = |code, body: &str| {
         let status: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
         let listed = status["databases"].as_array().cloned().unwrap_or_default();
@@ -58,7 +58,7 @@ async fn await_open(cluster: &Cluster, databases: &[&str]) {
     }
 }
 
-async fn await_refusal(cluster: &Cluster, reason: &str) {
+async fn await_refusal(cluster: &TestCluster, reason: &str) {
     let is_refused = |_, body: &str| body.contains(IN_USE) && body.contains(reason);
     cluster.until(0, "/status", reason, is_refused).await;
 }
@@ -78,13 +78,13 @@ async fn await_phase(control: &mut Control, id: &str, phase: RepartitionPhase) {
     repartition::until(control, id, |found| found.phase() == phase).await;
 }
 
-fn lose_volume(cluster: &Cluster, index: usize) {
+fn lose_volume(cluster: &TestCluster, index: usize) {
     std::fs::remove_dir_all(cluster.nodes[index].directory.join("state")).unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn unused_database_is_closed_and_one_in_use_is_kept() {
-    let mut cluster = Cluster::start(1, &["d0"]).await;
+    let mut cluster = TestCluster::start(1, &["d0"]).await;
     await_control_group(&cluster).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     configure(&mut cluster, &["d1"]);
@@ -116,7 +116,7 @@ async fn unused_database_is_closed_and_one_in_use_is_kept() {
 
 #[tokio::test(start_paused = true)]
 async fn new_cluster_is_founded_once_an_unusable_database_is_removed() {
-    let mut cluster = Cluster::prepare(1, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     replace_file(&cluster.directory.path().join("dsn/d0"), "");
     cluster.spawn(0);
     let lacks_dsn = |_, body: &str| body.contains("TIM-S102");
@@ -129,7 +129,7 @@ async fn new_cluster_is_founded_once_an_unusable_database_is_removed() {
 }
 
 /// Adds d1, moves everything to it and removes d0, under load and without a restart.
-async fn replace_first_database(cluster: &mut Cluster) {
+async fn replace_first_database(cluster: &mut TestCluster) {
     let pair = Pair::begin(cluster, 0, Duration::from_millis(20)).await;
     configure(cluster, &["d0", "d1"]);
     await_open(cluster, &["d0", "d1"]).await;
@@ -151,7 +151,7 @@ async fn replace_first_database(cluster: &mut Cluster) {
 
 #[tokio::test(start_paused = true)]
 async fn full_cluster_survives_the_removal_of_its_first_database() {
-    let mut cluster = Cluster::prepare(3, &["d0"]);
+    let mut cluster = TestCluster::prepare(3, &["d0"]);
     cluster.run_all().await;
     await_control_group(&cluster).await;
     let (_, bob) = cluster.friends("alice", "bob").await;

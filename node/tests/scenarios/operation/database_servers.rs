@@ -3,12 +3,12 @@
 
 use crate::support::database::{Kind, Server};
 use crate::support::raw::while_there;
-use crate::support::{Cluster, PATIENCE, replace_file};
+use crate::support::{PATIENCE, TestCluster, replace_file};
 use std::time::Duration;
 use tim_test_support::Proxy;
 use tokio::time::Instant;
 
-fn set_dsn(cluster: &Cluster, database: &str, dsn: &str) {
+fn set_dsn(cluster: &TestCluster, database: &str, dsn: &str) {
     replace_file(&cluster.directory.path().join("dsn").join(database), dsn);
 }
 
@@ -21,7 +21,7 @@ async fn until_sql(server: &Server, query: &str, expected: &str) {
     }
 }
 
-async fn until_readyz(cluster: &Cluster, status: u16, text: &str) -> String {
+async fn until_readyz(cluster: &TestCluster, status: u16, text: &str) -> String {
     let fits = |code, body: &str| code == status && body.contains(text);
     cluster.until(0, "/readyz", text, fits).await
 }
@@ -37,7 +37,7 @@ async fn chat_resumes_when_a_standby_is_promoted() {
     primary.sql("SELECT pg_reload_conf()").unwrap();
     until_sql(&primary, "SELECT sync_state FROM pg_stat_replication", "sync").await;
     let address = Proxy::start(primary.port()).unwrap();
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     set_dsn(
         &cluster,
         "d0",
@@ -78,7 +78,7 @@ async fn mysql_is_probed_without_aborted_handshakes_and_reported_when_unwritable
     let server = Server::start(Kind::MariaDb).unwrap();
     let [first, second] = [(); 2].map(|()| server.create_database().unwrap());
     let aborted = server.sql(STATUS).unwrap();
-    let mut cluster = Cluster::prepare(1, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     set_dsn(&cluster, "d0", &server.dsn(&first));
     set_dsn(&cluster, "d1", &server.socket_dsn(&second));
     cluster.run_all().await;
@@ -111,7 +111,7 @@ async fn storage_limits_take_effect() {
     // Every new message fails unless the configured statement timeout is in effect.
     let check = "CHECK (current_setting('statement_timeout') = '47s')";
     let unresponsive = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.storage =
         "connections_max = 2\nconnect_timeout_millis = 2345\nstatement_timeout_millis = 47000\n";
     set_dsn(

@@ -7,7 +7,7 @@
 
 use crate::support::administered::Administered;
 use crate::support::raw;
-use crate::support::{Cluster, operator, replace_file};
+use crate::support::{TestCluster, operator, replace_file};
 use std::time::Duration;
 use tim_core::id::AccountId;
 use tim_core::placement;
@@ -29,7 +29,7 @@ fn database_is(body: &str, name: &str, wanted: impl Fn(&serde_json::Value) -> bo
 }
 
 /// Names the databases anew in a node's configuration, as whoever wrote it would.
-fn rename_databases(cluster: &Cluster, from: &str, to: &str) {
+fn rename_databases(cluster: &TestCluster, from: &str, to: &str) {
     let file = cluster.nodes[0].directory.join("node.toml");
     let text = std::fs::read_to_string(&file).unwrap();
     assert!(text.contains(from), "{text}");
@@ -38,7 +38,7 @@ fn rename_databases(cluster: &Cluster, from: &str, to: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn a_database_that_is_added_is_taken_up_and_a_split_waits_for_it() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut control = operator::connect(&cluster, 0).await;
     let request = |id: &str| StartRepartitionRequest {
@@ -115,7 +115,7 @@ async fn a_database_that_holds_nothing_yet_is_not_missed_in_lists() {
 
 #[tokio::test(start_paused = true)]
 async fn accounts_that_have_their_ids_by_another_rule_are_left_alone() {
-    let mut cluster = Cluster::start(1, &["d0"]).await;
+    let mut cluster = TestCluster::start(1, &["d0"]).await;
     cluster.register(0, "alice").await;
     // With a stored map the node accepts clients although it refuses its database.
     let has_map = |_, _: &str| {
@@ -149,7 +149,7 @@ async fn accounts_that_have_their_ids_by_another_rule_are_left_alone() {
 
 #[tokio::test(start_paused = true)]
 async fn a_configuration_that_becomes_wrong_is_told_and_changes_nothing() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     rename_databases(&cluster, "databases = [\"d0\"]", "database = [\"d0\"]");
     cluster
         .until(0, "/status", "told", |_, body| body.contains("TIM-C101"))
@@ -170,7 +170,7 @@ struct People {
     far: (String, String),
 }
 
-async fn people(cluster: &Cluster) -> People {
+async fn people(cluster: &TestCluster) -> People {
     let in_second = |bytes: &[u8]| placement::slot(bytes).0 >= SECOND_FROM;
     let mut first = Vec::new();
     for number in 0..ACCOUNTS {
@@ -227,7 +227,7 @@ async fn outcome(client: &mut raw::Raw, to: &str, text: &str) -> Result<(), (i32
 
 #[tokio::test(start_paused = true)]
 async fn a_database_that_is_away_withholds_only_what_it_holds() {
-    let mut cluster = Cluster::start(1, &["d0", "d1"]).await;
+    let mut cluster = TestCluster::start(1, &["d0", "d1"]).await;
     let people = people(&cluster).await;
     cluster.nothing_waits(&people.sender.0).await;
     for (friend, _) in [&people.near, &people.far] {
@@ -253,7 +253,7 @@ async fn a_database_that_is_away_withholds_only_what_it_holds() {
 }
 
 async fn starts_without_a_database(lose_the_control_group: bool) {
-    let mut cluster = Cluster::start(1, &["d0", "d1"]).await;
+    let mut cluster = TestCluster::start(1, &["d0", "d1"]).await;
     let people = people(&cluster).await;
     cluster.terminate(0).await;
     if lose_the_control_group {

@@ -4,14 +4,14 @@
 use crate::support;
 use crate::support::load::Pair;
 use crate::support::raw::{self, Raw};
-use crate::support::{Cluster, authority, http, replace_file};
+use crate::support::{TestCluster, authority, http, replace_file};
 use std::net::TcpListener;
 use std::process::Command as Process;
 use std::time::Duration;
 use tim_wire::{Command, Encoding, TimAck, WireStruct};
 
 /// Waits until `/readyz` names a code, and that status does, too.
-async fn told(cluster: &Cluster, index: usize, code: &str) -> String {
+async fn told(cluster: &TestCluster, index: usize, code: &str) -> String {
     let body = cluster
         .until(index, "/readyz", code, |_, body| body.contains(code))
         .await;
@@ -24,7 +24,7 @@ async fn told(cluster: &Cluster, index: usize, code: &str) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn a_missing_or_wrong_dsn_keeps_the_node_up_and_heals() {
-    let mut cluster = Cluster::prepare(1, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     let file = cluster.directory.path().join("dsn").join("d1");
     let right = std::fs::read_to_string(&file).unwrap();
     std::fs::remove_file(&file).unwrap();
@@ -55,7 +55,7 @@ async fn a_missing_or_wrong_dsn_keeps_the_node_up_and_heals() {
 
 #[tokio::test]
 async fn a_port_in_use_ends_the_start_and_names_who_has_it() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     let port = cluster.nodes[0].client_port;
     let _holder = TcpListener::bind(("127.0.0.1", port)).unwrap();
     cluster.spawn(0);
@@ -70,7 +70,7 @@ async fn a_port_in_use_ends_the_start_and_names_who_has_it() {
 
 #[tokio::test(start_paused = true)]
 async fn another_cluster_secret_keeps_a_node_apart() {
-    let mut cluster = Cluster::prepare(2, &["d0"]);
+    let mut cluster = TestCluster::prepare(2, &["d0"]);
     cluster.spawn(0);
     cluster.ready(0).await;
     let ring = cluster.nodes[1].directory.join("keyring.toml");
@@ -98,7 +98,7 @@ async fn another_cluster_secret_keeps_a_node_apart() {
 
 #[tokio::test(start_paused = true)]
 async fn an_expired_certificate_is_told_and_heals_without_a_restart() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     let tls = cluster.directory.path().join("tls");
     cluster
         .authority
@@ -115,7 +115,7 @@ async fn an_expired_certificate_is_told_and_heals_without_a_restart() {
 
 #[tokio::test(start_paused = true)]
 async fn files_that_are_missing_are_waited_for() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     let key = cluster.directory.path().join("storage.key");
     let ring = cluster.nodes[0].directory.join("keyring.toml");
     let (key_text, ring_text) = (
@@ -138,7 +138,7 @@ async fn files_that_are_missing_are_waited_for() {
 
 #[tokio::test(start_paused = true)]
 async fn another_storage_key_is_refused() {
-    let mut cluster = Cluster::start(1, &["d0"]).await;
+    let mut cluster = TestCluster::start(1, &["d0"]).await;
     cluster.terminate(0).await;
     std::fs::write(
         cluster.directory.path().join("storage.key"),
@@ -151,7 +151,7 @@ async fn another_storage_key_is_refused() {
 
 #[tokio::test]
 async fn a_full_disk_refuses_writes_while_reads_go_on() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.spawn_on_small_disk(0, 3);
     cluster.ready(0).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -181,7 +181,7 @@ async fn a_full_disk_refuses_writes_while_reads_go_on() {
 
 #[tokio::test(start_paused = true)]
 async fn a_two_second_stall_under_load_ejects_no_node_by_default() {
-    let cluster = Cluster::start(3, &["d0", "d1"]).await;
+    let cluster = TestCluster::start(3, &["d0", "d1"]).await;
     let mut pairs = Vec::new();
     for number in 0..3 {
         pairs.push(Pair::begin(&cluster, number, Duration::from_millis(3)).await);
@@ -202,7 +202,7 @@ async fn a_two_second_stall_under_load_ejects_no_node_by_default() {
 
 #[tokio::test]
 async fn a_crashed_node_is_ejected_before_the_suspicion_timeout() {
-    let mut cluster = Cluster::prepare(2, &["d0"]);
+    let mut cluster = TestCluster::prepare(2, &["d0"]);
     // Twice as long as this test waits.
     cluster.membership = "suspicion_millis = 120000\n";
     cluster.run_all().await;
@@ -212,7 +212,7 @@ async fn a_crashed_node_is_ejected_before_the_suspicion_timeout() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stopped_node_comes_back_and_goes_on() {
-    let cluster = Cluster::start(2, &["d0"]).await;
+    let cluster = TestCluster::start(2, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     cluster.pause(1);
     cluster.see_each_other_at(0, 1).await;
@@ -227,7 +227,7 @@ async fn a_stopped_node_comes_back_and_goes_on() {
 
 #[tokio::test(start_paused = true)]
 async fn nodes_that_lose_sight_of_each_other_for_a_moment_leave_no_message_waiting() {
-    let cluster = Cluster::start(2, &["d0", "d1"]).await;
+    let cluster = TestCluster::start(2, &["d0", "d1"]).await;
     let mut pairs = Vec::new();
     for number in 0..4 {
         let nodes = [number % 2, (number + 1) % 2];
@@ -250,7 +250,7 @@ async fn nodes_that_lose_sight_of_each_other_for_a_moment_leave_no_message_waiti
 
 #[tokio::test]
 async fn a_node_told_to_end_closes_with_restart_and_ends_well() {
-    let mut cluster = Cluster::start(1, &["d0"]).await;
+    let mut cluster = TestCluster::start(1, &["d0"]).await;
     cluster.register(0, "alice").await;
     let mut client = cluster.login(0, "alice").await;
     client.ping().await;
@@ -263,7 +263,7 @@ async fn a_node_told_to_end_closes_with_restart_and_ends_well() {
 
 #[tokio::test(start_paused = true)]
 async fn who_logs_in_at_a_node_that_leaves_is_sent_elsewhere_without_a_no() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     cluster.register(0, "alice").await;
     let drain = "/drain?id=test&limit_seconds=60";
     let asked = http::request(cluster.nodes[0].admin_port, "POST", drain, &[]).await;
@@ -300,7 +300,7 @@ fn the_command_line_says_what_is_wrong_with_a_configuration() {
 
 #[tokio::test]
 async fn the_configuration_is_shown_without_secrets() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = "[accounts]\nsalt = \"a secret salt\"\n".to_owned();
     cluster.spawn(0);
     cluster.ready(0).await;

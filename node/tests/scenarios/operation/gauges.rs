@@ -2,9 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 
-async fn await_age(cluster: &Cluster, what: &str, fits: fn(f64) -> bool) {
+async fn await_age(cluster: &TestCluster, what: &str, fits: fn(f64) -> bool) {
     let age = |body: &str| {
         let mut values = body
             .lines()
@@ -18,7 +18,7 @@ async fn await_age(cluster: &Cluster, what: &str, fits: fn(f64) -> bool) {
 
 #[tokio::test(start_paused = true)]
 async fn undelivered_age_grows_until_the_client_confirms_or_disconnects() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
     let mut bob = cluster.login(0, "bob").await;

@@ -4,7 +4,7 @@
 
 use crate::support::database::{Kind, Server};
 use crate::support::raw::Raw;
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{PATIENCE, TestCluster};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -49,7 +49,7 @@ async fn exchange(dsn: &str, clients: &mut [Raw; 2], to: &str, texts: &[&str]) -
 async fn messages_after_lost_commits_are_acknowledged_and_delivered() {
     let server = Server::start(Kind::Postgres).unwrap();
     let dsn = server.dsn(&server.create_database().unwrap());
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     std::fs::write(cluster.directory.path().join("dsn/d0"), &dsn).unwrap();
     cluster.run_all().await;
     let (_, bob) = cluster.friends("alice", "bob").await;

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use crate::support::load::Pair;
 use crate::support::split_network::SplitNetwork;
 use crate::support::talking_room::TalkingRoom;
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_millis(40);
 
-async fn until(cluster: &Cluster, node: usize, what: &str, wanted: impl Fn(&Value) -> bool) {
+async fn until(cluster: &TestCluster, node: usize, what: &str, wanted: impl Fn(&Value) -> bool) {
     let matches = |_, body: &str| wanted(&serde_json::from_str(body).unwrap_or_default());
     cluster.until(node, "/status", what, matches).await;
 }
@@ -22,7 +22,7 @@ async fn all_continue(pairs: &[Pair], room: &TalkingRoom) {
 }
 
 /// Logs Alice and Bob in on these nodes, and delivers a message.
-async fn assert_delivery(cluster: &Cluster, [from, to]: [usize; 2], bob: &str, text: &str) {
+async fn assert_delivery(cluster: &TestCluster, [from, to]: [usize; 2], bob: &str, text: &str) {
     let mut sender = cluster.login(from, "alice").await;
     let mut receiver = cluster.login(to, "bob").await;
     receiver.offline().await;
@@ -39,7 +39,7 @@ async fn full_both_sides_of_a_network_partition_serve_and_lose_nothing() {
     let Some(network) = SplitNetwork::enter(module_path!(), name) else {
         return;
     };
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     network.run(&mut cluster).await;
     let has_quorum = |status: &Value| {
         let control = &status["control"];

@@ -7,7 +7,7 @@ use crate::support::database::Redis;
 use crate::support::load::Pair;
 use crate::support::raw::Raw;
 use crate::support::receiver::Receiver;
-use crate::support::{Cluster, PATIENCE, free_port, http, replace_file};
+use crate::support::{PATIENCE, TestCluster, free_port, http, replace_file};
 use serde_json::Value;
 use std::time::Duration;
 use tim_wire::structs::operation;
@@ -29,14 +29,14 @@ async fn await_account_keys(redis: &Redis, count: usize) {
     }
 }
 
-async fn await_metric(cluster: &Cluster, line: &str) {
+async fn await_metric(cluster: &TestCluster, line: &str) {
     for node in 0..cluster.nodes.len() {
         let has_line = |_, body: &str| body.lines().any(|other| other == line);
         cluster.until(node, "/metrics", line, has_line).await;
     }
 }
 
-async fn await_status(cluster: &Cluster, code: &str, text: &str) {
+async fn await_status(cluster: &TestCluster, code: &str, text: &str) {
     let fits = |_, body: &str| {
         assert!(!body.contains(Redis::PASSWORD), "{body}");
         body.contains(code) && body.contains(text)
@@ -55,7 +55,7 @@ struct Chat {
 }
 
 impl Chat {
-    async fn start(cluster: Cluster) -> Self {
+    async fn start(cluster: TestCluster) -> Self {
         let webhooks = Receiver::start().await;
         let secret = cluster.directory.path().join("webhook.secret");
         std::fs::write(&secret, "only the two of us know").unwrap();
@@ -140,7 +140,7 @@ impl Chat {
 }
 
 async fn chat_on(redis: &Redis, nodes: usize) -> Chat {
-    let mut cluster = Cluster::prepare(nodes, &["d0"]).steady().sharded();
+    let mut cluster = TestCluster::prepare(nodes, &["d0"]).steady().sharded();
     cluster.use_redis(&redis.url());
     let chat = Chat::start(cluster).await;
     await_account_keys(redis, 2).await;
@@ -196,7 +196,7 @@ async fn redis_errors_have_codes_hide_the_password_and_clear_without_a_restart()
     }
     let bus_port = free_port().unwrap().to_string();
     let clustered = Redis::start(&["--cluster-enabled", "yes", "--cluster-port", &bus_port]).unwrap();
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.use_redis(&format!("redis://:{password}@127.0.0.1:{port}/first"));
     cluster.run_all().await;
     await_status(&cluster, "TIM-N138", "database number").await;
@@ -249,7 +249,7 @@ async fn full_sessions_expire_from_redis_when_their_heartbeats_stop() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_an_unresponsive_redis_times_out() {
     let redis = Redis::start(&[]).unwrap();
-    let mut cluster = Cluster::prepare(2, &["d0"]).steady();
+    let mut cluster = TestCluster::prepare(2, &["d0"]).steady();
     cluster.use_redis(&redis.url());
     cluster.redis_config = cluster.redis_config.replace("60000", "2000");
     let mut chat = Chat::start(cluster).await;
@@ -264,7 +264,7 @@ async fn full_an_unresponsive_redis_times_out() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_tls_verifies_the_server_and_a_changed_url_is_followed() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     let directory = cluster.directory.path().to_owned();
     cluster.authority.write_server(&directory, "127.0.0.1", false);
     let path = |name: &str| directory.join(name).display().to_string();
@@ -298,7 +298,7 @@ async fn full_tls_verifies_the_server_and_a_changed_url_is_followed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_a_rolling_update_switches_stores_under_load() {
     let redis = Redis::start(&[]).unwrap();
-    let mut cluster = Cluster::start(3, &["d0", "d1"]).await;
+    let mut cluster = TestCluster::start(3, &["d0", "d1"]).await;
     let mut pairs = Vec::new();
     for number in 0..3 {
         pairs.push(Pair::begin(&cluster, number, Duration::from_millis(10)).await);

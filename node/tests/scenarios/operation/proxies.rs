@@ -8,7 +8,7 @@ use crate::support::administered::Administered;
 use crate::support::nginx::{Nginx, X_FORWARDED_FOR, http_proxy};
 use crate::support::raw::{self, Raw};
 use crate::support::thrift_client::{ThriftClient, Value};
-use crate::support::{Cluster, PATIENCE, free_port, http};
+use crate::support::{PATIENCE, TestCluster, free_port, http};
 use std::net::{Ipv6Addr, SocketAddr};
 use tim_client::{Client, Credentials, Options, Server};
 use tim_wire::{Command, Encoding, TimAck};
@@ -21,7 +21,7 @@ const LIMITS: &str = "failed_authentications_per_address_per_minute = 1\n[limits
                       failed_logins_per_address_per_minute = 1\nregistrations_per_address_per_minute = 1\n";
 
 async fn node(listeners: &str) -> Administered {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.listeners = listeners.to_owned();
     cluster.server_api = "enabled = true".to_owned();
     Administered::start_on(cluster, LIMITS).await
@@ -215,7 +215,7 @@ async fn limits_follow_the_proxy_protocol_on_every_listener() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_proxy_header_precedes_the_tls_handshake() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.listeners = format!("{TRUSTED}proxy_protocol = [\"client\"]\n");
     cluster.client_tls = true;
     cluster.extra = "[limits]\nregistrations_per_address_per_minute = 1\n".to_owned();
@@ -237,7 +237,7 @@ async fn the_proxy_header_precedes_the_tls_handshake() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_client_library_and_start_pages_keep_a_path_prefix() {
-    let cluster = Cluster::start(1, &["d0"]).await;
+    let cluster = TestCluster::start(1, &["d0"]).await;
     let (port, one) = http_proxy("/im/", cluster.nodes[0].client_port, "");
     let (admin, other) = http_proxy("/admin/", cluster.nodes[0].admin_port, "");
     let _nginx = Nginx::start(&(one + &other), "").await;

@@ -8,7 +8,7 @@
 use crate::support::database::{Kind, Server};
 use crate::support::load::Pair;
 use crate::support::repartition::{await_control_group, find, start};
-use crate::support::{Cluster, PATIENCE, operator, replace_file};
+use crate::support::{PATIENCE, TestCluster, operator, replace_file};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
@@ -55,7 +55,7 @@ const EVERY_PHASE: &[&str] = &[
 ];
 
 struct Scenario {
-    cluster: Cluster,
+    cluster: TestCluster,
     pairs: Vec<Pair>,
     fail_points: PathBuf,
     kills: usize,
@@ -65,7 +65,7 @@ impl Scenario {
     /// Starts a cluster with all slots in d0, and a conversation in every quarter of them. A database without a server
     /// is a SQLite file.
     async fn start(servers: [Option<&Server>; 4], phases: &[&str]) -> Self {
-        let mut cluster = Cluster::prepare(NODES, &DATABASES);
+        let mut cluster = TestCluster::prepare(NODES, &DATABASES);
         cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
         for (name, server) in DATABASES.iter().zip(servers) {
             if let Some(server) = server {

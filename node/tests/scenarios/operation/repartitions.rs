@@ -5,7 +5,7 @@
 use crate::support::database::{Kind, Server};
 use crate::support::load::Pair;
 use crate::support::repartition::{Control, await_control_group, start, until};
-use crate::support::{Cluster, operator, replace_file};
+use crate::support::{TestCluster, operator, replace_file};
 use std::time::Duration;
 use tim_proto::control::v1::{
     CancelRepartitionRequest, ListRepartitionsRequest, RecoverControlGroupRequest, Repartition,
@@ -13,11 +13,11 @@ use tim_proto::control::v1::{
 };
 
 /// A cluster with all slots in d0, an empty d1, and a control group that has a leader.
-async fn cluster(n_nodes: usize) -> Cluster {
-    run(Cluster::prepare(n_nodes, &["d0", "d1"])).await
+async fn cluster(n_nodes: usize) -> TestCluster {
+    run(TestCluster::prepare(n_nodes, &["d0", "d1"])).await
 }
 
-async fn run(mut cluster: Cluster) -> Cluster {
+async fn run(mut cluster: TestCluster) -> TestCluster {
     cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
     cluster.run_all().await;
     await_control_group(&cluster).await;
@@ -172,7 +172,7 @@ async fn unknown_table_refuses_a_new_split_and_rolls_back_a_running_one() {
     const CREATE: &str = "CREATE TABLE tim_reaction (slot INT)";
     let server = Server::start(Kind::Postgres).unwrap();
     let source = server.create_database().unwrap();
-    let cluster = Cluster::prepare(1, &["d0", "d1"]);
+    let cluster = TestCluster::prepare(1, &["d0", "d1"]);
     replace_file(&cluster.directory.path().join("dsn/d0"), &server.dsn(&source));
     let cluster = run(cluster).await;
     let mut control = operator::connect(&cluster, 0).await;
@@ -211,7 +211,7 @@ async fn unknown_table_refuses_a_new_split_and_rolls_back_a_running_one() {
 
 #[tokio::test(start_paused = true)]
 async fn held_feature_level_allows_only_a_plain_split() {
-    let mut cluster = Cluster::prepare(1, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     cluster.extra = "[upgrade]\nhold_feature_level = 1\n".to_owned();
     let cluster = run(cluster).await;
     let mut control = operator::connect(&cluster, 0).await;
@@ -325,7 +325,7 @@ async fn full_hanging_or_unreachable_target_shows_its_cause_and_can_be_cancelled
         CREATE TRIGGER hang BEFORE INSERT ON tim_message FOR EACH ROW EXECUTE FUNCTION hang()";
     let mut server = Server::start(Kind::Postgres).unwrap();
     let target = server.create_database().unwrap();
-    let cluster = Cluster::prepare(1, &["d0", "d1"]);
+    let cluster = TestCluster::prepare(1, &["d0", "d1"]);
     replace_file(&cluster.directory.path().join("dsn/d1"), &server.dsn(&target));
     let cluster = run(cluster).await;
     let pair = Pair::begin(&cluster, 0, Duration::from_millis(20)).await;

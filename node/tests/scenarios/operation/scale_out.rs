@@ -13,7 +13,7 @@ use crate::support::administered::{Administered, make_token};
 use crate::support::databases::Databases;
 use crate::support::load::{self, Pair};
 use crate::support::raw::DOMAIN;
-use crate::support::{Cluster, PATIENCE, http, operator};
+use crate::support::{PATIENCE, TestCluster, http, operator};
 use futures::{StreamExt as _, stream};
 use serde_json::Value;
 use std::time::Duration;
@@ -48,7 +48,7 @@ struct Scaling {
 
 impl Scaling {
     async fn start() -> Self {
-        let mut cluster = Cluster::prepare(NODES, &["d0", "d1"]);
+        let mut cluster = TestCluster::prepare(NODES, &["d0", "d1"]);
         let (token, lines) = make_token("test", "admin");
         let tokens = lines.replace("[[tokens]]", "[[admin.tokens]]");
         cluster.extra = format!("[limits]\nregistrations_per_address_per_minute = 0\n{tokens}");

@@ -2,11 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 
 #[tokio::test(start_paused = true)]
 async fn gauges_add_up_over_the_configured_shards() {
-    let mut cluster = Cluster::prepare(1, &["d0"]).sharded();
+    let mut cluster = TestCluster::prepare(1, &["d0"]).sharded();
     cluster.run_all().await;
     let log = std::fs::read_to_string(cluster.nodes[0].directory.join("log")).unwrap();
     assert!(

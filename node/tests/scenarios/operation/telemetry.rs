@@ -6,7 +6,7 @@ use crate::support;
 use crate::support::administered::Administered;
 use crate::support::collector::{Collector, Span};
 use crate::support::thrift_client::{ThriftClient, Value, texts};
-use crate::support::{Cluster, http};
+use crate::support::{TestCluster, http};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ fn whole_trace(spans: &[Span]) -> Option<Vec<Span>> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_trace_shows_a_message_over_two_nodes_to_its_confirmation() {
     let (collector, endpoint) = Collector::start().await;
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]).sharded();
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
     cluster.telemetry = format!("otlp_endpoint = \"{endpoint}\"\ntrace_ratio = 1.0\n");
     cluster.run_all().await;
     let (_, bob) = cluster.friends("canary-alice", "canary-bob").await;
@@ -91,7 +91,7 @@ async fn one_trace_shows_a_message_over_two_nodes_to_its_confirmation() {
 }
 
 /// How many messages a node has acknowledged, and how long that has taken in all, as its metrics say.
-async fn acknowledged(cluster: &Cluster) -> (f64, f64) {
+async fn acknowledged(cluster: &TestCluster) -> (f64, f64) {
     let (_, metrics) = http::get(cluster.nodes[0].admin_port, "/metrics").await.unwrap();
     let value = |name: &str| -> f64 {
         let line = metrics.lines().find(|line| line.starts_with(name)).unwrap();
@@ -108,7 +108,7 @@ async fn the_stages_of_a_message_fill_the_time_to_its_acknowledgement() {
     const MESSAGES: usize = 20;
     const MILLISECOND: f64 = 1e-3;
     let (collector, endpoint) = Collector::start().await;
-    let mut cluster = Cluster::prepare(2, &["d0"]);
+    let mut cluster = TestCluster::prepare(2, &["d0"]);
     cluster.telemetry = format!("otlp_endpoint = \"{endpoint}\"\ntrace_ratio = 1.0\n");
     cluster.run_all().await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -161,7 +161,7 @@ async fn the_stages_of_a_message_fill_the_time_to_its_acknowledgement() {
 /// Only a process exports telemetry.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_collector_that_is_down_holds_nothing_up() {
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.telemetry = "otlp_endpoint = \"http://127.0.0.1:9\"\ntrace_ratio = 1.0\n".to_owned();
     cluster.run_all().await;
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -198,7 +198,7 @@ async fn administrators_calls_are_spans_whatever_the_interface() {
     use futures::{SinkExt as _, StreamExt as _};
     use tokio_tungstenite::tungstenite::Message;
     let (collector, endpoint) = Collector::start().await;
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.telemetry = format!("otlp_endpoint = \"{endpoint}\"\ntrace_ratio = 1.0\n");
     cluster.server_api = "enabled = true".to_owned();
     let it = Administered::start_on(cluster, "tim_2_0_api = true\ntim_2_1_websocket = true").await;

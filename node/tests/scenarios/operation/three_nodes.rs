@@ -4,7 +4,7 @@
 
 use crate::support;
 use crate::support::load::Pair;
-use crate::support::{Cluster, http, operator};
+use crate::support::{TestCluster, http, operator};
 use std::time::Duration;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
 use tim_proto::control::v1::{
@@ -27,7 +27,7 @@ on_redis!(full_on_redis:
 const PAUSE: Duration = Duration::from_millis(3);
 
 async fn users_of_different_nodes_chat() {
-    let cluster = Cluster::start_for_many_devices(3, &["d0", "d1"]).await;
+    let cluster = TestCluster::start_for_many_devices(3, &["d0", "d1"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
     let mut phones = Vec::new();
     for node in 0..3 {
@@ -63,7 +63,7 @@ async fn users_of_different_nodes_chat() {
 }
 
 async fn a_killed_node_loses_doubles_and_reorders_nothing() {
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]).sharded();
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
     cluster.run_all().await;
     let mut pairs = Vec::new();
     for number in 0..4 {
@@ -85,7 +85,7 @@ async fn a_killed_node_loses_doubles_and_reorders_nothing() {
 }
 
 async fn a_drained_node_hands_over_and_may_serve_again() {
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]).sharded();
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
     cluster.run_all().await;
     let mut pairs = Vec::new();
     for number in 0..3 {
@@ -138,7 +138,7 @@ async fn a_drained_node_hands_over_and_may_serve_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_drain_asked_for_before_a_stop_is_not_called_off_by_the_operator() {
-    let cluster = Cluster::start(3, &["d0", "d1"]).await;
+    let cluster = TestCluster::start(3, &["d0", "d1"]).await;
     let pair = Pair::begin(&cluster, 0, PAUSE).await;
     let mut control = operator::connect(&cluster, 1).await;
     loop {
@@ -166,7 +166,7 @@ async fn a_drain_asked_for_before_a_stop_is_not_called_off_by_the_operator() {
 
 #[tokio::test(start_paused = true)]
 async fn a_session_of_a_drain_that_is_called_off_is_delivered_to_as_before() {
-    let cluster = Cluster::start_for_many_devices(3, &["d0"]).await;
+    let cluster = TestCluster::start_for_many_devices(3, &["d0"]).await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
     let mut sender = cluster.login(2, "alice").await;
     let mut receiver = cluster.login(1, "bob").await;
@@ -192,7 +192,7 @@ async fn a_session_of_a_drain_that_is_called_off_is_delivered_to_as_before() {
 }
 
 async fn messages_go_on_arriving_at_a_node_that_waits_for_load_balancers_to_leave_it() {
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     // As by default on Kubernetes, and longer than this takes on a busy machine.
     cluster.settle_seconds = 30;
     cluster.run_all().await;
@@ -218,7 +218,7 @@ async fn messages_go_on_arriving_at_a_node_that_waits_for_load_balancers_to_leav
 }
 
 /// The node that leads the control group, once all three vote.
-async fn leader(cluster: &Cluster) -> usize {
+async fn leader(cluster: &TestCluster) -> usize {
     let led = cluster
         .until(
             0,
@@ -258,7 +258,7 @@ async fn succeeded(control: &mut NodeControlClient<Channel>) {
 
 #[tokio::test(start_paused = true)]
 async fn a_split_under_load_and_a_killed_coordinator_lose_nothing() {
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]).sharded();
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
     // All data begins in one database; the other one is there and empty.
     cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
     cluster.run_all().await;

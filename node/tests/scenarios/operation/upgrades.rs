@@ -4,7 +4,7 @@
 
 use crate::support::database::{Kind, Server};
 use crate::support::load::Pair;
-use crate::support::{Cluster, PATIENCE, http, operator, repartition, replace_file};
+use crate::support::{PATIENCE, TestCluster, http, operator, repartition, replace_file};
 use serde_json::Value;
 use std::process::Command;
 use std::time::Duration;
@@ -24,7 +24,7 @@ enum Build {
     Holding(u8),
 }
 
-fn spawn(cluster: &mut Cluster, index: usize, build: Build) {
+fn spawn(cluster: &mut TestCluster, index: usize, build: Build) {
     let mut command = Command::new(match build {
         Build::Released => std::env::var("TIM_TEST_RELEASED_NODE").expect("run `e2e/test-all.sh upgrade`"),
         Build::Current | Build::Holding(_) => env!("CARGO_BIN_EXE_tim-node").to_owned(),
@@ -38,7 +38,7 @@ fn spawn(cluster: &mut Cluster, index: usize, build: Build) {
     cluster.spawn_as(index, command);
 }
 
-async fn start(cluster: &mut Cluster, builds: &[Build]) {
+async fn start(cluster: &mut TestCluster, builds: &[Build]) {
     for (index, build) in builds.iter().enumerate() {
         spawn(cluster, index, *build);
     }
@@ -48,26 +48,26 @@ async fn start(cluster: &mut Cluster, builds: &[Build]) {
     cluster.see_each_other(builds.len()).await;
 }
 
-async fn replace(cluster: &mut Cluster, index: usize, build: Build) {
+async fn replace(cluster: &mut TestCluster, index: usize, build: Build) {
     cluster.terminate(index).await;
     spawn(cluster, index, build);
     cluster.ready(index).await;
     cluster.see_each_other(cluster.nodes.len()).await;
 }
 
-async fn until_status(cluster: &Cluster, index: usize, what: &str, fits: impl Fn(&Value) -> bool) {
+async fn until_status(cluster: &TestCluster, index: usize, what: &str, fits: impl Fn(&Value) -> bool) {
     let fits = |_, body: &str| fits(&serde_json::from_str(body).unwrap_or_default());
     cluster.until(index, "/status", what, fits).await;
 }
 
-async fn until_level(cluster: &Cluster, index: usize, level: u8) {
+async fn until_level(cluster: &TestCluster, index: usize, level: u8) {
     until_status(cluster, index, "at the feature level", |status| {
         status["featureLevel"]["active"] == level
     })
     .await;
 }
 
-async fn until_logged(cluster: &Cluster, text: &str) {
+async fn until_logged(cluster: &TestCluster, text: &str) {
     let deadline = Instant::now() + PATIENCE;
     while !(0..cluster.nodes.len()).any(|index| cluster.log(index).contains(text)) {
         assert!(Instant::now() < deadline, "no node logged: {text}");
@@ -75,7 +75,7 @@ async fn until_logged(cluster: &Cluster, text: &str) {
     }
 }
 
-async fn until_metric(cluster: &Cluster, line: &str) {
+async fn until_metric(cluster: &TestCluster, line: &str) {
     cluster
         .until(0, "/metrics", line, |_, body| body.contains(line))
         .await;
@@ -90,7 +90,7 @@ fn texts(messages: Vec<TimMessage>) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_cluster_serves_at_the_newest_level_from_the_start() {
-    let mut cluster = Cluster::prepare(2, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
     start(&mut cluster, &[Build::Current, Build::Current]).await;
     for index in 0..2 {
         assert_eq!(cluster.status(index).await["featureLevel"]["active"], NEWEST);
@@ -99,7 +99,7 @@ async fn new_cluster_serves_at_the_newest_level_from_the_start() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn level_rises_once_no_node_holds_it_and_outlives_the_raft_state() {
-    let mut cluster = Cluster::prepare(2, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
     // The first node founds the control group, so the hold has to reach it from its peer.
     start(&mut cluster, &[Build::Holding(1)]).await;
     until_status(&cluster, 0, "leader", |status| {
@@ -134,7 +134,7 @@ async fn level_rises_once_no_node_holds_it_and_outlives_the_raft_state() {
 async fn entries_from_a_newer_version_do_not_stall_a_conversation() {
     let server = Server::start(Kind::Postgres).unwrap();
     let database = server.create_database().unwrap();
-    let mut cluster = Cluster::prepare(1, &["d0"]).steady();
+    let mut cluster = TestCluster::prepare(1, &["d0"]).steady();
     replace_file(&cluster.directory.path().join("dsn/d0"), &server.dsn(&database));
     cluster.run_all().await;
     let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
@@ -186,7 +186,7 @@ async fn chat_goes_on(pairs: &[Pair]) {
     futures::future::join_all(pairs.iter().map(|pair| pair.more(30))).await;
 }
 
-async fn roll(cluster: &mut Cluster, pairs: &[Pair], nodes: &[usize], build: Build) {
+async fn roll(cluster: &mut TestCluster, pairs: &[Pair], nodes: &[usize], build: Build) {
     for index in nodes {
         replace(cluster, *index, build).await;
         chat_goes_on(pairs).await;
@@ -194,7 +194,7 @@ async fn roll(cluster: &mut Cluster, pairs: &[Pair], nodes: &[usize], build: Bui
 }
 
 /// Chats for longer than a raise takes, and checks that the given nodes are still at the level.
-async fn level_stays(cluster: &Cluster, pairs: &[Pair], nodes: &[usize], level: u8) {
+async fn level_stays(cluster: &TestCluster, pairs: &[Pair], nodes: &[usize], level: u8) {
     let end = Instant::now() + 2 * Duration::from_millis(tim_core::feature::upgrade::SETTLE_MS);
     while Instant::now() < end {
         chat_goes_on(pairs).await;
@@ -207,7 +207,7 @@ async fn level_stays(cluster: &Cluster, pairs: &[Pair], nodes: &[usize], level: 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_rolling_upgrade_from_the_release_under_load() {
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
     cluster.write_configs();
     start(&mut cluster, &[Build::Released; 3]).await;
@@ -239,7 +239,7 @@ async fn full_rolling_upgrade_from_the_release_under_load() {
 }
 
 /// Returns the error code, if the split is refused.
-async fn start_split(cluster: &Cluster) -> Option<String> {
+async fn start_split(cluster: &TestCluster) -> Option<String> {
     let split = StartRepartitionRequest {
         operation_id: "while-mixed".to_owned(),
         at: tim_core::placement::SLOT_COUNT / 2,
@@ -250,7 +250,7 @@ async fn start_split(cluster: &Cluster) -> Option<String> {
 }
 
 /// Versions with the same feature level store the same data, so they can repartition together.
-async fn mixed_cluster_splits(cluster: &Cluster, pairs: &[Pair]) {
+async fn mixed_cluster_splits(cluster: &TestCluster, pairs: &[Pair]) {
     repartition::await_control_group(cluster).await;
     assert_eq!(start_split(cluster).await, None);
     let mut control = operator::connect(cluster, 0).await;
@@ -262,7 +262,7 @@ async fn mixed_cluster_splits(cluster: &Cluster, pairs: &[Pair]) {
 }
 
 /// One released node keeps the level down, whether it runs or not.
-async fn level_rises_after_the_last_released_node(cluster: &mut Cluster, pairs: &[Pair], released: u8) {
+async fn level_rises_after_the_last_released_node(cluster: &mut TestCluster, pairs: &[Pair], released: u8) {
     if cluster.status(2).await["control"]["isLeader"] == true {
         // A node hands its leadership over when it stops, and only a current leader could raise the level.
         roll(cluster, pairs, &[2], Build::Released).await;
@@ -281,7 +281,7 @@ async fn level_rises_after_the_last_released_node(cluster: &mut Cluster, pairs: 
 }
 
 /// The released node knows the partition map from its Raft state, so only its peers keep it out of the view.
-async fn released_node_is_refused(cluster: &mut Cluster, pairs: &[Pair]) {
+async fn released_node_is_refused(cluster: &mut TestCluster, pairs: &[Pair]) {
     cluster.terminate(2).await;
     cluster.see_each_other(2).await;
     spawn(cluster, 2, Build::Released);

@@ -8,7 +8,7 @@ use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::raw::DOMAIN;
 use crate::support::receiver::Receiver;
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{PATIENCE, TestCluster};
 use serde_json::Value;
 use std::sync::{Arc, Mutex};
 use tim_client::encryption::{Content, DeviceStore, Encryption, Error, Protection, RecoveryKey, Status};
@@ -37,7 +37,7 @@ struct Device {
 
 impl Device {
     /// `device` is the account's name, a dash and any suffix. The suffix `json` selects that encoding.
-    async fn connect(cluster: &Cluster, ports: &[u16], device: &str) -> Self {
+    async fn connect(cluster: &TestCluster, ports: &[u16], device: &str) -> Self {
         let urls: Vec<String> = ports
             .iter()
             .map(|port| format!("ws://127.0.0.1:{port}/tim"))
@@ -57,7 +57,7 @@ impl Device {
     }
 
     /// Creates the identity, or joins it.
-    async fn set_up(cluster: &Cluster, ports: &[u16], device: &str, key: &RecoveryKey) -> Self {
+    async fn set_up(cluster: &TestCluster, ports: &[u16], device: &str, key: &RecoveryKey) -> Self {
         let connected = Box::pin(Self::connect(cluster, ports, device)).await;
         let created = Box::pin(connected.encryption.device().await.create(key, device)).await;
         created.unwrap();
@@ -162,7 +162,7 @@ async fn record(target: u16, recording: Arc<Mutex<Vec<u8>>>) -> u16 {
 #[tokio::test(start_paused = true)]
 async fn devices_exchange_content_that_the_server_never_sees() {
     let hook = Receiver::start().await;
-    let cluster = Cluster::prepare(3, &["d0", "d1"]).with_attachments("");
+    let cluster = TestCluster::prepare(3, &["d0", "d1"]).with_attachments("");
     let secret = cluster.directory.path().join("webhook.secret");
     std::fs::write(&secret, "only the two of us know").unwrap();
     let config = format!(
@@ -215,7 +215,7 @@ async fn devices_exchange_content_that_the_server_never_sees() {
 }
 
 /// Returns the bodies of a conversation's entries, opened with the storage key.
-async fn entries(cluster: &Cluster, one: &str, other: &str) -> String {
+async fn entries(cluster: &TestCluster, one: &str, other: &str) -> String {
     let (one, other) = (AccountId::new(one).unwrap(), AccountId::new(other).unwrap());
     let conversation = placement::direct_conversation(&one, &other);
     let (database, epoch) = Databases::of(cluster).await.at(&conversation.0);
@@ -278,7 +278,13 @@ async fn edits_reactions_and_files(alice: &mut Device, bob: &mut Device) {
     assert!(downloaded == content);
 }
 
-async fn devices(cluster: &Cluster, ports: &[u16], alice: &mut Device, bob: &mut Device, key: &RecoveryKey) {
+async fn devices(
+    cluster: &TestCluster,
+    ports: &[u16],
+    alice: &mut Device,
+    bob: &mut Device,
+    key: &RecoveryKey,
+) {
     let (to_alice, to_bob) = (alice.chat(), bob.chat());
     let mut mids = Vec::new();
     for number in 0..10 {
@@ -357,7 +363,7 @@ async fn rooms(alice: &mut Device, bob: &mut Device) {
 
 #[tokio::test(start_paused = true)]
 async fn messages_arrive_once_and_in_order_across_a_rekey_and_a_killed_node() {
-    let mut cluster = Cluster::prepare(2, &["d0"]);
+    let mut cluster = TestCluster::prepare(2, &["d0"]);
     SESSIONS.clone_into(&mut cluster.extra);
     cluster.run_all().await;
     cluster.friends("alice", "bob").await;
@@ -393,7 +399,7 @@ async fn device_in_another_data_center_is_woken_and_reads_a_session_from_a_cut()
     let receiver = PushReceiver::start().await.unwrap();
     let mut deployment = Deployment::default();
     for _ in [EAST, WEST] {
-        let mut cluster = Cluster::prepare(1, &["d0"]);
+        let mut cluster = TestCluster::prepare(1, &["d0"]);
         cluster.extra = format!("{SESSIONS}[push]\ndelay_millis = 100\n{}", receiver.config());
         deployment.adopt(cluster);
     }

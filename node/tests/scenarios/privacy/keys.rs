@@ -9,7 +9,7 @@ use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::{PRIVATE, to_room};
 use crate::support::raw::{Raw, auth};
 use crate::support::repartition::{await_control_group, start, until};
-use crate::support::{Cluster, PATIENCE, operator};
+use crate::support::{PATIENCE, TestCluster, operator};
 use bytes::Bytes;
 use std::time::Duration;
 use tim_core::account_keys::KeysUpdate;
@@ -55,7 +55,7 @@ pub(super) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool)
 }
 
 impl User {
-    async fn login(cluster: &Cluster, node: usize, (name, id): (&str, &str), chat: TimRequest) -> Self {
+    async fn login(cluster: &TestCluster, node: usize, (name, id): (&str, &str), chat: TimRequest) -> Self {
         let encoding = if name == "alice" {
             Encoding::Thrift
         } else {
@@ -255,7 +255,7 @@ fn delete_account(password: &str) -> TimRequest {
     }
 }
 
-async fn friends(cluster: &Cluster) -> (User, User) {
+async fn friends(cluster: &TestCluster) -> (User, User) {
     let (alice, bob) = cluster.friends("alice", "bob").await;
     (
         User::login(cluster, 0, ("alice", &alice), with_peer("", &bob)).await,
@@ -265,7 +265,7 @@ async fn friends(cluster: &Cluster) -> (User, User) {
 
 #[tokio::test(start_paused = true)]
 async fn direct_conversation_from_setup_to_account_deletion() {
-    let mut cluster = Cluster::prepare(1, &["d0", "d1"]).steady();
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]).steady();
     cluster.extra = format!("{SESSIONS}[accounts.deletion]\nsettle_seconds = 1\n");
     cluster.run_all().await;
     let (mut alice, mut bob) = friends(&cluster).await;
@@ -326,7 +326,11 @@ async fn keys_are_swapped_atomically(alice: &mut User, bob: &mut User) {
 }
 
 /// Returns the epoch of alice's latest session.
-async fn only_the_current_epoch_is_accepted(cluster: &Cluster, alice: &mut User, bob: &mut User) -> String {
+async fn only_the_current_epoch_is_accepted(
+    cluster: &TestCluster,
+    alice: &mut User,
+    bob: &mut User,
+) -> String {
     assert_eq!(alice.epoch().await, None);
     for user in [&mut *alice, &mut *bob] {
         user.call(user.request(op::ENCRYPT)).await;
@@ -383,7 +387,12 @@ async fn only_the_current_epoch_is_accepted(cluster: &Cluster, alice: &mut User,
     alice.start_session().await
 }
 
-async fn deletion_removes_keys_and_grants(cluster: &Cluster, mut alice: User, mut bob: User, epoch: &str) {
+async fn deletion_removes_keys_and_grants(
+    cluster: &TestCluster,
+    mut alice: User,
+    mut bob: User,
+    epoch: &str,
+) {
     assert_error(
         alice.try_call(delete_account("wrong")).await.error,
         4105,
@@ -427,7 +436,7 @@ async fn full_epoch_changes_lose_nothing_from_postgres_to_mariadb() {
 
 /// `engines` replaces SQLite for the source and the target of the split.
 async fn epoch_changes_lose_nothing(engines: &[Kind]) {
-    let mut cluster = Cluster::prepare(3, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     let servers: Vec<Server> = engines.iter().map(|kind| Server::start(*kind).unwrap()).collect();
     for (name, server) in cluster.databases.iter().zip(&servers) {
         let dsn = server.dsn(&server.create_database().unwrap());
@@ -501,7 +510,7 @@ async fn epoch_changes_lose_nothing(engines: &[Kind]) {
 }
 
 /// Commits a new generation as a node does that dies before it changes any epoch.
-async fn interrupted_rekey_is_finished(cluster: &Cluster, user: &mut User) {
+async fn interrupted_rekey_is_finished(cluster: &TestCluster, user: &mut User) {
     let (epoch, id) = (user.epoch().await, AccountId::new(&user.id).unwrap());
     let update = KeysUpdate {
         token: user.call(request(op::KEYS)).await.token,
@@ -518,8 +527,8 @@ async fn interrupted_rekey_is_finished(cluster: &Cluster, user: &mut User) {
     assert_ne!(user.epoch().await, epoch);
 }
 
-fn data_center() -> Cluster {
-    let mut cluster = Cluster::prepare(1, &["d0"]).steady();
+fn data_center() -> TestCluster {
+    let mut cluster = TestCluster::prepare(1, &["d0"]).steady();
     cluster.extra = format!("{SESSIONS}[accounts]\nself_deletion = false\n");
     cluster
 }

@@ -8,7 +8,7 @@
 
 use crate::support::people::{PRIVATE, People};
 use crate::support::raw::DOMAIN;
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{PATIENCE, TestCluster};
 use serde_json::{Value, json};
 use std::process::Stdio;
 use tim_client::encryption::{Content, DeviceStore, Encryption, Protection, RecoveryKey};
@@ -26,7 +26,7 @@ struct Python {
 }
 
 impl Python {
-    fn start(cluster: &Cluster, name: &str) -> Self {
+    fn start(cluster: &TestCluster, name: &str) -> Self {
         let python = std::env::var("TIM_TEST_PYTHON").unwrap_or_else(|_| "/usr/bin/python3".to_owned());
         let mut process = Command::new(python)
             .args([SCRIPT, &cluster.client_url(0), name, "secret", DOMAIN])
@@ -48,7 +48,7 @@ impl Python {
     }
 }
 
-async fn connect(cluster: &Cluster, name: &str) -> (Encryption, Events) {
+async fn connect(cluster: &TestCluster, name: &str) -> (Encryption, Events) {
     let url = cluster.client_url(0).parse().unwrap();
     let mut options = Options::new(url, Credentials::password(name, "secret", DOMAIN));
     options.limits.request_timeout = PATIENCE;
@@ -74,7 +74,7 @@ async fn history(encryption: &Encryption, chat: &Chat) -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs python3-olm, python3-nacl and python3-websockets; run by e2e/test-all.sh tests"]
 async fn libolm_client_interoperates_with_the_rust_client() {
-    let mut cluster = Cluster::prepare(1, &["d0"]).steady().with_attachments("");
+    let mut cluster = TestCluster::prepare(1, &["d0"]).steady().with_attachments("");
     cluster.extra += "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
     cluster.run_all().await;
     let (alice, bob) = cluster.friends("alice", "bob").await;

@@ -8,7 +8,7 @@ use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::{in_room, request};
 use crate::support::people::{OPEN, People};
 use crate::support::raw::Raw;
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{PATIENCE, TestCluster};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_core::id::NodeName;
@@ -43,7 +43,7 @@ async fn refusal(client: &mut Raw, request: TimRequest) -> (i32, String) {
 }
 
 /// Logs a device in until it has confirmed everything durably.
-async fn caught_up(cluster: &Cluster, name: &str, device: &str) -> Raw {
+async fn caught_up(cluster: &TestCluster, name: &str, device: &str) -> Raw {
     loop {
         let mut client =
             Raw::messenger(cluster.nodes[0].client_port, name, Some(device), Encoding::Json).await;
@@ -55,7 +55,7 @@ async fn caught_up(cluster: &Cluster, name: &str, device: &str) -> Raw {
 }
 
 /// Registers a device under its own name, and leaves it offline.
-async fn register(cluster: &Cluster, receiver: &PushReceiver, name: &str, device: &str) {
+async fn register(cluster: &TestCluster, receiver: &PushReceiver, name: &str, device: &str) {
     let mut client = caught_up(cluster, name, device).await;
     client.call(registration("web", &receiver.endpoint(device))).await;
     client.close().await;
@@ -89,7 +89,7 @@ async fn pending(database: &Database) -> Vec<Registration> {
 }
 
 /// Waits until all notices are checked and at most `deferred` wakes are pending. Returns the devices that were woken.
-async fn settled(cluster: &Cluster, receiver: &PushReceiver, deferred: usize) -> Vec<String> {
+async fn settled(cluster: &TestCluster, receiver: &PushReceiver, deferred: usize) -> Vec<String> {
     let (database, _) = Databases::of(cluster).await.at(b"any");
     let wait = async {
         while !database.push_notices(i64::MAX, 0, 1).await.unwrap().is_empty()
@@ -108,7 +108,7 @@ async fn settled(cluster: &Cluster, receiver: &PushReceiver, deferred: usize) ->
 #[tokio::test(start_paused = true)]
 async fn only_devices_that_missed_an_unmuted_message_of_another_account_are_woken_once() {
     let receiver = PushReceiver::start().await.unwrap();
-    let mut cluster = Cluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     // Nothing is checked until the restart, so the outcome does not depend on the machine's speed.
     cluster.extra = config(&receiver, 60_000);
     cluster.run_all().await;
@@ -161,7 +161,7 @@ async fn only_devices_that_missed_an_unmuted_message_of_another_account_are_woke
 #[tokio::test(start_paused = true)]
 async fn registration_follows_its_device_and_the_responses_of_its_provider() {
     let receiver = PushReceiver::start().await.unwrap();
-    let it = Administered::start_on(Cluster::prepare(1, &["d0"]), &config(&receiver, 0)).await;
+    let it = Administered::start_on(TestCluster::prepare(1, &["d0"]), &config(&receiver, 0)).await;
     let cluster = &it.cluster;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
     let mut alice = caught_up(cluster, "alice", "sender").await;
@@ -234,7 +234,7 @@ async fn registration_follows_its_device_and_the_responses_of_its_provider() {
 #[tokio::test(start_paused = true)]
 async fn another_node_sends_the_wake_of_a_killed_one() {
     let receiver = PushReceiver::start().await.unwrap();
-    let mut cluster = Cluster::prepare(2, &["d0"]);
+    let mut cluster = TestCluster::prepare(2, &["d0"]);
     cluster.extra = config(&receiver, 0);
     cluster.run_all().await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
@@ -262,7 +262,7 @@ async fn message_from_a_data_center_without_push_wakes_a_device_in_another() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut deployment = Deployment::default();
     for extra in [SESSIONS.to_owned(), config(&receiver, 0)] {
-        let mut cluster = Cluster::prepare(1, &["d0"]);
+        let mut cluster = TestCluster::prepare(1, &["d0"]);
         cluster.extra = extra;
         deployment.adopt(cluster);
     }

@@ -5,7 +5,7 @@
 use crate::support::authority::base64_key;
 use crate::support::load::Pair;
 use crate::support::repartition::await_control_group;
-use crate::support::{Cluster, replace_file};
+use crate::support::{TestCluster, replace_file};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -35,7 +35,7 @@ while any("(stopped)" not in open(file).read() for file in glob.glob(f"/proc/{sy
 "#;
 
 /// Runs a script with the database files as its last arguments, and returns its output.
-fn python(cluster: &Cluster, script: &str, argument: Option<u32>) -> String {
+fn python(cluster: &TestCluster, script: &str, argument: Option<u32>) -> String {
     let files = ["d0.db", "d1.db"].map(|file| cluster.directory.path().join("data").join(file));
     let output = Command::new("python3")
         .args(["-c", script])
@@ -47,22 +47,22 @@ fn python(cluster: &Cluster, script: &str, argument: Option<u32>) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-fn key_ids(cluster: &Cluster) -> BTreeSet<String> {
+fn key_ids(cluster: &TestCluster) -> BTreeSet<String> {
     let ids = python(cluster, PRINT_KEY_IDS, None);
     ids.lines().map(str::to_owned).collect()
 }
 
-fn write_ring(cluster: &Cluster, keys: &[u8]) {
+fn write_ring(cluster: &TestCluster, keys: &[u8]) {
     let lines: Vec<String> = keys.iter().map(|key| base64_key(*key)).collect();
     replace_file(&cluster.directory.path().join("storage.key"), &lines.join("\n"));
 }
 
-async fn until(cluster: &Cluster, node: usize, what: &str, wanted: impl Fn(&Value) -> bool) {
+async fn until(cluster: &TestCluster, node: usize, what: &str, wanted: impl Fn(&Value) -> bool) {
     let fits = |_, body: &str| wanted(&serde_json::from_str(body).unwrap_or_default());
     cluster.until(node, "/status", what, fits).await;
 }
 
-async fn until_cause(cluster: &Cluster, node: usize, code: &str) {
+async fn until_cause(cluster: &TestCluster, node: usize, code: &str) {
     until(cluster, node, code, |status| {
         status["causes"].to_string().contains(code)
     })
@@ -71,7 +71,7 @@ async fn until_cause(cluster: &Cluster, node: usize, code: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotation_under_load_survives_failures_and_leaves_no_old_key() {
-    let mut cluster = Cluster::start(3, &["d0", "d1"]).await;
+    let mut cluster = TestCluster::start(3, &["d0", "d1"]).await;
     await_control_group(&cluster).await;
     let mut pairs = Vec::new();
     for number in 0..2 {

@@ -4,7 +4,7 @@
 
 mod messenger;
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use futures::FutureExt;
 use std::sync::Arc;
 use tim_config::AccountIds;
@@ -18,8 +18,8 @@ use tim_store::Account;
 use tim_wire::{IdScheme, Tid, TimMessage};
 
 /// Starts a node on the test's own runtime. Its account IDs are names.
-async fn start_with(change: impl FnOnce(&mut NodeConfig)) -> (Arc<Service>, (Node, Cluster)) {
-    let cluster = Cluster::prepare(1, &["d0"]);
+async fn start_with(change: impl FnOnce(&mut NodeConfig)) -> (Arc<Service>, (Node, TestCluster)) {
+    let cluster = TestCluster::prepare(1, &["d0"]);
     cluster.write_configs();
     let source = ConfigSource {
         files: vec![cluster.nodes[0].directory.join("node.toml")],
@@ -38,7 +38,7 @@ async fn start_with(change: impl FnOnce(&mut NodeConfig)) -> (Arc<Service>, (Nod
     (node.ready().await.unwrap(), (node, cluster))
 }
 
-async fn start() -> (Arc<Service>, (Node, Cluster)) {
+async fn start() -> (Arc<Service>, (Node, TestCluster)) {
     start_with(|_| {}).await
 }
 

@@ -1,6 +1,6 @@
 //! Who is in which room, in a database of the operator's.
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use crate::support::database::Kind;
 use crate::support::operators::Operators;
 
@@ -56,7 +56,7 @@ impl Tables {
     }
 
     /// What a cluster's configuration says of it.
-    pub(super) fn configuration(&self, cluster: &Cluster, more: &str) -> String {
+    pub(super) fn configuration(&self, cluster: &TestCluster, more: &str) -> String {
         let statements = format!(
             "login = \"SELECT ? FROM (SELECT 1 AS one) AS row_of_one WHERE ? = 'secret'\"\n\
              rooms = \"SELECT room FROM members WHERE person = ?\"\n\
@@ -65,8 +65,8 @@ impl Tables {
         self.operators.configuration(cluster, &statements)
     }
 
-    pub(super) async fn cluster(&self, nodes: usize, more: &str) -> Cluster {
-        let mut cluster = Cluster::prepare(nodes, &["d0", "d1"]);
+    pub(super) async fn cluster(&self, nodes: usize, more: &str) -> TestCluster {
+        let mut cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
         cluster.extra = self.configuration(&cluster, more);
         cluster.run_all().await;
         cluster

@@ -1,12 +1,12 @@
 //! What people say and ask in these tests.
 
-use crate::support::Cluster;
+use crate::support::TestCluster;
 use crate::support::raw::Raw;
 use tim_wire::structs::{business, message_kind, node_kind, operation};
 use tim_wire::{Command, ServerFrame, Tid, TimAuth, TimMessage, TimNodes, TimReq, TimRoomBean, WireStruct};
 
 /// A session at one of the nodes, and what waited for it.
-pub(super) async fn log_in_to(cluster: &Cluster, node: usize, name: &str) -> (Raw, Vec<TimMessage>) {
+pub(super) async fn log_in_to(cluster: &TestCluster, node: usize, name: &str) -> (Raw, Vec<TimMessage>) {
     let node = node % cluster.nodes.len();
     let mut client = Raw::connect(cluster.nodes[node].client_port).await;
     let auth = TimAuth {
@@ -20,7 +20,7 @@ pub(super) async fn log_in_to(cluster: &Cluster, node: usize, name: &str) -> (Ra
     (client, missed)
 }
 
-pub(super) async fn log_in(cluster: &Cluster, node: usize, name: &str) -> Raw {
+pub(super) async fn log_in(cluster: &TestCluster, node: usize, name: &str) -> Raw {
     log_in_to(cluster, node, name).await.0
 }
 
