@@ -1,7 +1,7 @@
 //! The admin port: health, readiness, status, metrics and drain, beside the admin APIs.
 
 use crate::drain::Asked;
-use crate::node::Node;
+use crate::layers::Layers;
 use crate::status::{Status, causes};
 use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
@@ -18,7 +18,7 @@ use tim_node_runtime::listener::Arrival;
 #[derive(Clone)]
 pub(crate) struct Probes {
     pub(crate) board: Arc<Board>,
-    pub(crate) node: Arc<OnceLock<Arc<Node>>>,
+    pub(crate) node: Arc<OnceLock<Arc<Layers>>>,
     pub(crate) metrics: Arc<dyn Fn() -> String + Send + Sync>,
 }
 
@@ -66,7 +66,7 @@ pub(crate) fn router(state: Probes, apis: tim_node_admin::AdminState) -> Router 
         .with_state(state)
 }
 
-fn index(node: &Node) -> Html<String> {
+fn index(node: &Layers) -> Html<String> {
     tim_node_edge::page(
         "A TimCluster node: administration",
         &format!(

@@ -1,6 +1,6 @@
 //! Starts the federation, and reports its state to the operator.
 
-use crate::node::Node;
+use crate::layers::Layers;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_config::AccountIds;
@@ -14,7 +14,7 @@ const RETRY: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// A local account has the form of an address.
-pub(crate) async fn activate(node: &Node) -> Result<(), Report> {
+pub(crate) async fn activate(node: &Layers) -> Result<(), Report> {
     let Some(network) = &node.service.network else {
         return Ok(());
     };
@@ -29,7 +29,7 @@ pub(crate) async fn activate(node: &Node) -> Result<(), Report> {
 }
 
 /// Waits until every database has responded.
-async fn has_address_like_account(node: &Node) -> bool {
+async fn has_address_like_account(node: &Layers) -> bool {
     loop {
         match Box::pin(node.databases.has_address_like_account()).await {
             Ok(exists) => return exists,

@@ -1,6 +1,6 @@
 //! Metrics that are read when somebody asks for them.
 
-use crate::node::Node;
+use crate::layers::Layers;
 use crate::repartition::Status;
 use crate::status::resident_bytes;
 use std::sync::atomic::Ordering;
@@ -17,8 +17,8 @@ fn plain(value: u64) -> Readings {
 }
 
 /// Registers them; they see the node as long as it is there.
-pub(crate) fn register(node: &Arc<Node>) {
-    let of = |read: fn(&Node) -> Readings| {
+pub(crate) fn register(node: &Arc<Layers>) {
+    let of = |read: fn(&Layers) -> Readings| {
         let node = Arc::downgrade(node);
         move || Weak::upgrade(&node).map_or_else(Vec::new, |node| read(&node))
     };
@@ -80,7 +80,7 @@ pub(crate) fn register(node: &Arc<Node>) {
     });
 }
 
-fn storage_key(node: &Arc<Node>) {
+fn storage_key(node: &Arc<Layers>) {
     let weak = Arc::downgrade(node);
     observe_u64(&names::STORAGE_KEY_GENERATION, move || {
         Weak::upgrade(&weak).map_or_else(Vec::new, |node| plain(node.databases.store().key_count().into()))
@@ -96,20 +96,20 @@ fn storage_key(node: &Arc<Node>) {
     });
 }
 
-fn seconds(node: &Arc<Node>, metric: &names::Metric, read: fn(&Node) -> f64) {
+fn seconds(node: &Arc<Layers>, metric: &names::Metric, read: fn(&Layers) -> f64) {
     let node = Arc::downgrade(node);
     observe_f64(metric, move || {
         Weak::upgrade(&node).map_or_else(Vec::new, |node| vec![(read(&node), Vec::new())])
     });
 }
 
-fn passwords(node: &Node) -> Readings {
+fn passwords(node: &Layers) -> Readings {
     let (own, others) = node.service.accounts.remembered.counts();
     let of = |source: &'static str, count: u64| (count, vec![attribute(&names::PASSWORD_SOURCE, source)]);
     vec![of("node", own), of("owners", others)]
 }
 
-fn queues(node: &Node) -> Readings {
+fn queues(node: &Layers) -> Readings {
     let of = |name: &'static str, length: u64| (length, vec![attribute(&names::QUEUE_NAME, name)]);
     let figures = &node.engine.figures;
     vec![
@@ -119,7 +119,7 @@ fn queues(node: &Node) -> Readings {
     ]
 }
 
-fn queue_limits(node: &Node) -> Readings {
+fn queue_limits(node: &Layers) -> Readings {
     let of = |name: &'static str, limit: u64| (limit, vec![attribute(&names::QUEUE_NAME, name)]);
     vec![
         of("home", u64::from(node.config.limits.home_queue_max)),
@@ -127,7 +127,7 @@ fn queue_limits(node: &Node) -> Readings {
     ]
 }
 
-fn epochs(node: &Node) -> Readings {
+fn epochs(node: &Layers) -> Readings {
     let map = node.databases.map();
     map.ranges()
         .iter()
@@ -141,7 +141,7 @@ fn epochs(node: &Node) -> Readings {
         .collect()
 }
 
-fn walks(node: &Node) -> Readings {
+fn walks(node: &Layers) -> Readings {
     let ended = node.walks.ended().into_iter();
     let ended = ended.filter(|(name, _)| node.databases.is_open(name));
     let reading = ended.map(|(name, at)| {
@@ -151,7 +151,7 @@ fn walks(node: &Node) -> Readings {
     reading.collect()
 }
 
-fn reachable(node: &Node) -> Readings {
+fn reachable(node: &Layers) -> Readings {
     let databases = node.databases.store().databases();
     databases
         .into_iter()
@@ -166,14 +166,14 @@ fn reachable(node: &Node) -> Readings {
 }
 
 fn one(
-    node: &Arc<Node>,
-    read: impl Fn(&Node) -> u64 + Send + Sync + 'static,
+    node: &Arc<Layers>,
+    read: impl Fn(&Layers) -> u64 + Send + Sync + 'static,
 ) -> impl Fn() -> Readings + Send + Sync + 'static {
     let node = Arc::downgrade(node);
     move || Weak::upgrade(&node).map_or_else(Vec::new, |node| plain(read(&node)))
 }
 
-fn formats(node: &Arc<Node>) {
+fn formats(node: &Arc<Layers>) {
     observe_u64(
         &names::FEATURE_LEVEL,
         one(node, |node| node.databases.store().features().level().0.into()),
@@ -187,9 +187,9 @@ fn formats(node: &Arc<Node>) {
     );
 }
 
-fn repartition(node: &Arc<Node>) {
+fn repartition(node: &Arc<Layers>) {
     let running = |metric, read: fn(Status) -> u64| {
-        let value = move |node: &Node| Status::running(&node.control, &node.repartition).map_or(0, read);
+        let value = move |node: &Layers| Status::running(&node.control, &node.repartition).map_or(0, read);
         observe_u64(metric, one(node, value));
     };
     running(&names::REPARTITION_PHASE_METRIC, |status| status.phase_number);

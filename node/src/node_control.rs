@@ -3,7 +3,7 @@
 mod repartitions;
 
 use crate::drain::Asked;
-use crate::node::Node;
+use crate::layers::Layers;
 use crate::status::Status as NodeStatus;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,10 +19,10 @@ use tonic::{Request, Response, Status};
 
 /// The service.
 #[derive(Clone)]
-pub(crate) struct Control(Arc<Node>);
+pub(crate) struct Control(Arc<Layers>);
 
 /// What the operator calls.
-pub(crate) fn service(node: Arc<Node>) -> NodeControlServer<Control> {
+pub(crate) fn service(node: Arc<Layers>) -> NodeControlServer<Control> {
     NodeControlServer::new(Control(node))
 }
 

@@ -1,6 +1,6 @@
 //! Collects the cluster overview for the admin API, and serves this node's part of it to peers.
 
-use crate::node::Node;
+use crate::layers::Layers;
 use crate::status::{self, Status};
 use crate::{data_centers, repartition};
 use futures::future::{BoxFuture, join_all};
@@ -29,9 +29,9 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 const CACHE_TTL: Duration = Duration::from_secs(1);
 
 /// The service that peers query.
-pub(crate) struct PeerService(Arc<Node>);
+pub(crate) struct PeerService(Arc<Layers>);
 
-pub(crate) fn service(node: Arc<Node>) -> OverviewServer<PeerService> {
+pub(crate) fn service(node: Arc<Layers>) -> OverviewServer<PeerService> {
     OverviewServer::new(PeerService(node))
 }
 
@@ -46,7 +46,7 @@ impl Overview for PeerService {
     }
 }
 
-fn own_summary(node: &Node) -> NodeSummaryReply {
+fn own_summary(node: &Layers) -> NodeSummaryReply {
     let status = Status::of(node);
     let problems = status.causes.into_iter().map(|cause| NodeProblem {
         code: cause.code,
@@ -65,13 +65,13 @@ fn own_summary(node: &Node) -> NodeSummaryReply {
 
 /// Collects and caches the overview.
 pub(crate) struct Collector {
-    node: Arc<Node>,
+    node: Arc<Layers>,
     /// Locked while collecting, so that concurrent requests share the result.
     cache: Mutex<Option<(Instant, ClusterOverview)>>,
 }
 
 impl Collector {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
+    pub(crate) fn new(node: Arc<Layers>) -> Self {
         let cache = Mutex::default();
         Self { node, cache }
     }
@@ -99,7 +99,7 @@ impl OverviewSource for Collector {
     }
 }
 
-async fn collect(node: &Node) -> ClusterOverview {
+async fn collect(node: &Layers) -> ClusterOverview {
     let members = node.members.borrow().clone();
     let control = node.control.status().borrow().clone();
     // Gossip drops a failed node within seconds, but the control group keeps it for ten minutes.
@@ -144,7 +144,7 @@ async fn collect(node: &Node) -> ClusterOverview {
 
 /// Also returns the data centres as that node sees them. `state` is `None` for a node that is not a gossip member.
 async fn node_overview(
-    node: &Node,
+    node: &Layers,
     name: &NodeName,
     state: Option<MemberState>,
     leader: bool,
@@ -179,14 +179,14 @@ async fn node_overview(
     (overview, peers)
 }
 
-async fn query(node: &Node, peer: &NodeName) -> Result<NodeSummaryReply, Code> {
+async fn query(node: &Layers, peer: &NodeName) -> Result<NodeSummaryReply, Code> {
     let link = node.peers.links().link(peer).await;
     let mut client = link.map_err(|_| Code::Unavailable)?.overview();
     let reply = client.node_summary(NodeSummaryRequest {}).await;
     reply.map(Response::into_inner).map_err(|status| status.code())
 }
 
-fn latest_repartition(node: &Node) -> Option<RepartitionOverview> {
+fn latest_repartition(node: &Layers) -> Option<RepartitionOverview> {
     let view = Arc::clone(&node.control.view().borrow());
     let latest = view.state.repartitions.values().max_by_key(|held| held.started)?;
     let status = repartition::Status::of(&node.control, &node.repartition, latest);

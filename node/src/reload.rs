@@ -4,7 +4,7 @@
 //! Everything else is read once, at the start. Files with secrets are followed by those who use them: keys and
 //! certificates by the trust, DSNs by each database's keeper.
 
-use crate::node::Node;
+use crate::layers::Layers;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ impl ConfigSource {
 
 /// Polls the files every `trust.reload_interval_millis` until the process ends. An invalid configuration is reported and
 /// the previous one stays in effect.
-pub(crate) async fn follow(node: Arc<Node>, source: ConfigSource) {
+pub(crate) async fn follow(node: Arc<Layers>, source: ConfigSource) {
     let interval = Duration::from_millis(node.config.trust.reload_interval_millis);
     let mut config = Box::new(node.config.clone());
     // Not what was read at the start: it may have changed since.
@@ -73,7 +73,7 @@ pub(crate) async fn follow(node: Arc<Node>, source: ConfigSource) {
 }
 
 /// Closes the databases that `config` no longer lists. Reports the first one that has to stay open.
-async fn close_removed(node: &Node, config: &NodeConfig) -> Option<Report> {
+async fn close_removed(node: &Layers, config: &NodeConfig) -> Option<Report> {
     let mut removed = node.databases.declared();
     removed.retain(|name| {
         !config
@@ -103,7 +103,7 @@ async fn close_removed(node: &Node, config: &NodeConfig) -> Option<Report> {
 }
 
 /// Describes why the cluster still needs a database.
-fn usage(node: &Node, name: &DatabaseName) -> Option<String> {
+fn usage(node: &Layers, name: &DatabaseName) -> Option<String> {
     // The control group's state comes first: a repartition that has ended there has published its map.
     let view = node.control.view().borrow().clone();
     if let Some(plan) = view.state.running().map(|running| &running.progress.plan)
@@ -123,7 +123,7 @@ fn usage(node: &Node, name: &DatabaseName) -> Option<String> {
 }
 
 /// Copies the bootstrap record to the open databases, and returns whether that succeeded.
-async fn replicate_bootstrap(node: &Node) -> bool {
+async fn replicate_bootstrap(node: &Layers) -> bool {
     let read = async { node.databases.bootstrap()?.read().await };
     let result = tokio::time::timeout(REPLICATION_TIMEOUT, Box::pin(read)).await;
     matches!(result, Ok(Ok(Some(_))))

@@ -15,7 +15,7 @@ pub use derived::telemetry_settings;
 
 use crate::admin_port::{self, Probes};
 use crate::drain::Asked;
-use crate::node::Node as Layers;
+use crate::layers::Layers;
 use crate::overview::Collector;
 use crate::reload::{self, ConfigSource};
 use std::sync::atomic::Ordering;

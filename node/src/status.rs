@@ -1,6 +1,6 @@
 //! What the node is doing, as one structure: printed as JSON on `/status`, given to the operator as gRPC.
 
-use crate::node::Node;
+use crate::layers::Layers;
 use crate::{data_centers, repartition, storage_key};
 use serde::Serialize;
 use std::sync::atomic::Ordering;
@@ -250,7 +250,7 @@ pub(crate) fn causes(board: &Board) -> Vec<Cause> {
 
 impl Status {
     /// The node as it is now.
-    pub(crate) fn of(node: &Node) -> Self {
+    pub(crate) fn of(node: &Layers) -> Self {
         let members = node.members.borrow().clone();
         let own = members.get(&node.name);
         let recent = node.metrics.recent.figures(Instant::now());
@@ -309,7 +309,7 @@ impl Status {
     }
 }
 
-fn feature_levels(node: &Node) -> FeatureLevels {
+fn feature_levels(node: &Layers) -> FeatureLevels {
     let support = crate::feature_level::support(&node.config);
     FeatureLevels {
         active: node.databases.store().features().level().into(),
@@ -318,7 +318,7 @@ fn feature_levels(node: &Node) -> FeatureLevels {
     }
 }
 
-fn partitions(node: &Node) -> Partitions {
+fn partitions(node: &Layers) -> Partitions {
     let map = node.databases.map();
     Partitions {
         version: map.version(),
@@ -334,7 +334,7 @@ fn partitions(node: &Node) -> Partitions {
     }
 }
 
-fn control_status(node: &Node) -> Control {
+fn control_status(node: &Layers) -> Control {
     let status = node.control.status();
     let status = status.borrow();
     let names = |names: &[tim_core::id::NodeName]| names.iter().map(ToString::to_string).collect();
@@ -353,7 +353,7 @@ fn control_status(node: &Node) -> Control {
     }
 }
 
-fn databases(node: &Node) -> Vec<Database> {
+fn databases(node: &Layers) -> Vec<Database> {
     let map = node.databases.map();
     let opened = node.databases.opened();
     let is_open = |name: &tim_core::id::DatabaseName| opened.borrow().contains(name);
@@ -388,7 +388,7 @@ fn databases(node: &Node) -> Vec<Database> {
         .collect()
 }
 
-fn certificates(node: &Node) -> Vec<Certificate> {
+fn certificates(node: &Layers) -> Vec<Certificate> {
     let status = node.trust.status();
     let own = |purpose: &str| Certificate {
         purpose: purpose.to_owned(),
@@ -406,7 +406,7 @@ fn certificates(node: &Node) -> Vec<Certificate> {
     std::iter::once(own("peer")).chain(listeners).collect()
 }
 
-fn drain_status(node: &Node) -> Option<Drain> {
+fn drain_status(node: &Layers) -> Option<Drain> {
     let progress = node.drain.progress();
     if !progress.is_active() {
         return None;

@@ -1,6 +1,6 @@
 //! Slow things that are watched for as long as the node runs: the members, the map, the clock, the certificate.
 
-use crate::node::Node;
+use crate::layers::Layers;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -30,7 +30,7 @@ const CHECK_AFTER_MS: u64 = 200;
 const FOREIGN_KEY_SHOWN_MS: u64 = 35_000;
 
 /// Passes every change of the set of serving nodes on, until membership ends.
-pub(crate) async fn members(node: Arc<Node>) {
+pub(crate) async fn members(node: Arc<Layers>) {
     let mut members = node.members.clone();
     loop {
         let present = members.borrow_and_update().clone();
@@ -41,7 +41,7 @@ pub(crate) async fn members(node: Arc<Node>) {
     }
 }
 
-fn view_of(node: &Node, members: &Members) {
+fn view_of(node: &Layers, members: &Members) {
     let known = members.clone();
     node.peers.keep_only(|name| known.get(name).is_some());
     node.streams.keep_only(|name| known.get(name).is_some());
@@ -68,7 +68,7 @@ fn view_of(node: &Node, members: &Members) {
 
 /// Gives up what is held when the others hold this node for dead or it was stopped, and joins anew.
 pub(crate) async fn membership_events(
-    node: Arc<Node>,
+    node: Arc<Layers>,
     handshaker: Handshaker,
     mut events: mpsc::Receiver<MembershipEvent>,
 ) {
@@ -105,7 +105,7 @@ pub(crate) async fn membership_events(
 }
 
 /// Takes every newer map that the control group publishes.
-pub(crate) async fn control(node: Arc<Node>) {
+pub(crate) async fn control(node: Arc<Layers>) {
     let mut view = node.control.view();
     loop {
         let map = view.borrow_and_update().state.map.clone();
@@ -119,7 +119,7 @@ pub(crate) async fn control(node: Arc<Node>) {
 }
 
 /// Looks at clock, certificate and control group.
-pub(crate) async fn environment(node: Arc<Node>) {
+pub(crate) async fn environment(node: Arc<Layers>) {
     let mut jumps = JumpDetector::start();
     let mut jumped_at = None;
     let mut apart = false;
@@ -153,7 +153,7 @@ pub(crate) async fn environment(node: Arc<Node>) {
 /// A node that is alone, and in no control group that has a leader, while others gossip under another key has the wrong
 /// secret, as far as anybody can tell: it serves nobody until that is right. One that has company, or leads a group of
 /// its own, only says so: strangers who send datagrams must not be able to stop it. Whether the node stands apart now.
-async fn cluster_secret(node: &Node, apart: bool, led: bool) -> bool {
+async fn cluster_secret(node: &Layers, apart: bool, led: bool) -> bool {
     let last = node.foreign_key_at_ms.load(Ordering::Relaxed);
     let recent = last != 0 && clock::now().0.saturating_sub(last) < FOREIGN_KEY_SHOWN_MS;
     let alone = node.members.borrow().nodes().len() <= 1;
@@ -189,7 +189,7 @@ async fn cluster_secret(node: &Node, apart: bool, led: bool) -> bool {
     apart
 }
 
-fn expired(node: &Node) -> Option<Report> {
+fn expired(node: &Layers) -> Option<Report> {
     let status = node.trust.status();
     status.expired.then(|| {
         let observed = format!(
@@ -201,7 +201,7 @@ fn expired(node: &Node) -> Option<Report> {
 }
 
 /// Sweeps expired login tokens and blocks from time to time.
-pub(crate) async fn sweep(node: Arc<Node>) {
+pub(crate) async fn sweep(node: Arc<Layers>) {
     loop {
         tokio::time::sleep(Duration::from_millis(random::jittered_ms(SWEEP_INTERVAL_MS))).await;
         for name in node.databases.migrated() {

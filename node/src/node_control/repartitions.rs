@@ -1,7 +1,7 @@
 //! Converts between the control API's repartition messages and the node's types.
 
 use super::cause;
-use crate::node::Node;
+use crate::layers::Layers;
 use crate::repartition::{self, Operation, Request, Status};
 use std::sync::Arc;
 use tim_catalogue::{Report, repartition as causes};
@@ -13,13 +13,13 @@ use tim_proto::control::v1 as api;
 /// The width of the fence's `operation` column.
 const OPERATION_ID_BYTES_MAX: usize = 64;
 
-pub(super) async fn start(node: &Node, message: api::StartRepartitionRequest) -> api::RepartitionReply {
+pub(super) async fn start(node: &Layers, message: api::StartRepartitionRequest) -> api::RepartitionReply {
     let started = async { repartition::start(node, &node.control, request(&message)?).await };
     let started = Box::pin(started).await;
     reply(node, &message.operation_id, started)
 }
 
-pub(super) async fn estimate(node: &Node, message: api::StartRepartitionRequest) -> api::RepartitionReply {
+pub(super) async fn estimate(node: &Layers, message: api::StartRepartitionRequest) -> api::RepartitionReply {
     let estimated = async { repartition::estimate(node, &node.control, request(&message)?).await };
     let estimate = match Box::pin(estimated).await {
         Ok(estimate) => estimate,
@@ -42,7 +42,7 @@ pub(super) async fn estimate(node: &Node, message: api::StartRepartitionRequest)
     }
 }
 
-pub(super) async fn update(node: &Node, message: api::UpdateRepartitionRequest) -> api::RepartitionReply {
+pub(super) async fn update(node: &Layers, message: api::UpdateRepartitionRequest) -> api::RepartitionReply {
     let settings = Settings {
         paused: message.paused,
         approved: message.approved,
@@ -56,7 +56,7 @@ pub(super) async fn update(node: &Node, message: api::UpdateRepartitionRequest) 
     reply(node, &message.operation_id, updated)
 }
 
-pub(super) async fn cancel(node: &Node, operation: &str) -> api::RepartitionReply {
+pub(super) async fn cancel(node: &Layers, operation: &str) -> api::RepartitionReply {
     let cancelled = Box::pin(repartition::cancel(
         &node.control,
         OperationId(operation.to_owned()),
@@ -65,13 +65,13 @@ pub(super) async fn cancel(node: &Node, operation: &str) -> api::RepartitionRepl
     reply(node, operation, cancelled)
 }
 
-pub(super) fn find(node: &Node, operation: &str) -> Option<api::Repartition> {
+pub(super) fn find(node: &Layers, operation: &str) -> Option<api::Repartition> {
     let view = Arc::clone(&node.control.view().borrow());
     let held = view.state.repartitions.get(&OperationId(operation.to_owned()))?;
     Some(describe(node, held))
 }
 
-pub(super) fn list(node: &Node) -> Vec<api::Repartition> {
+pub(super) fn list(node: &Layers) -> Vec<api::Repartition> {
     let view = Arc::clone(&node.control.view().borrow());
     view.state
         .repartitions
@@ -80,7 +80,7 @@ pub(super) fn list(node: &Node) -> Vec<api::Repartition> {
         .collect()
 }
 
-fn reply(node: &Node, operation: &str, result: Result<(), Report>) -> api::RepartitionReply {
+fn reply(node: &Layers, operation: &str, result: Result<(), Report>) -> api::RepartitionReply {
     api::RepartitionReply {
         repartition: find(node, operation),
         cause: result.err().as_ref().map(cause),
@@ -122,7 +122,7 @@ fn request(message: &api::StartRepartitionRequest) -> Result<Request, Report> {
 }
 
 /// Returns a repartition with its current measurements. The caller must not hold a borrow of the control group's view.
-fn describe(node: &Node, held: &Repartition) -> api::Repartition {
+fn describe(node: &Layers, held: &Repartition) -> api::Repartition {
     let status = Status::of(&node.control, &node.repartition, held);
     let (progress, settings) = (&held.progress, &held.settings);
     let operation = match progress.plan.kind {

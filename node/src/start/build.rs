@@ -4,7 +4,7 @@ use super::derived::{config_hash, cursor_sets, engine_shards, guessed_map, id_sc
 use super::secrets::{federation_identity, secrets};
 use super::tasks::{Running, run_tasks};
 use crate::drain;
-use crate::node::Node;
+use crate::layers::Layers;
 use crate::repartition;
 use crate::storage_key::Rotation;
 use anyhow::Context;
@@ -89,7 +89,7 @@ pub(super) async fn build(
     sockets: Sockets,
     board: Arc<Board>,
     (tls, supervisor): (&ListenersTls, &mut Supervisor),
-) -> anyhow::Result<Arc<Node>> {
+) -> anyhow::Result<Arc<Layers>> {
     let name = NodeName::new(&config.node.name).context("node.name")?;
     let (trust, ring, keys) = begin_trust(&config, &name, &board, (tls, supervisor)).await;
     let advertise = advertised(&config, sockets.peer_address).await;
@@ -121,7 +121,7 @@ pub(super) async fn build(
     let webhooks = Arc::new(Webhooks::new(&runtime.config.webhooks));
     let (comings, coming_inputs) = comings::channel(&service, &webhooks);
     let (drain, drain_inputs) = drain::channel();
-    let node = Arc::new(Node {
+    let node = Arc::new(Layers {
         edge: Arc::new(Edge::new(Arc::clone(&service), Arc::clone(&comings))),
         border: Border::new(&service).map(|border| BorderLink::new(border, control.status())),
         federation: Federation::new(&service),

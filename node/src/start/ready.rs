@@ -2,7 +2,7 @@
 
 use super::build::RETRY;
 use crate::founder::DatabaseFounder;
-use crate::node::Node;
+use crate::layers::Layers;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
@@ -19,7 +19,7 @@ const PARTIAL_AFTER: Duration = Duration::from_secs(4);
 ///
 /// # Errors
 /// The databases belong to a data centre that this node is not configured as, or hold an account that prevents federation.
-pub(super) async fn wait_until_ready(node: &Arc<Node>) -> Result<(), Report> {
+pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
     node.databases.configure(&node.config);
     node.control.run(Arc::new(DatabaseFounder {
         databases: Arc::clone(&node.databases),
@@ -49,7 +49,7 @@ pub(super) async fn wait_until_ready(node: &Arc<Node>) -> Result<(), Report> {
     Ok(())
 }
 
-fn say(node: &Node, what: &str) {
+fn say(node: &Layers, what: &str) {
     node.board.raise(
         Place::Start,
         Effect::NotReady,
@@ -59,7 +59,7 @@ fn say(node: &Node, what: &str) {
 
 /// The map as the fences say it: of all databases, or, after a while, of those that are open. A new cluster waits for
 /// all of them.
-async fn map_of_fences(node: &Node) -> Arc<PartitionMap> {
+async fn map_of_fences(node: &Layers) -> Arc<PartitionMap> {
     let mut opened = node.databases.opened();
     let begun = tokio::time::Instant::now();
     loop {
@@ -82,7 +82,7 @@ async fn map_of_fences(node: &Node) -> Arc<PartitionMap> {
 }
 
 /// The map as the others hold it: a node starts also while a database does not answer.
-async fn map_of_peers(node: &Node) -> Arc<PartitionMap> {
+async fn map_of_peers(node: &Layers) -> Arc<PartitionMap> {
     let mut view = node.control.view();
     loop {
         if let Some(map) = view.borrow_and_update().state.map.clone() {

@@ -2,7 +2,7 @@
 
 use crate::drain;
 use crate::feature_level::{self, LevelCoordinator};
-use crate::node::Node;
+use crate::layers::Layers;
 use crate::peer_services::{self, Services};
 use crate::repartition::{self, Driver};
 use crate::{gauges, migrations, node_control, storage_key, watchers};
@@ -40,7 +40,7 @@ pub(super) struct Running {
 }
 
 /// Starts all of them.
-pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Supervisor) {
+pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut Supervisor) {
     let parts = engine_task::Parts {
         name: node.name.clone(),
         view: node.view.load_full(),
@@ -99,7 +99,7 @@ pub(super) fn run_tasks(node: &Arc<Node>, running: Running, supervisor: &mut Sup
     gauges::register(node);
 }
 
-fn serve_peers(node: &Arc<Node>, server: PeerServer, supervisor: &mut Supervisor) {
+fn serve_peers(node: &Arc<Layers>, server: PeerServer, supervisor: &mut Supervisor) {
     let mut routes = peer_services::routes(&Services {
         engine: node.engine.clone(),
         peers: Arc::clone(&node.peers),
@@ -124,7 +124,7 @@ fn serve_peers(node: &Arc<Node>, server: PeerServer, supervisor: &mut Supervisor
     });
 }
 
-fn run_border_tasks(node: &Node, mut listener: Option<TcpListener>, supervisor: &mut Supervisor) {
+fn run_border_tasks(node: &Layers, mut listener: Option<TcpListener>, supervisor: &mut Supervisor) {
     if let Some(federation) = &node.federation
         && let Some(listener) = listener.take()
     {
@@ -150,7 +150,7 @@ fn run_border_tasks(node: &Node, mut listener: Option<TcpListener>, supervisor: 
 
 /// Delays a task that changes accounts or conversations until the data centre takes clients or is in an `allowed` phase.
 pub(super) fn in_phase<F: Future<Output = ()>>(
-    node: &Node,
+    node: &Layers,
     allowed: fn(Phase) -> bool,
     task: F,
 ) -> impl Future<Output = ()> + use<F> {
@@ -168,7 +168,7 @@ pub(super) fn in_phase<F: Future<Output = ()>>(
 
 /// Starts the Redis presence store, if it is configured.
 fn run_redis_presence(
-    node: &Node,
+    node: &Layers,
     keys: Arc<redis_presence::Keys>,
     supervisor: &mut Supervisor,
 ) -> Option<RedisPresence> {
@@ -186,7 +186,7 @@ fn run_redis_presence(
 }
 
 /// Starts the tasks that act only while this node leads the control group.
-fn run_leader_tasks(node: &Node, links: Links, supervisor: &mut Supervisor) {
+fn run_leader_tasks(node: &Layers, links: Links, supervisor: &mut Supervisor) {
     let driver = Driver {
         control: node.control.clone(),
         databases: Arc::clone(&node.databases),
@@ -211,7 +211,7 @@ fn run_leader_tasks(node: &Node, links: Links, supervisor: &mut Supervisor) {
     supervisor.run("feature level", coordinator.run());
 }
 
-fn drain_parts(node: &Node) -> Arc<drain::Parts> {
+fn drain_parts(node: &Layers) -> Arc<drain::Parts> {
     Arc::new(drain::Parts {
         runtime: Arc::clone(&node.runtime),
         membership: node.membership.clone(),
@@ -219,7 +219,7 @@ fn drain_parts(node: &Node) -> Arc<drain::Parts> {
     })
 }
 
-fn run_service_tasks(node: &Arc<Node>, inputs: comings::Inputs, supervisor: &mut Supervisor) {
+fn run_service_tasks(node: &Arc<Layers>, inputs: comings::Inputs, supervisor: &mut Supervisor) {
     supervisor.run(
         "comings and goings",
         comings::run(Arc::clone(&node.comings), inputs),

@@ -19,7 +19,7 @@ use tim_node_service::webhooks::Webhooks;
 use tokio::time::Instant;
 
 /// Dereferences to its [`Runtime`]. No other crate sees it.
-pub(crate) struct Node {
+pub(crate) struct Layers {
     pub(crate) runtime: Arc<Runtime>,
     pub(crate) service: Arc<Service>,
     pub(crate) edge: Arc<Edge>,
@@ -43,7 +43,7 @@ pub(crate) struct Node {
     pub(crate) foreign_key_at_ms: AtomicU64,
 }
 
-impl Deref for Node {
+impl Deref for Layers {
     type Target = Runtime;
 
     fn deref(&self) -> &Runtime {
