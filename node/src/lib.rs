@@ -4,6 +4,8 @@
 //! tim-node → tim-node-edge, tim-node-admin → tim-node-service → tim-node-runtime → tim-core, tim-store, tim-cluster
 //! ```
 
+#![warn(clippy::disallowed_methods)]
+
 mod admin_port;
 mod command_line;
 mod data_centers;

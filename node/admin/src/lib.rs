@@ -1,5 +1,6 @@
 //! The admin adapters: the REST API, tim 2.0's HTTP API, and tim 2.1's WebSocket and Thrift APIs.
 
+#![warn(clippy::disallowed_methods)]
 #![allow(missing_docs, reason = "only the node's own crates use this API")]
 
 mod access;

@@ -2,6 +2,7 @@
 //!
 //! `datacenters` and `federation` both import `shared`, and never each other.
 
+#![warn(clippy::disallowed_methods)]
 #![allow(missing_docs, reason = "only the node's own crates use this API")]
 
 mod datacenters;

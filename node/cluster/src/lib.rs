@@ -6,6 +6,8 @@
 //! * [`links`]: connections between nodes.
 //! * [`control`]: the agreement on the partition map.
 
+#![warn(clippy::disallowed_methods)]
+
 pub mod control;
 pub mod links;
 pub mod membership;

@@ -1,5 +1,7 @@
 //! The adapter for the tim client protocol: WebSocket connections, their sessions, and the HTTP routes of the client port.
 
+#![warn(clippy::disallowed_methods)]
+
 mod arriving;
 mod asking;
 mod attachments;

@@ -1,5 +1,6 @@
 //! Connects the pure state machines of `tim_core` to clocks, databases, peers and sockets.
 
+#![warn(clippy::disallowed_methods)]
 #![allow(missing_docs, reason = "only the node's own crates use this API")]
 
 pub mod backlog;

@@ -3,6 +3,7 @@
 //! Adapters change conversations through [`Service::submit`], or through its two halves if they pipeline requests. Events leave the
 //! cluster through the transactional [`outbox`]. [`tim`] holds the translations that the adapters for tim's protocols share.
 
+#![warn(clippy::disallowed_methods)]
 #![allow(missing_docs, reason = "only the node's own crates use this API")]
 
 pub mod accounts;

@@ -12,6 +12,8 @@
 //! store.…(&Move)                the steps of a repartition
 //! ```
 
+#![warn(clippy::disallowed_methods)]
+
 pub mod account;
 mod annotation;
 pub mod append;

@@ -36,10 +36,6 @@ struct Shared {
     waiting: Mutex<Vec<mpsc::Sender<()>>>,
 }
 
-#[allow(
-    clippy::disallowed_methods,
-    reason = "certificates are checked against the real date"
-)]
 static CLOCK: LazyLock<Shared> = LazyLock::new(|| {
     std::thread::spawn(drive);
     Shared {

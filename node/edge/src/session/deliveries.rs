@@ -30,6 +30,7 @@ struct UnderWay {
 impl Deliveries {
     /// A message that belongs to a trace has come for the session. Bounded: one whose entry is never handed on must not stay for
     /// ever.
+    #[allow(clippy::disallowed_methods, reason = "spans carry the real time")]
     pub(super) fn arrived(&mut self, edge: &Edge, key: MessageKey, context: TraceContext) {
         let traces = &mut self.0.get_or_insert_default().traces;
         if traces.len() < edge.session_config.max_unconfirmed {

@@ -3,6 +3,7 @@
 //! [`Network`] is the handle, and each module adds methods to it. The protocol is described in
 //! `docs/reference/federation.md`.
 
+#![warn(clippy::disallowed_methods)]
 #![allow(missing_docs, reason = "only the node's own crates use this API")]
 
 mod clusters;
