@@ -5,6 +5,8 @@
 use crate::support::load::Pair;
 use crate::support::repartition::await_control_group;
 use crate::support::{TestCluster, loud_lines, virtual_time};
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::{TimeVal, TimeValLike as _};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -13,7 +15,15 @@ use tokio::time::Instant;
 async fn time_waits_for_a_working_thread() {
     assert!(virtual_time::enter());
     let (sender, result) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || sender.send((0..2_000_000_u64).map(std::hint::black_box).sum::<u64>()));
+    // Work advances the clock by a fifth of its CPU time. A clock that ignored the thread would advance 100 times faster.
+    std::thread::spawn(move || {
+        let cpu_time = || {
+            let usage = getrusage(UsageWho::RUSAGE_THREAD).unwrap();
+            usage.user_time() + usage.system_time()
+        };
+        while cpu_time() < TimeVal::milliseconds(500) {}
+        sender.send(())
+    });
     let finished = tokio::time::timeout(Duration::from_millis(500), result).await;
     assert!(finished.is_ok());
 }

@@ -13,6 +13,7 @@ use std::fs::File;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::sync::{Arc, LazyLock, Weak, mpsc};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tim_test_support::STALL_LIMIT;
 use tokio::sync::watch;
 
 /// The resolution of timers.
@@ -108,7 +109,8 @@ pub fn block_in_place<T>(call: impl FnOnce() -> T) -> T {
 pub fn block_until_idle() {
     let (sender, idle) = mpsc::channel();
     CLOCK.waiting.lock().push(sender);
-    idle.recv().unwrap();
+    idle.recv_timeout(STALL_LIMIT)
+        .expect("a thread never becomes idle");
 }
 
 /// The virtual wall clock, ahead by this much. No two readings are equal.

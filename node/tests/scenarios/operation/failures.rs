@@ -53,7 +53,7 @@ async fn a_missing_or_wrong_dsn_keeps_the_node_up_and_heals() {
     assert_eq!(told_once + errors, 1, "logged once, however often it was tried");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_port_in_use_ends_the_start_and_names_who_has_it() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let port = cluster.nodes[0].client_port;

@@ -47,7 +47,7 @@ async fn exchange(dsn: &str, clients: &mut [Raw; 2], to: &str, texts: &[&str]) -
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn messages_after_lost_commits_are_acknowledged_and_delivered() {
-    let server = Server::start(Kind::Postgres).unwrap();
+    let server = Server::start_on_disk(Kind::Postgres).unwrap();
     let dsn = server.dsn(&server.create_database().unwrap());
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     std::fs::write(cluster.directory.path().join("dsn/d0"), &dsn).unwrap();

@@ -412,17 +412,18 @@ async fn full_coordinator_is_killed_in_every_phase_on_sqlite() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_coordinator_is_killed_in_every_phase_on_postgres() {
-    journey(Some(&Server::start(Kind::Postgres).unwrap()), EVERY_PHASE).await;
+    journey(Some(&Server::start_on_disk(Kind::Postgres).unwrap()), EVERY_PHASE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_coordinator_is_killed_in_every_phase_on_mariadb() {
-    journey(Some(&Server::start(Kind::MariaDb).unwrap()), EVERY_PHASE).await;
+    journey(Some(&Server::start_on_disk(Kind::MariaDb).unwrap()), EVERY_PHASE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_range_moves_from_sqlite_to_postgres_and_mariadb_and_back() {
-    let [postgres, mariadb] = [Kind::Postgres, Kind::MariaDb].map(|kind| Server::start(kind).unwrap());
+    let [postgres, mariadb] =
+        [Kind::Postgres, Kind::MariaDb].map(|kind| Server::start_on_disk(kind).unwrap());
     let mut it = Scenario::start([None, Some(&postgres), Some(&mariadb), None], &[]).await;
     for target in ["d1", "d2", "d0"] {
         let moved = it.complete(request(target, Operation::Move, 0, target)).await;
