@@ -15,6 +15,9 @@ mod socket;
 mod tim_2_0;
 mod web_console;
 
+/// Boxes the future of an `async fn`, so that the crates that call it do not compile its body again.
+use async_recursion::async_recursion as boxed;
+
 pub use access::{Access, AdminState, NewToken, new_token};
 pub use api::document as api_document;
 

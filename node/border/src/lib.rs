@@ -9,6 +9,9 @@ mod datacenters;
 pub mod federation;
 mod shared;
 
+/// Boxes the future of an `async fn`, so that the crates that call it do not compile its body again.
+use async_recursion::async_recursion as boxed;
+
 pub use datacenters::{Border, caller, link};
 pub use shared::calls::{report, status};
 pub use tim_node_runtime::datacenters::MESSAGE_BYTES_MAX;

@@ -54,6 +54,7 @@ impl Edge {
     }
 
     /// Fires the connections' timers until the process ends.
+    #[crate::boxed]
     pub async fn run_timers(self: Arc<Self>) {
         Arc::clone(&self.wheel).turn().await;
     }

@@ -25,6 +25,9 @@ mod unstored;
 mod upgrade;
 mod wheel;
 
+/// Boxes the future of an `async fn`, so that the crates that call it do not compile its body again.
+use async_recursion::async_recursion as boxed;
+
 pub use edge::Edge;
 pub use http::router;
 pub use pages::page;

@@ -129,6 +129,7 @@ impl Engine {
     }
 
     /// Submits what no session sends, and waits for its outcome. It goes on when nobody waits any more.
+    #[crate::boxed]
     pub async fn tell(&self, submission: Submission) -> Option<Outcome> {
         let (session, (reply, outcome)) = (random::session_id(), oneshot::channel());
         let input = Input::Submit(session, submission);
@@ -153,6 +154,7 @@ impl Engine {
     }
 
     /// Waits until a presence message has been handled, and returns its response if it has one.
+    #[crate::boxed]
     pub async fn call(&self, from: NodeName, message: PeerMessage) -> Option<PeerMessage> {
         let (reply, response) = oneshot::channel();
         let shard = &self.shards[message.shard(self.shards.len())];
@@ -161,6 +163,7 @@ impl Engine {
     }
 
     /// Looks accounts up in this node's registry. Runs on shard 0, so it sees all presence changes posted before.
+    #[crate::boxed]
     pub async fn look_up(&self, from: NodeName, accounts: Vec<AccountId>) -> Vec<Lookup> {
         match self
             .call(from, PeerMessage::Lookup(0, ViewHash(0), accounts))
@@ -172,6 +175,7 @@ impl Engine {
     }
 
     /// Waits until each shard has handled all earlier inputs and has no transaction running.
+    #[crate::boxed]
     pub async fn quiet(&self) {
         for shard in self.shards.iter() {
             loop {

@@ -38,6 +38,7 @@ impl ForeignSessions {
     }
 
     /// Waits for logins and logouts on this node. One task must call this for as long as the node runs. Cancel-safe.
+    #[crate::boxed]
     pub async fn changes(&self) -> Vec<Change> {
         self.changed.notified().await;
         std::mem::take(&mut *self.changes.lock())

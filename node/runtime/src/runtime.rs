@@ -137,17 +137,20 @@ impl Runtime {
     }
 
     /// Where the sessions of an account are, by the shard's primary; nobody when it cannot be asked.
+    #[crate::boxed]
     pub async fn look_up(&self, account: &AccountId) -> Vec<SessionEntry> {
         let mut found = self.look_up_all(vec![account.clone()]).await;
         found.pop().map(|(_, sessions)| sessions).unwrap_or_default()
     }
 
     /// Whether an account certainly has no session: a primary that cannot be asked, or is not sure, is no proof.
+    #[crate::boxed]
     pub async fn is_absent(&self, account: &AccountId) -> bool {
         !self.absent_among(vec![account.clone()]).await.is_empty()
     }
 
     /// Those of which that is certain.
+    #[crate::boxed]
     pub async fn absent_among(&self, accounts: Vec<AccountId>) -> Vec<AccountId> {
         let found = self.ask_primaries(accounts).await.into_iter();
         let absent = found.filter(|(_, lookup)| *lookup == Some(Lookup::Nobody));
@@ -155,6 +158,7 @@ impl Runtime {
     }
 
     /// Where the sessions of accounts are, as far as their primaries say; in any order.
+    #[crate::boxed]
     pub async fn look_up_all(&self, accounts: Vec<AccountId>) -> Vec<(AccountId, Vec<SessionEntry>)> {
         let found = self.ask_primaries(accounts).await.into_iter();
         let sessions = found.map(|(account, lookup)| match lookup {
@@ -189,6 +193,7 @@ impl Runtime {
     }
 
     /// Tells the primary of an account that sessions of it have ended; what is posted after it comes after it.
+    #[crate::boxed]
     pub async fn forget_sessions(&self, account: &AccountId, registrations: Vec<Registration>) {
         let view = self.view.load_full();
         match placement::shard_owners_of(account, &view).primary {

@@ -1,5 +1,6 @@
 //! Tasks of the process: none ends unseen, all end in bounded time.
 
+use futures::future::BoxFuture;
 use std::future::Future;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -37,6 +38,7 @@ impl Supervisor {
     /// Runs a task that is cut off when the process stops. One that ends before is a fault and stops the process.
     pub fn run(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let stop = self.stop.clone();
+        let task: BoxFuture<'static, ()> = Box::pin(task);
         self.run_to_its_end(name, async move {
             stop.run_until_cancelled(task).await;
         });
@@ -44,6 +46,11 @@ impl Supervisor {
 
     /// As [`Supervisor::run`], for a task that looks for the stop itself and then ends in its own way.
     pub fn run_to_its_end(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn(name, Box::pin(task));
+    }
+
+    /// Not generic, so that Tokio's task code is compiled once.
+    fn spawn(&mut self, name: &'static str, task: BoxFuture<'static, ()>) {
         self.tasks.spawn(async move {
             task.await;
             name
@@ -51,6 +58,7 @@ impl Supervisor {
     }
 
     /// Waits until a task has ended, which none should; says which.
+    #[crate::boxed]
     pub async fn watch(&mut self) -> String {
         match self.tasks.join_next().await {
             Some(Ok(name)) => format!("task {name} exited"),
@@ -60,6 +68,7 @@ impl Supervisor {
     }
 
     /// Stops all tasks; those that do not end within the limit are cut off.
+    #[crate::boxed]
     pub async fn end(mut self, limit: Duration) {
         self.stop.cancel();
         let ended = async { while self.tasks.join_next().await.is_some() {} };

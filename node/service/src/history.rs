@@ -65,6 +65,7 @@ fn is_listed(entry: &Entry, account: &AccountId) -> bool {
 
 impl Service {
     /// Returns a page of messages with their latest content, newest first.
+    #[crate::boxed]
     pub async fn history(
         &self,
         viewer: &AccountId,
@@ -105,6 +106,7 @@ impl Service {
     }
 
     /// Returns the entries that the principal's device class has not confirmed, oldest first. Edits and reactions are skipped.
+    #[crate::boxed]
     pub async fn undelivered(&self, principal: &Principal) -> Result<Vec<Arc<Entry>>, Error> {
         let waiting = self.waiting(principal).await?.into_iter();
         let entries = waiting.flat_map(|waiting| waiting.entries);
@@ -117,6 +119,7 @@ impl Service {
     }
 
     /// Confirms undelivered messages by ID. A cursor stops at the first message of its conversation that is not among them.
+    #[crate::boxed]
     pub async fn confirm(&self, principal: &Principal, ids: &HashSet<i64>) -> Result<(), Error> {
         let Principal { account, class, .. } = principal;
         for waiting in self.waiting(principal).await? {

@@ -39,6 +39,9 @@ pub mod tim;
 mod transient;
 pub mod webhooks;
 
+/// Boxes the future of an `async fn`, so that the crates that call it do not compile its body again.
+use async_recursion::async_recursion as boxed;
+
 pub use command::{Body, Command, Transient};
 pub use draft::Draft;
 pub use error::{AttachmentError, Error, Explanation, Limit, NetworkError};

@@ -89,6 +89,7 @@ impl Watcher {
     }
 
     /// The next news.
+    #[crate::boxed]
     pub async fn next(&mut self) -> Result<News, Missed> {
         self.news.recv().await.map_err(|_| Missed)
     }
@@ -102,6 +103,7 @@ impl Drop for Watcher {
 }
 
 /// Listens to all nodes while somebody watches here.
+#[crate::boxed]
 pub async fn follow(source: Arc<OnlineNews>) {
     let mut watchers = source.watchers.subscribe();
     loop {

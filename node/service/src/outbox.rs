@@ -73,6 +73,7 @@ impl Waiting {
 }
 
 /// Serves the consumers until the process ends.
+#[crate::boxed]
 pub async fn run(runtime: Arc<Runtime>, consumers: Vec<Arc<dyn Consumer>>) {
     if consumers.is_empty() {
         return std::future::pending().await;

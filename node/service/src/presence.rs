@@ -22,6 +22,7 @@ type Found = Vec<(AccountId, Vec<SessionEntry>)>;
 
 impl Service {
     /// Sends a user's presence. An unknown recipient is an error after the others have received it.
+    #[crate::boxed]
     pub async fn send_presence(
         &self,
         from: &Principal,
@@ -59,6 +60,7 @@ impl Service {
     }
 
     /// Sends a presence that an administrator wrote.
+    #[crate::boxed]
     pub async fn broadcast_presence(
         &self,
         accounts: Vec<AccountId>,

@@ -20,6 +20,7 @@ pub fn profile(account: &Account) -> TimUserBean {
 
 impl Service {
     /// Replaces the fields that `given` has and keeps the others.
+    #[crate::boxed]
     pub async fn update_profile(&self, account: &AccountId, given: &TimUserBean) -> Result<(), Error> {
         let change = |account: &mut Account| {
             let merged = merged(profile(account), given).encode_payload(Encoding::Thrift);

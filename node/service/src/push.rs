@@ -90,6 +90,7 @@ impl Push {
 }
 
 /// Wakes devices until the process ends.
+#[crate::boxed]
 pub async fn run(push: Arc<Push>) {
     if push.limits.is_empty() {
         return std::future::pending().await;

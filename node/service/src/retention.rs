@@ -61,6 +61,7 @@ fn retention(config: &tim_config::Retention) -> Retention {
 }
 
 /// Walks until the process ends.
+#[crate::boxed]
 pub async fn run(runtime: Arc<Runtime>, walks: Arc<Walks>) {
     let retention = retention(&runtime.config.storage.retention);
     if !retention.is_on() {

@@ -166,12 +166,14 @@ impl Service {
     }
 
     /// Returns a room that exists and has not been cancelled.
+    #[crate::boxed]
     pub async fn room(&self, room: &RoomId) -> Result<Option<Arc<Room>>, Error> {
         let exists = self.accounts.align_room(room).await?;
         Ok(self.runtime.databases.room(room).await?.filter(|_| exists))
     }
 
     /// Like [`Self::room`], for several rooms in any order.
+    #[crate::boxed]
     pub async fn rooms(&self, rooms: Vec<RoomId>) -> Result<Vec<Arc<Room>>, Error> {
         let aligned = rooms.into_iter().map(|room| async move {
             Ok::<_, Error>(self.accounts.align_room(&room).await?.then_some(room))
@@ -201,11 +203,13 @@ impl Service {
         }
     }
 
+    #[crate::boxed]
     pub async fn is_member(&self, room: &RoomId, account: &AccountId) -> Result<bool, Error> {
         Ok(self.accounts.align_room(room).await? && self.runtime.databases.is_member(room, account).await?)
     }
 
     /// Returns a room's members to one of them.
+    #[crate::boxed]
     pub async fn members(&self, room: &RoomId, viewer: &AccountId) -> Result<Vec<AccountId>, Error> {
         let count = self.room_of_member(room, viewer).await?.members;
         let _turn = self.runtime.databases.turn_for(count).await;
@@ -217,6 +221,7 @@ impl Service {
     }
 
     /// Returns the accounts banned from a room. A viewer who does not manage the room sees none.
+    #[crate::boxed]
     pub async fn banned(&self, room: &RoomId, viewer: Option<&AccountId>) -> Result<Vec<AccountId>, Error> {
         let databases = &self.runtime.databases;
         if let Some(viewer) = viewer
@@ -235,6 +240,7 @@ impl Service {
     }
 
     /// Returns the rooms that an account is in.
+    #[crate::boxed]
     pub async fn joined_rooms(&self, account: &AccountId) -> Result<Vec<RoomId>, Error> {
         match self.accounts.external_rooms(account).await {
             Some(external) => external,
@@ -242,6 +248,7 @@ impl Service {
         }
     }
 
+    #[crate::boxed]
     pub async fn blocked_rooms(&self, account: &AccountId) -> Result<Vec<RoomId>, Error> {
         self.rooms_of(account, Standing::has_blocked).await
     }

@@ -42,6 +42,7 @@ impl Service {
     }
 
     /// Returns an account's friends, from the external user database if that defines them.
+    #[crate::boxed]
     pub async fn friends(&self, account: &AccountId) -> Result<Vec<AccountId>, Error> {
         match self.accounts.external_roster(account).await {
             Some(external) => external,
@@ -49,10 +50,12 @@ impl Service {
         }
     }
 
+    #[crate::boxed]
     pub async fn blocked_accounts(&self, account: &AccountId) -> Result<Vec<AccountId>, Error> {
         self.acquaintances(account, Acquaintance::is_blocked).await
     }
 
+    #[crate::boxed]
     pub async fn are_friends(&self, one: &AccountId, other: &AccountId) -> Result<bool, Error> {
         if let Some(friends) = self.accounts.external_roster(one).await {
             return Ok(friends?.contains(other));

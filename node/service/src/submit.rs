@@ -27,6 +27,7 @@ pub enum Outcome {
 
 impl Service {
     /// Runs a command and waits for its outcome.
+    #[crate::boxed]
     pub async fn submit(&self, principal: &Principal, command: Command) -> Result<Outcome, Error> {
         match Box::pin(self.prepare(principal, command)).await? {
             Prepared::Store(draft) => Box::pin(self.commit(draft)).await,
@@ -40,6 +41,7 @@ impl Service {
 
     /// The first half of [`Self::submit`], for adapters that pipeline drafts through a session's own ordered queue.
     /// For a message between local friends or to a local room, the future is ready when it is first polled.
+    #[crate::boxed]
     pub async fn prepare(&self, principal: &Principal, command: Command) -> Result<Prepared, Error> {
         self.check_command(principal, &command)?;
         if principal.is_administered {

@@ -42,6 +42,7 @@ impl Service {
     }
 
     /// Applies the checks that a home makes for stored messages, and finds the recipients' sessions.
+    #[crate::boxed]
     pub async fn route(&self, from: &Principal, relay: &Relay) -> Result<Route, Error> {
         let (runtime, now) = (&self.runtime, clock::now());
         let (since, sessions, without) = match &relay.to {

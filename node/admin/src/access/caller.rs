@@ -6,6 +6,7 @@ use crate::problem::Problem;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{StatusCode, header};
+use futures::future::BoxFuture;
 use std::marker::PhantomData;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use tim_catalogue::{administration as causes, node as node_causes};
 use tim_config::Role;
 use tim_node_runtime::listener::Arrival;
 use tim_node_service::Service;
+use tokio::sync::oneshot;
 
 /// The role that an endpoint needs, as a type, so that its signature names it.
 pub(crate) trait Needs {
@@ -165,22 +167,21 @@ impl<N> Caller<N> {
         work: impl Future<Output = Result<T, Problem>> + Send + 'static,
         name_it: fn(Concerned, &T) -> Concerned,
     ) -> Result<T, Problem> {
-        let (service, name) = (Arc::clone(&self.service), self.name.clone());
         let concerned = concerned.into();
-        let observed = Observed::begin(self.interface, operation);
+        let (sender, outcome) = oneshot::channel();
         let work = Box::pin(work);
-        let done = tokio::spawn(async move {
+        let audited = Box::pin(async move {
             let outcome = work.await;
-            let cause = outcome.as_ref().err().map(Problem::name);
-            observed.end(&service, cause);
-            let concerned = match &outcome {
-                Ok(made) => name_it(concerned, made),
-                Err(_) => concerned,
+            let (concerned, cause) = match &outcome {
+                Ok(made) => (name_it(concerned, made), None),
+                Err(problem) => (concerned, Some(problem.name())),
             };
-            concerned.log(&name, operation, cause.unwrap_or("done"));
-            outcome
+            let respond: Respond = Box::new(move || drop(sender.send(outcome)));
+            (concerned, cause, respond)
         });
-        done.await.unwrap_or_else(|_| {
+        let observed = Observed::begin(self.interface, operation);
+        spawn_audited(&self.service, &self.name, (operation, observed), audited);
+        outcome.await.unwrap_or_else(|_| {
             let observed = "the call was aborted";
             Err(Problem::new(
                 StatusCode::INTERNAL_SERVER_ERROR,
@@ -189,4 +190,23 @@ impl<N> Caller<N> {
             ))
         })
     }
+}
+
+/// Hands a change's result to its caller.
+type Respond = Box<dyn FnOnce() + Send>;
+
+/// Runs a change to its end, logs it and responds. Not generic, so that Tokio's task code is compiled once.
+fn spawn_audited(
+    service: &Arc<Service>,
+    caller: &str,
+    (operation, observed): (&'static str, Observed),
+    work: BoxFuture<'static, (Concerned, Option<&'static str>, Respond)>,
+) {
+    let (service, caller) = (Arc::clone(service), caller.to_owned());
+    tokio::spawn(async move {
+        let (concerned, cause, respond) = work.await;
+        observed.end(&service, cause);
+        concerned.log(&caller, operation, cause.unwrap_or("done"));
+        respond();
+    });
 }

@@ -91,6 +91,7 @@ fn unreadable(path: &Path, key: &str, reason: &str) -> Report {
 
 impl Access {
     /// Looks at the files again and again, until the process ends.
+    #[crate::boxed]
     pub async fn follow(self: Arc<Self>, interval: Duration, board: Arc<Board>) {
         loop {
             self.tell(&board);

@@ -68,21 +68,17 @@ fn invalid(observed: &str) -> Problem {
 }
 
 /// Refuses fields that the schema does not know, and tells which it wants and does not get.
-fn check_names<'name, T: PartialSchema>(
-    given: impl Iterator<Item = &'name str> + Clone,
-) -> Result<(), Problem> {
+fn check_names(schema: RefOr<Schema>, given: &[&str]) -> Result<(), Problem> {
     let RefOr::T(Schema::Object(Object {
         properties, required, ..
-    })) = T::schema()
+    })) = schema
     else {
         return Ok(());
     };
-    if let Some(name) = given.clone().find(|name| !properties.contains_key(*name)) {
+    if let Some(name) = given.iter().find(|name| !properties.contains_key(**name)) {
         return Err(problem::unknown(name, properties.keys()));
     }
-    let missing = required
-        .iter()
-        .find(|name| !given.clone().any(|given| given == *name));
+    let missing = required.iter().find(|name| !given.contains(&name.as_str()));
     missing.map_or(Ok(()), |name| {
         Err(Problem::invalid(
             &configuration::MISSING_FIELD,
@@ -98,14 +94,17 @@ fn read<T: DeserializeOwned + PartialSchema>(bytes: &[u8]) -> Result<T, Problem>
     let Value::Object(members) = &value else {
         return Err(invalid("the body is not a JSON object"));
     };
-    check_names::<T>(members.keys().map(String::as_str))?;
+    check_names(T::schema(), &Vec::from_iter(members.keys().map(String::as_str)))?;
     serde_path_to_error::deserialize(value).map_err(|error| at(&error.path().to_string(), error.inner()))
 }
 
 fn params<T: DeserializeOwned + PartialSchema>(query: &str) -> Result<T, Problem> {
     let pairs: Vec<(String, String)> = serde_urlencoded::from_str(query)
         .map_err(|error| invalid(&format!("invalid query parameters: {error}")))?;
-    check_names::<T>(pairs.iter().map(|(name, _)| name.as_str()))?;
+    check_names(
+        T::schema(),
+        &Vec::from_iter(pairs.iter().map(|(name, _)| name.as_str())),
+    )?;
     let pairs =
         serde::de::value::MapDeserializer::new(pairs.into_iter().map(|(name, value)| (name, Param(value))));
     serde_path_to_error::deserialize(pairs).map_err(

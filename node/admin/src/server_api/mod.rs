@@ -39,6 +39,7 @@ pub struct Door {
 }
 
 /// Accepts and serves until it is cut off.
+#[crate::boxed]
 pub async fn serve(bound: BoundListener, door: Door) {
     let most = door.service.runtime.config.listeners.server_api.connections_max as usize;
     let places = Arc::new(Semaphore::new(most));

@@ -41,6 +41,7 @@ type Accepted = PeerStream<LinkStream<TlsStream<TcpStream>>, (), Arc<Connection>
 
 impl Federation {
     /// Serves the border listener once the network is active. Returns only if the server fails as a whole.
+    #[crate::boxed]
     pub async fn serve(self, listener: TcpListener) {
         self.network.until_active().await;
         let network = Arc::clone(&self.network);

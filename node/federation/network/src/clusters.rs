@@ -49,6 +49,7 @@ impl Network {
     }
 
     /// Returns a cluster's record. The directory is queried only if none is stored or was offered.
+    #[crate::boxed]
     pub async fn cluster(&self, cluster: ClusterId) -> Result<Record, Error> {
         let record = match self.stored_cluster(cluster).await? {
             None if cluster != self.id() => self.find_cluster(cluster).boxed().await?,
@@ -58,6 +59,7 @@ impl Network {
     }
 
     /// Returns a cluster's record without network access.
+    #[crate::boxed]
     pub async fn stored_cluster(&self, cluster: ClusterId) -> Result<Option<Record>, Error> {
         if cluster == self.id() {
             return Ok(self.own_record());
@@ -88,6 +90,7 @@ impl Network {
     }
 
     /// Handles a cluster's `Hello`, which also shows that it is up.
+    #[crate::boxed]
     pub async fn greet(&self, caller: ClusterId, record: &[u8]) -> Result<(), Error> {
         self.learn_cluster(caller, record).await?;
         self.links.clear_failure(caller);

@@ -49,6 +49,7 @@ impl Network {
     /// Returns the record from the first source that has one: the database, `via`, the directory.
     ///
     /// `None` means that the address does not exist. After an error it may.
+    #[crate::boxed]
     pub async fn resolve(&self, address: &Address, via: Option<&Via>) -> Found {
         if let Some(record) = self.stored(address).await? {
             return Ok(Some(record));
@@ -70,6 +71,7 @@ impl Network {
     ///
     /// It fails only if no record is found or stored, and a source has failed. Slow sources are queried again in the
     /// background.
+    #[crate::boxed]
     pub async fn look_up(&self, address: &Address, via: Option<&Via>) -> Found {
         let mut queries = self.queries(*address, self.read(address).await?.as_ref());
         queries.extend(via.map(|via| self.query(via.cluster, Some(&via.border), *address)));
@@ -121,6 +123,7 @@ impl Network {
     }
 
     /// Stores a record unless a newer one is stored. Returns whether it was stored, which [`Self::changes`] also reports.
+    #[crate::boxed]
     pub async fn learn(&self, record: &Hosts) -> Result<bool, Error> {
         for host in &record.hosts {
             self.store_offered(*host).await?;
@@ -152,6 +155,7 @@ impl Network {
     }
 
     /// Sends records to a cluster, once. It stores only those of addresses that it knows.
+    #[crate::boxed]
     pub async fn announce(&self, to: ClusterId, hosts: &[Hosts]) -> Result<(), Error> {
         for chunk in hosts.chunks(ANNOUNCED_MAX) {
             let request = AnnounceRequest {

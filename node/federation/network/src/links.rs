@@ -133,6 +133,7 @@ impl Links {
 
 impl Network {
     /// Returns a channel to a cluster, and dials it if necessary. The channel never reconnects, so request one for each call.
+    #[crate::boxed]
     pub async fn channel(&self, cluster: ClusterId) -> Result<Channel, Error> {
         self.check_dial(cluster)?;
         let slot = Arc::clone(self.links.0.lock().get_or_insert(cluster, Arc::default));

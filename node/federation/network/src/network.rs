@@ -164,6 +164,7 @@ impl Network {
                 .enables(Feature::Federation)
     }
 
+    #[crate::boxed]
     pub async fn until_active(&self) {
         self.until_activated().await;
         while !self.is_active() {
@@ -192,6 +193,7 @@ impl Network {
     }
 
     /// Reports a long wait for the feature level. Never returns.
+    #[crate::boxed]
     pub async fn report_inactivity(self: Arc<Self>) {
         self.until_activated().await;
         if tokio::time::timeout(LEVEL_EXPECTED, self.until_active())

@@ -97,6 +97,7 @@ impl Network {
     /// Waits until the amounts are within the cluster's quota, and charges them.
     ///
     /// The server has already charged one event per call, and all bytes that it received.
+    #[crate::boxed]
     pub async fn charge(&self, cluster: ClusterId, events: usize, bytes: usize) {
         for _ in 0..events {
             self.usage.events.charge(self.quota_of(cluster), 0).await;
@@ -116,6 +117,7 @@ impl Network {
     }
 
     /// Reads from the database whether a cluster that has just connected is known.
+    #[crate::boxed]
     pub async fn load_quota(&self, cluster: ClusterId) {
         if self.quota_of(cluster) != Peer::Unknown {
             return;

@@ -63,6 +63,7 @@ impl Databases {
     }
 
     /// Makes an account.
+    #[crate::boxed]
     pub async fn create_account(&self, account: &Account) -> Result<Created, Report> {
         self.at(account.id.as_bytes(), true, |database, epoch| async move {
             database.create_account(epoch, account).await
@@ -71,6 +72,7 @@ impl Databases {
     }
 
     /// Finds an account.
+    #[crate::boxed]
     pub async fn find_account(&self, account: &AccountId) -> Result<Option<Account>, Report> {
         self.at(account.as_bytes(), false, |database, epoch| async move {
             database.find_account(epoch, account).await
@@ -79,6 +81,7 @@ impl Databases {
     }
 
     /// Whether an account was deleted.
+    #[crate::boxed]
     pub async fn is_deleted(&self, account: &AccountId) -> Result<bool, Report> {
         self.at(account.as_bytes(), false, |database, epoch| async move {
             database.is_deleted(epoch, account).await
@@ -87,6 +90,7 @@ impl Databases {
     }
 
     /// Finds accounts, and those that were deleted; one answer each.
+    #[crate::boxed]
     pub async fn find_accounts(&self, accounts: &[AccountId]) -> Result<Vec<AccountRow>, Report> {
         self.of_each(accounts, AccountId::as_bytes, |database, asked| async move {
             database.find_accounts(&asked).await
@@ -95,6 +99,7 @@ impl Databases {
     }
 
     /// Returns the security stamp of each account, or `None` if it does not exist.
+    #[crate::boxed]
     pub async fn security_stamps(
         &self,
         accounts: &[AccountId],
@@ -106,6 +111,7 @@ impl Databases {
     }
 
     /// Changes an account; see [`Database::change_account`].
+    #[crate::boxed]
     pub async fn change_account(
         &self,
         account: &AccountId,
@@ -118,6 +124,7 @@ impl Databases {
     }
 
     /// Changes an account; see [`Database::change_account_as`].
+    #[crate::boxed]
     pub async fn change_account_as(
         &self,
         account: &AccountId,
@@ -131,6 +138,7 @@ impl Databases {
     }
 
     /// Returns an account's replicated record, or `None` if it has never existed here.
+    #[crate::boxed]
     pub async fn account_record(&self, account: &AccountId) -> Result<Option<AccountRecord>, Report> {
         self.at(account.as_bytes(), false, |database, epoch| async move {
             database.account_record(epoch, account).await
@@ -139,6 +147,7 @@ impl Databases {
     }
 
     /// Returns the records in rows of one database; see [`Database::account_records`].
+    #[crate::boxed]
     pub async fn account_records(
         &self,
         name: &DatabaseName,
@@ -160,6 +169,7 @@ impl Databases {
     }
 
     /// Merges a record from another data centre; see [`Database::merge_account`].
+    #[crate::boxed]
     pub async fn merge_account(
         &self,
         record: &AccountRecord,
@@ -174,6 +184,7 @@ impl Databases {
     }
 
     /// Returns, for each account that is deleted, what becomes of the messages it has sent.
+    #[crate::boxed]
     pub async fn deleted_accounts(
         &self,
         accounts: &[AccountId],
@@ -185,6 +196,7 @@ impl Databases {
     }
 
     /// Puts a conversation into the lists of accounts, durably; one answer each.
+    #[crate::boxed]
     pub async fn list_for_each(
         &self,
         accounts: &[AccountId],
@@ -203,6 +215,7 @@ impl Databases {
     }
 
     /// Adds each conversation to its account's list, with one transaction per database. Returns one answer each.
+    #[crate::boxed]
     pub async fn list_all(
         &self,
         entries: &[(AccountId, ListedConversation)],
@@ -224,6 +237,7 @@ impl Databases {
     }
 
     /// Puts a conversation into an account's list, durably.
+    #[crate::boxed]
     pub async fn list_conversation(
         &self,
         account: &AccountId,

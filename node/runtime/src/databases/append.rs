@@ -9,6 +9,7 @@ use tim_store::{StoreError, batch_result};
 
 impl Databases {
     /// The versions of conversations; `None` when the database does not answer.
+    #[crate::boxed]
     pub async fn load(
         &self,
         name: &DatabaseName,
@@ -58,6 +59,7 @@ impl Databases {
     }
 
     /// What is known of a conversation, for a check of rights.
+    #[crate::boxed]
     pub async fn conversation_state(
         &self,
         conversation: &ConversationId,

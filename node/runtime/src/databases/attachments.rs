@@ -9,6 +9,7 @@ use tim_store::attachment::{Attachment, Carrier, Exceeded, MessageState, Quota, 
 
 impl Databases {
     /// Inserts a new record if it fits the quota.
+    #[crate::boxed]
     pub async fn reserve_attachment(
         &self,
         attachment: &Attachment,
@@ -20,6 +21,7 @@ impl Databases {
         .await
     }
 
+    #[crate::boxed]
     pub async fn attachment_usage(&self, owner: &AccountId) -> Result<Usage, Report> {
         self.at(owner.as_bytes(), false, |database, epoch| async move {
             database.attachment_usage(epoch, owner).await
@@ -27,6 +29,7 @@ impl Databases {
         .await
     }
 
+    #[crate::boxed]
     pub async fn find_attachment(
         &self,
         owner: &AccountId,
@@ -39,6 +42,7 @@ impl Databases {
     }
 
     /// Writes a record and updates its version. Returns `false` if it has been changed or deleted since it was read.
+    #[crate::boxed]
     pub async fn replace_attachment(&self, attachment: &mut Attachment) -> Result<bool, Report> {
         let record = &*attachment;
         let version = self
@@ -50,6 +54,7 @@ impl Databases {
         Ok(version.is_some())
     }
 
+    #[crate::boxed]
     pub async fn delete_attachment(&self, owner: &AccountId, id: MessageKey) -> Result<Removal, Report> {
         self.at(owner.as_bytes(), true, |database, epoch| async move {
             database.delete_attachment(epoch, owner, id).await
@@ -58,6 +63,7 @@ impl Databases {
     }
 
     /// Returns an account's uploads that have not been sent.
+    #[crate::boxed]
     pub async fn pending_attachments(&self, owner: &AccountId) -> Result<Vec<Attachment>, Report> {
         self.at(owner.as_bytes(), false, |database, epoch| async move {
             database.pending_attachments(epoch, owner).await
@@ -66,6 +72,7 @@ impl Databases {
     }
 
     /// Returns a page of one database's records, and the cursor for the next one.
+    #[crate::boxed]
     pub async fn scan_attachments(
         &self,
         name: &DatabaseName,
@@ -77,6 +84,7 @@ impl Databases {
     }
 
     /// Returns the entry at a position in a conversation's log, which may be a tombstone.
+    #[crate::boxed]
     pub async fn entry_at(&self, conversation: &ConversationId, seq: Seq) -> Result<Option<Entry>, Report> {
         self.at(&conversation.0, false, |database, epoch| async move {
             database.entry_at(epoch, conversation, seq).await
@@ -85,6 +93,7 @@ impl Databases {
     }
 
     /// Looks up a message in the database that owns its conversation.
+    #[crate::boxed]
     pub async fn message_state(
         &self,
         conversation: &ConversationId,

@@ -8,6 +8,7 @@ use tim_store::{Block, BlockQuery};
 
 impl Databases {
     /// Blocks an account until a time, or lifts its block by one that is over.
+    #[crate::boxed]
     pub async fn block_account(&self, block: &Block) -> Result<(), Report> {
         let now_ms = crate::clock::wall_ms();
         self.at(block.account.as_bytes(), true, |database, epoch| async move {
@@ -17,6 +18,7 @@ impl Databases {
     }
 
     /// Until when an account is blocked, if it is.
+    #[crate::boxed]
     pub async fn blocked_until(&self, account: &AccountId) -> Result<Option<i64>, Report> {
         let now_ms = crate::clock::wall_ms();
         self.at(account.as_bytes(), false, |database, epoch| async move {
@@ -26,6 +28,7 @@ impl Databases {
     }
 
     /// Counts the accounts of one database whose name was created twice, up to [`tim_store::block::MAX_LISTED_BLOCKS`].
+    #[crate::boxed]
     pub async fn duplicate_accounts(&self, name: &DatabaseName) -> Result<usize, Report> {
         let query = BlockQuery {
             now_ms: DUPLICATE_BLOCKED_UNTIL_MS - 1,
@@ -40,6 +43,7 @@ impl Databases {
     }
 
     /// The blocks of one database that are in force and were said after a time; at most `most`.
+    #[crate::boxed]
     pub async fn list_blocks(
         &self,
         name: &DatabaseName,

@@ -18,6 +18,7 @@ impl Databases {
     }
 
     /// Keeps an event for each account that came or went since those outside were last told; whether that is so.
+    #[crate::boxed]
     pub async fn put_presence_events(
         &self,
         accounts: &[AccountId],

@@ -49,6 +49,7 @@ impl Databases {
     }
 
     /// Stops using a database and closes its connections. Its content is left as it is.
+    #[crate::boxed]
     pub async fn close(&self, name: &DatabaseName) {
         let task = {
             let mut tasks = self.declared.tasks.write();

@@ -8,6 +8,7 @@ use tim_store::{DeletedId, Deletion, Detached, Removal, Retention, WalkCursor, W
 
 impl Databases {
     /// Writes the task; see [`tim_store::Database::begin_deletion`].
+    #[crate::boxed]
     pub async fn begin_deletion(
         &self,
         wanted: &Deletion,
@@ -20,6 +21,7 @@ impl Databases {
     }
 
     /// The accounts of one database that are being deleted.
+    #[crate::boxed]
     pub async fn deletions(&self, name: &DatabaseName) -> Result<Vec<Deletion>, Report> {
         let result = self.database(name)?.deletions().await;
         self.note(name, &result, false);
@@ -27,6 +29,7 @@ impl Databases {
     }
 
     /// Ends what two accounts are to each other.
+    #[crate::boxed]
     pub async fn detach_from_chat(&self, conversation: &ConversationId) -> Result<(), Report> {
         self.at(&conversation.0, true, |database, epoch| async move {
             database.detach_from_chat(epoch, conversation).await
@@ -35,6 +38,7 @@ impl Databases {
     }
 
     /// Takes an account out of a room; with `announce`, webhooks report it.
+    #[crate::boxed]
     pub async fn detach_from_room(
         &self,
         room: &RoomId,
@@ -52,6 +56,7 @@ impl Databases {
     }
 
     /// Takes an account out of the next entries of a conversation; the last place that was looked at.
+    #[crate::boxed]
     pub async fn erase_entries(
         &self,
         conversation: &ConversationId,
@@ -67,6 +72,7 @@ impl Databases {
     }
 
     /// Removes one piece of a deleted account's key material in a conversation.
+    #[crate::boxed]
     pub async fn remove_grants(
         &self,
         conversation: &ConversationId,
@@ -79,6 +85,7 @@ impl Databases {
     }
 
     /// Removes an account's rows beside a conversation.
+    #[crate::boxed]
     pub async fn remove_traces(
         &self,
         conversation: &ConversationId,
@@ -91,6 +98,7 @@ impl Databases {
     }
 
     /// Removes a conversation from an account's list.
+    #[crate::boxed]
     pub async fn remove_listing(
         &self,
         account: &AccountId,
@@ -103,6 +111,7 @@ impl Databases {
     }
 
     /// Removes the next piece of a conversation.
+    #[crate::boxed]
     pub async fn remove_conversation(&self, conversation: &ConversationId) -> Result<Removal, Report> {
         self.at(&conversation.0, true, |database, epoch| async move {
             database.remove_conversation(epoch, conversation).await
@@ -111,6 +120,7 @@ impl Databases {
     }
 
     /// One page of a walk over the conversations of a database.
+    #[crate::boxed]
     pub async fn trim_page(
         &self,
         name: &DatabaseName,
@@ -126,6 +136,7 @@ impl Databases {
     }
 
     /// Removes the rest, and with it the task.
+    #[crate::boxed]
     pub async fn finish_deletion(&self, account: &AccountId, id: DeletedId) -> Result<Removal, Report> {
         self.at(account.as_bytes(), true, |database, epoch| async move {
             database.finish_deletion(epoch, account, id).await

@@ -9,6 +9,7 @@ use tim_store::{Admitted, CursorAdvance, Database, DeviceChange, PositionQuery, 
 
 impl Databases {
     /// Returns the named devices of each account.
+    #[crate::boxed]
     pub async fn device_lists(&self, accounts: &[AccountId]) -> Result<Vec<DeviceList>, Report> {
         self.of_each(accounts, AccountId::as_bytes, |database, asked| async move {
             database.device_lists(&asked).await
@@ -16,6 +17,7 @@ impl Databases {
         .await
     }
 
+    #[crate::boxed]
     pub async fn device_list(&self, account: &AccountId) -> Result<DeviceList, Report> {
         let mut lists = self.device_lists(std::slice::from_ref(account)).await?;
         Ok(lists.pop().unwrap_or_default())
@@ -34,6 +36,7 @@ impl Databases {
     }
 
     /// Moves a class's cursors to where a new class would start. They only advance, so other data centres can merge them.
+    #[crate::boxed]
     pub async fn reset_cursors(&self, account: &AccountId, class: DeviceClass) -> Result<(), Report> {
         let listed = self.listed(account).await?.into_iter();
         let mut conversations: Vec<ConversationId> = listed.map(|listed| listed.conversation).collect();

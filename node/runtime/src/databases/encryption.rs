@@ -10,6 +10,7 @@ use tim_store::{Grant, PutKeys};
 
 impl Databases {
     /// See [`tim_store::Database::account_keys`].
+    #[crate::boxed]
     pub async fn account_keys(&self, account: &AccountId) -> Result<Option<AccountKeys>, Report> {
         self.at(account.as_bytes(), false, |database, epoch| async move {
             database.account_keys(epoch, account).await
@@ -18,6 +19,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::key_records`].
+    #[crate::boxed]
     pub async fn key_records(&self, accounts: &[AccountId]) -> Result<Vec<Option<Bytes>>, Report> {
         self.of_each(accounts, AccountId::as_bytes, |database, asked| async move {
             database.key_records(&asked).await
@@ -26,6 +28,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::put_account_keys`].
+    #[crate::boxed]
     pub async fn put_account_keys(
         &self,
         account: &AccountId,
@@ -38,6 +41,7 @@ impl Databases {
     }
 
     /// Returns a conversation's key epoch, which is 0 unless it is encrypted.
+    #[crate::boxed]
     pub async fn key_epoch(&self, conversation: &ConversationId) -> Result<u64, Report> {
         let states = self.of_each(
             std::slice::from_ref(conversation),
@@ -48,6 +52,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::grants`].
+    #[crate::boxed]
     pub async fn grants(
         &self,
         conversation: &ConversationId,
@@ -61,6 +66,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::member_list`].
+    #[crate::boxed]
     pub async fn member_list(&self, conversation: &ConversationId) -> Result<Option<MemberList>, Report> {
         self.at(&conversation.0, false, |database, epoch| async move {
             database.member_list(epoch, conversation).await
@@ -69,6 +75,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::pending_rekeys`].
+    #[crate::boxed]
     pub async fn pending_rekeys(
         &self,
         name: &DatabaseName,
@@ -79,6 +86,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::finish_rekey`].
+    #[crate::boxed]
     pub async fn finish_rekey(&self, account: &AccountId, generation: KeyGeneration) -> Result<(), Report> {
         self.at(account.as_bytes(), true, |database, epoch| async move {
             database.finish_rekey(epoch, account, generation).await

@@ -37,6 +37,7 @@ impl Databases {
     ///
     /// # Errors
     /// A database that may hold a range does not respond, or the fences leave slots out.
+    #[crate::boxed]
     pub async fn founding_map(&self) -> Result<PartitionMap, StoreError> {
         let (names, partitioning, hold) = {
             let layout = self.initial_layout.read();
@@ -52,6 +53,7 @@ impl Databases {
 
     /// Adopts the feature level of a cluster that another node has founded since this one opened the databases. If that
     /// fails, their next probe does it.
+    #[crate::boxed]
     pub async fn refresh_level(&self) {
         let open = self.declared().into_iter().filter(|name| self.is_open(name));
         let mut databases = open.filter_map(|name| self.store.database(&name).ok());

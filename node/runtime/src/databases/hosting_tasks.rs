@@ -25,6 +25,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::remove_devices`].
+    #[crate::boxed]
     pub async fn remove_devices(&self, account: &AccountId) -> Result<Removal, Report> {
         self.at(account.as_bytes(), true, |database, epoch| async move {
             database.remove_devices(epoch, account).await
@@ -33,6 +34,7 @@ impl Databases {
     }
 
     /// Queues a task, due at once.
+    #[crate::boxed]
     pub async fn queue_hosting_task(&self, task: &Task) -> Result<(), Report> {
         self.at_slot(task.subject().slot(), true, |database, epoch| async move {
             database.queue_hosting_task(epoch, task).await
@@ -41,6 +43,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::settle_hosting_task`].
+    #[crate::boxed]
     pub async fn settle_hosting_task(&self, queued: &Queued, next: &Next) -> Result<(), Report> {
         self.at_slot(queued.slot(), true, |database, epoch| async move {
             database.settle_hosting_task(epoch, queued, next).await
@@ -49,6 +52,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::next_hosting_tasks`].
+    #[crate::boxed]
     pub async fn next_hosting_tasks(&self, name: &DatabaseName, limit: usize) -> Result<Vec<Queued>, Report> {
         let result = self.database(name)?.next_hosting_tasks(limit).await;
         self.note(name, &result, false);
@@ -56,6 +60,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::hosting_tasks`].
+    #[crate::boxed]
     pub async fn hosting_tasks(
         &self,
         subject: Subject,
@@ -69,6 +74,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::find_hosting_tasks`].
+    #[crate::boxed]
     pub async fn find_hosting_tasks(&self, like: &[Task]) -> Result<Vec<Task>, Report> {
         let Some(first) = like.first() else {
             return Ok(Vec::new());
@@ -80,6 +86,7 @@ impl Databases {
     }
 
     /// Returns the hosted addresses for which a room is being copied, and the members that their devices named.
+    #[crate::boxed]
     pub async fn copy_members(&self, room: &ConversationId) -> Result<Vec<Address>, Report> {
         let (subject, mut addresses) = (Subject::Conversation(*room), Vec::new());
         for task in self

@@ -14,6 +14,7 @@ const CONVERSATIONS_PER_QUERY_MAX: usize = 2_500;
 
 impl Databases {
     /// See [`Database::inbox_summaries`].
+    #[crate::boxed]
     pub async fn inbox_summaries(
         &self,
         account: &AccountId,

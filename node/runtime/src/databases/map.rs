@@ -294,6 +294,7 @@ impl Databases {
 
     /// The map with which a node may start while not all databases answer: the cluster exists, and what the silent
     /// ones hold is guessed until they say it themselves. `None` while nothing says that there is a cluster.
+    #[crate::boxed]
     pub async fn partial_map(&self, guess: &PartitionMap) -> Option<PartitionMap> {
         let seen = read_fences(&self.store, &self.declared()).await;
         let exists = !seen.fences.is_empty();
@@ -362,6 +363,7 @@ impl Databases {
 }
 
 /// Reads the fences whenever one has refused, and tells the engine what is new, until the process ends.
+#[crate::boxed]
 pub async fn follow(databases: Arc<Databases>, engine: Engine) {
     let mut closings = Closings::new();
     loop {

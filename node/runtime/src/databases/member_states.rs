@@ -69,6 +69,7 @@ impl Databases {
     }
 
     /// Returns member states in order; `None` for one that was never changed.
+    #[crate::boxed]
     pub async fn member_states(&self, ids: &[MemberStateId]) -> Result<Vec<Option<MemberState>>, Report> {
         self.of_each(
             ids,
@@ -79,6 +80,7 @@ impl Databases {
     }
 
     /// Merges member states from another data centre.
+    #[crate::boxed]
     pub async fn merge_member_states(
         &self,
         from: DataCenterNumber,
@@ -93,6 +95,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::receipts`].
+    #[crate::boxed]
     pub async fn receipts(
         &self,
         conversation: &ConversationId,

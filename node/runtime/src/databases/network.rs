@@ -12,11 +12,13 @@ const CLAIM_TIMEOUT_MS: i64 = 60_000;
 
 impl Databases {
     /// Returns an address's newest record and how it is hosted here.
+    #[crate::boxed]
     pub async fn host(&self, address: &Address) -> Result<Option<Host>, Report> {
         Ok(self.hosts(std::slice::from_ref(address)).await?.pop().flatten())
     }
 
     /// [`Self::host`] for each address, with one query per database.
+    #[crate::boxed]
     pub async fn hosts(&self, addresses: &[Address]) -> Result<Vec<Option<Host>>, Report> {
         let accounts: Vec<AccountId> = addresses.iter().map(Address::account).collect();
         self.of_each(&accounts, AccountId::as_bytes, |database, asked| async move {
@@ -26,6 +28,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::change_host`].
+    #[crate::boxed]
     pub async fn change_host(
         &self,
         address: &Address,
@@ -39,6 +42,7 @@ impl Databases {
     }
 
     /// Stores a host record unless a newer one is stored.
+    #[crate::boxed]
     pub async fn put_host_record(&self, record: &Signed<HostRecord>) -> Result<HostChange, Report> {
         let replace = |host: &mut Option<Host>| {
             let hosting = host.take().and_then(|host| host.hosting);
@@ -49,6 +53,7 @@ impl Databases {
     }
 
     /// Returns the address that this cluster hosts for a local account.
+    #[crate::boxed]
     pub async fn owned_host(&self, owner: &AccountId) -> Result<Option<Host>, Report> {
         match self.claim(owner).await? {
             Some(claim) => self.host_owned_by(&claim.address, owner).await,
@@ -57,6 +62,7 @@ impl Databases {
     }
 
     /// Reserves an address as the only one of a local account. Returns the address that has the reservation afterwards.
+    #[crate::boxed]
     pub async fn claim_address(&self, owner: &AccountId, address: &Address) -> Result<Address, Report> {
         let (current, since_ms) = (self.claim(owner).await?, crate::clock::wall_ms());
         if let Some(other) = current.filter(|claim| claim.address != *address)
@@ -81,6 +87,7 @@ impl Databases {
     }
 
     /// Ends a local account's reservation of an address.
+    #[crate::boxed]
     pub async fn release_address(&self, owner: &AccountId, address: &Address) -> Result<(), Report> {
         if let Some(claim) = self.claim(owner).await?.filter(|claim| claim.address == *address) {
             self.replace_claim(owner, Some(claim), None).await?;
@@ -89,6 +96,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::hosted_addresses`].
+    #[crate::boxed]
     pub async fn hosted_addresses(
         &self,
         name: &DatabaseName,
@@ -100,6 +108,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::count_hosted`].
+    #[crate::boxed]
     pub async fn count_hosted(&self, name: &DatabaseName) -> Result<u64, Report> {
         let result = self.database(name)?.count_hosted().await;
         self.note(name, &result, false);
@@ -107,6 +116,7 @@ impl Databases {
     }
 
     /// Creates the account rows that addresses lack. They have no password.
+    #[crate::boxed]
     pub async fn create_address_accounts(&self, addresses: &[Address]) -> Result<(), Report> {
         let accounts: Vec<AccountId> = addresses.iter().map(Address::account).collect();
         let rows = self.find_accounts(&accounts).await?;
@@ -126,6 +136,7 @@ impl Databases {
     }
 
     /// Returns whether a local account has a name that is reserved for addresses. It scans every database.
+    #[crate::boxed]
     pub async fn has_address_like_account(&self) -> Result<bool, Report> {
         let map = self.map();
         for name in map.databases() {
@@ -139,6 +150,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::cache_key_record`].
+    #[crate::boxed]
     pub async fn cache_key_record(&self, account: &AccountId, record: &Bytes) -> Result<(), Report> {
         self.at(account.as_bytes(), true, |database, epoch| async move {
             database.cache_key_record(epoch, account, record).await
@@ -147,6 +159,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::peer`].
+    #[crate::boxed]
     pub async fn peer(&self, cluster: &ClusterId) -> Result<Peer, Report> {
         self.at(&cluster.0, false, |database, epoch| async move {
             database.peer(epoch, cluster).await
@@ -155,6 +168,7 @@ impl Databases {
     }
 
     /// Stores a cluster record unless a newer one is stored. Returns the cluster's row afterwards.
+    #[crate::boxed]
     pub async fn put_cluster_record(&self, record: &Signed<ClusterRecord>) -> Result<Peer, Report> {
         let learnt = Peer {
             record: Some(record.clone()),
@@ -164,6 +178,7 @@ impl Databases {
     }
 
     /// Records that a cluster hosts a contact of a local address.
+    #[crate::boxed]
     pub async fn mark_known(&self, cluster: &ClusterId) -> Result<(), Report> {
         if !self.peer(cluster).await?.is_known {
             let learnt = Peer {
@@ -176,6 +191,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::directory_peers`].
+    #[crate::boxed]
     pub async fn directory_peers(&self) -> Result<Vec<String>, Report> {
         self.at(DIRECTORY_PEERS_ID, false, |database, epoch| async move {
             database.directory_peers(epoch).await
@@ -184,6 +200,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::put_directory_peers`].
+    #[crate::boxed]
     pub async fn put_directory_peers(&self, peers: &[String]) -> Result<(), Report> {
         self.at(DIRECTORY_PEERS_ID, true, |database, epoch| async move {
             database.put_directory_peers(epoch, peers).await

@@ -10,6 +10,7 @@ use tim_store::{Position, PositionQuery};
 
 impl Databases {
     /// Returns `false` if the account or the device has been deleted.
+    #[crate::boxed]
     pub async fn register_push(
         &self,
         device: &DeviceId,
@@ -22,6 +23,7 @@ impl Databases {
     }
 
     /// Applies changes to registrations. The changes of one device keep their order.
+    #[crate::boxed]
     pub async fn change_push(&self, changes: &[(DeviceId, Change)]) -> Result<(), Report> {
         let changed = self.of_each(
             changes,
@@ -32,6 +34,7 @@ impl Databases {
     }
 
     /// Returns the registrations of each account.
+    #[crate::boxed]
     pub async fn push_registrations(
         &self,
         accounts: &[AccountId],
@@ -43,6 +46,7 @@ impl Databases {
     }
 
     /// Returns the members of each room. The caller limits their total number.
+    #[crate::boxed]
     pub async fn members_of_rooms(&self, rooms: &[ConversationId]) -> Result<Vec<Vec<AccountId>>, Report> {
         self.of_each(
             rooms,
@@ -53,6 +57,7 @@ impl Databases {
     }
 
     /// Returns the cursors of accounts in conversations, in order.
+    #[crate::boxed]
     pub async fn member_positions(
         &self,
         members: &[(ConversationId, AccountId)],

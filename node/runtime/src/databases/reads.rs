@@ -131,6 +131,7 @@ impl Databases {
     }
 
     /// Returns the entry that a client's `mid` names.
+    #[crate::boxed]
     pub async fn entry_by_mid(
         &self,
         conversation: &ConversationId,
@@ -143,6 +144,7 @@ impl Databases {
     }
 
     /// A page of history, newest first.
+    #[crate::boxed]
     pub async fn history(
         &self,
         conversation: &ConversationId,
@@ -155,6 +157,7 @@ impl Databases {
     }
 
     /// Returns a page of history with only the entries inside `windows`, if any are given.
+    #[crate::boxed]
     pub async fn history_within(
         &self,
         conversation: &ConversationId,
@@ -179,6 +182,7 @@ impl Databases {
 
     /// Returns the annotations and latest edits of messages, in order. If they exceed `max_bytes` in one database, only a
     /// prefix of at least two is returned.
+    #[crate::boxed]
     pub async fn annotations(
         &self,
         messages: &[(ConversationId, Seq)],

@@ -10,6 +10,7 @@ use tim_store::replication::snapshot::{Checkpoint, CopyToken, Page, Position};
 
 impl Databases {
     /// See [`tim_store::Database::read_snapshot`].
+    #[crate::boxed]
     pub async fn read_snapshot(&self, position: &Position, until: Slot) -> Result<Option<Page>, Report> {
         self.at_slot(position.slot, false, |database, epoch| async move {
             database.read_snapshot(epoch, position, until).await
@@ -18,6 +19,7 @@ impl Databases {
     }
 
     /// Claims the copy in every database of the map, and returns the highest checkpoint.
+    #[crate::boxed]
     pub async fn claim_copy(&self, token: CopyToken) -> Result<Checkpoint, Report> {
         let mut highest = Checkpoint::START;
         let map = self.map();
@@ -30,6 +32,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::discard_partial_copy`].
+    #[crate::boxed]
     pub async fn discard_partial_copy(
         &self,
         token: CopyToken,
@@ -42,6 +45,7 @@ impl Databases {
     }
 
     /// Stores a page that begins at `slot`. See [`tim_store::Database::write_snapshot`].
+    #[crate::boxed]
     pub async fn write_snapshot(&self, slot: Slot, token: CopyToken, page: &Page) -> Result<bool, Report> {
         self.at_slot(slot, true, |database, epoch| async move {
             database.write_snapshot(epoch, token, page).await
@@ -50,6 +54,7 @@ impl Databases {
     }
 
     /// Merges a page that begins at `slot`. See [`tim_store::Database::merge_lists`].
+    #[crate::boxed]
     pub async fn merge_lists(&self, slot: Slot, page: &Page) -> Result<u64, Report> {
         self.at_slot(slot, true, |database, epoch| async move {
             database.merge_lists(epoch, page).await
@@ -58,6 +63,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::digests`].
+    #[crate::boxed]
     pub async fn digests(&self, range: Range, limit: usize) -> Result<DigestPage, Report> {
         self.at_slot(range.from, false, |database, epoch| async move {
             database
@@ -68,6 +74,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::count_arrived`].
+    #[crate::boxed]
     pub async fn count_arrived(&self, kind: Kind, awaited: &[Digest]) -> Result<usize, Report> {
         let slot = awaited.first().map_or(Slot(0), |first| first.slot);
         self.at_slot(slot, false, |database, epoch| async move {

@@ -51,6 +51,7 @@ impl Databases {
     }
 
     /// Records what a peer has acknowledged of conversations.
+    #[crate::boxed]
     pub async fn settle_owed(
         &self,
         name: &DatabaseName,
@@ -64,6 +65,7 @@ impl Databases {
     }
 
     /// Clears rows of cursors or accounts that have not been marked since they were listed.
+    #[crate::boxed]
     pub async fn clear_owed(&self, name: &DatabaseName, owed: &[Owed]) -> Result<(), Report> {
         self.on_database(
             name,
@@ -74,6 +76,7 @@ impl Databases {
     }
 
     /// Makes subjects of one database owed to a peer.
+    #[crate::boxed]
     pub async fn mark_owed(
         &self,
         name: &DatabaseName,
@@ -88,6 +91,7 @@ impl Databases {
     }
 
     /// Clears everything that a database owes to a retired peer.
+    #[crate::boxed]
     pub async fn drop_owed(&self, name: &DatabaseName, peer: DataCenterNumber) -> Result<(), Report> {
         self.on_database(
             name,
@@ -109,6 +113,7 @@ impl Databases {
     }
 
     /// Reads events of conversations in one database; one page per range.
+    #[crate::boxed]
     pub async fn read_logs(
         &self,
         name: &DatabaseName,
@@ -129,6 +134,7 @@ impl Databases {
     }
 
     /// Returns for each conversation whether all of the events are stored or were deleted by retention.
+    #[crate::boxed]
     pub async fn has_events(&self, wanted: &[(ConversationId, Vec<EventRef>)]) -> Result<Vec<bool>, Report> {
         self.of_each(
             wanted,
@@ -139,6 +145,7 @@ impl Databases {
     }
 
     /// Returns the name and extent of each conversation's log, or `None` if it has no signed event.
+    #[crate::boxed]
     pub async fn signed_logs(
         &self,
         conversations: &[ConversationId],
@@ -152,6 +159,7 @@ impl Databases {
     }
 
     /// Returns the next parts of a conversation's baseline.
+    #[crate::boxed]
     pub async fn baseline(
         &self,
         conversation: &ConversationId,
@@ -165,6 +173,7 @@ impl Databases {
     }
 
     /// Returns cursors in the form in which they travel; `None` for one that no longer exists.
+    #[crate::boxed]
     pub async fn cursor_positions(
         &self,
         cursors: &[CursorId],
@@ -178,6 +187,7 @@ impl Databases {
     }
 
     /// Advances cursors to what a peer has confirmed. Returns `false` for one that names a missing event.
+    #[crate::boxed]
     pub async fn merge_cursors(
         &self,
         from: DataCenterNumber,

@@ -38,6 +38,7 @@ impl Databases {
     }
 
     /// Rooms by their ids; one answer each.
+    #[crate::boxed]
     pub async fn rooms(&self, rooms: &[RoomId]) -> Result<Vec<Option<Arc<Room>>>, Report> {
         let conversations: Vec<ConversationId> = rooms.iter().map(placement::room_conversation).collect();
         let states = self
@@ -51,12 +52,14 @@ impl Databases {
     }
 
     /// A room that has not ended.
+    #[crate::boxed]
     pub async fn room(&self, room: &RoomId) -> Result<Option<Arc<Room>>, Report> {
         let found = self.rooms(std::slice::from_ref(room)).await?;
         Ok(found.into_iter().flatten().find(|room| !room.cancelled))
     }
 
     /// The accounts that are one of `standings` to a room, in the order of their ids.
+    #[crate::boxed]
     pub async fn room_accounts(
         &self,
         room: &RoomId,
@@ -73,6 +76,7 @@ impl Databases {
     }
 
     /// What accounts are to a room; one answer each.
+    #[crate::boxed]
     pub async fn standings(&self, room: &RoomId, accounts: &[AccountId]) -> Result<Vec<Standing>, Report> {
         let conversation = placement::room_conversation(room);
         let asked = accounts.iter().map(|account| (conversation, account.clone()));
@@ -80,6 +84,7 @@ impl Databases {
     }
 
     /// Returns an account's row in a room, if it has one.
+    #[crate::boxed]
     pub async fn room_member(
         &self,
         room: &RoomId,
@@ -90,12 +95,14 @@ impl Databases {
     }
 
     /// Whether an account takes part in a room.
+    #[crate::boxed]
     pub async fn is_member(&self, room: &RoomId, account: &AccountId) -> Result<bool, Report> {
         let found = self.standings(room, std::slice::from_ref(account)).await?;
         Ok(found.iter().all(|standing| standing.is_member()))
     }
 
     /// The rooms in an account's list, and what it is to each, in the order of their ids.
+    #[crate::boxed]
     pub async fn rooms_of(&self, account: &AccountId) -> Result<Vec<(RoomId, Standing)>, Report> {
         let listed = self.listed(account).await?;
         let rooms: Vec<RoomId> = listed

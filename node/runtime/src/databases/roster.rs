@@ -35,6 +35,7 @@ impl Acquaintance {
 
 impl Databases {
     /// Everybody in an account's list, in the order of their ids. The list is a superset: the conversations decide.
+    #[crate::boxed]
     pub async fn acquaintances(&self, account: &AccountId) -> Result<Vec<Acquaintance>, Report> {
         let listed = self.listed(account).await?;
         let (peers, conversations): (Vec<AccountId>, Vec<ConversationId>) = listed
@@ -65,6 +66,7 @@ impl Databases {
     }
 
     /// Returns those of `accounts` that have blocked `sender`.
+    #[crate::boxed]
     pub async fn blockers_of(
         &self,
         sender: &AccountId,
@@ -89,6 +91,7 @@ impl Databases {
     }
 
     /// The list of conversations of an account.
+    #[crate::boxed]
     pub async fn listed(&self, account: &AccountId) -> Result<Vec<ListedConversation>, Report> {
         Ok(self.list_of(account).await?.conversations)
     }

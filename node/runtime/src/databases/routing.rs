@@ -13,6 +13,7 @@ const MARKS_PER_TRANSACTION: usize = 256;
 
 impl Databases {
     /// Returns each conversation's participants with their newest stored records. The conversation need not be stored.
+    #[crate::boxed]
     pub async fn holders(&self, conversations: &[Conversation]) -> Result<Vec<Holders>, Report> {
         let mut all = Vec::with_capacity(conversations.len());
         for conversation in conversations.iter().copied() {
@@ -33,6 +34,7 @@ impl Databases {
     }
 
     /// [`Self::conversation_state`] for each conversation, with one query per database.
+    #[crate::boxed]
     pub async fn conversation_states(
         &self,
         conversations: &[ConversationId],
@@ -47,12 +49,14 @@ impl Databases {
 
     /// Makes the heads of conversations owed to one cluster, or to those that new events go to. The shipper goes back in the
     /// log if the cluster lacks more. A conversation is skipped while its range is being cut over.
+    #[crate::boxed]
     pub async fn offer(&self, conversations: &[ConversationId], to: Option<ClusterId>) -> Result<(), Report> {
         let subjects = conversations.iter().map(|id| (*id, Subject::Offer(*id, to)));
         self.owe_to_router(subjects.collect(), Resend::Heads).await
     }
 
     /// [`Self::offer`] for a cluster that needs the whole log.
+    #[crate::boxed]
     pub async fn offer_log(&self, conversations: &[ConversationId], to: ClusterId) -> Result<(), Report> {
         let subjects = conversations
             .iter()
@@ -61,6 +65,7 @@ impl Databases {
     }
 
     /// Offers an address's conversations, cursors and member states to their holders, after its hosts have changed.
+    #[crate::boxed]
     pub async fn reroute(&self, address: &AccountId) -> Result<(), Report> {
         let (list, mut subjects) = (self.list_of(address).await?, Vec::new());
         for listed in list.conversations {
@@ -89,6 +94,7 @@ impl Databases {
     }
 
     /// Returns the cursors that an account has in a conversation.
+    #[crate::boxed]
     pub async fn cursor_ids(
         &self,
         account: &AccountId,
@@ -119,6 +125,7 @@ impl Databases {
     }
 
     /// Returns the recipients that a conversation's events are owed to.
+    #[crate::boxed]
     pub async fn owed_peers(&self, conversation: &ConversationId) -> Result<Vec<OwedPeer>, Report> {
         self.at(&conversation.0, false, |database, epoch| async move {
             database.owed_peers(conversation, epoch).await
@@ -127,6 +134,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::route_owed`].
+    #[crate::boxed]
     pub async fn route_owed(&self, name: &DatabaseName, routed: &[Routed]) -> Result<(), Report> {
         self.on_database(
             name,
@@ -137,6 +145,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::owed_clusters`].
+    #[crate::boxed]
     pub async fn owed_clusters(&self, name: &DatabaseName) -> Result<Vec<ClusterId>, Report> {
         self.on_database(
             name,
@@ -147,6 +156,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::total_backlog`].
+    #[crate::boxed]
     pub async fn total_backlog(&self, name: &DatabaseName) -> Result<Backlog, Report> {
         self.on_database(
             name,
@@ -157,6 +167,7 @@ impl Databases {
     }
 
     /// See [`tim_store::Database::replicated_conversations`].
+    #[crate::boxed]
     pub async fn replicated_conversations(
         &self,
         name: &DatabaseName,

@@ -10,6 +10,7 @@ use tim_wire::LoginToken;
 
 impl Databases {
     /// Stores an unused token.
+    #[crate::boxed]
     pub async fn put_token(
         &self,
         token: LoginToken,
@@ -25,6 +26,7 @@ impl Databases {
     }
 
     /// Whose a token is that can be taken; it stays as it is.
+    #[crate::boxed]
     pub async fn find_token(&self, token: LoginToken) -> Result<Option<TokenRecord>, Report> {
         let bytes = token.number().to_be_bytes();
         let found = self.at(&bytes, false, move |database, epoch| async move {
@@ -35,6 +37,7 @@ impl Databases {
     }
 
     /// Returns the record of a used token that has not expired.
+    #[crate::boxed]
     pub async fn find_used_token(&self, token: LoginToken) -> Result<Option<TokenRecord>, Report> {
         let bytes = token.number().to_be_bytes();
         let found = self.at(&bytes, false, move |database, epoch| async move {
@@ -46,6 +49,7 @@ impl Databases {
     }
 
     /// Changes distinct tokens under their locks and returns each row as it is afterwards.
+    #[crate::boxed]
     pub async fn change_tokens(
         &self,
         tokens: &[LoginToken],
@@ -62,6 +66,7 @@ impl Databases {
     }
 
     /// Takes a token; whether this login is the first with it, and in time.
+    #[crate::boxed]
     pub async fn take_token(&self, token: LoginToken) -> Result<bool, Report> {
         let bytes = token.number().to_be_bytes();
         self.at(&bytes, true, move |database, epoch| async move {
@@ -72,6 +77,7 @@ impl Databases {
 
     /// Removes tokens and blocks of a database that have expired. It makes no difference to anybody, so a failure is
     /// passed over.
+    #[crate::boxed]
     pub async fn sweep_expired(&self, name: &DatabaseName) {
         if self.trouble_at(name).is_some() {
             return;

@@ -20,6 +20,7 @@ pub struct Waiting {
 
 impl Databases {
     /// What waits, of each conversation at most so many entries that the account is shown.
+    #[crate::boxed]
     pub async fn waiting(
         &self,
         account: &AccountId,
@@ -95,6 +96,7 @@ impl Databases {
     }
 
     /// Moves a cursor, if it is still where it was seen.
+    #[crate::boxed]
     pub async fn confirm(
         &self,
         account: &AccountId,

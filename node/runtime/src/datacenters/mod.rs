@@ -106,6 +106,7 @@ impl DataCenters {
     }
 
     /// Waits for [`Self::channel`]. Never returns for a retired peer.
+    #[crate::boxed]
     pub async fn connected(&self, peer: DataCenterNumber) -> Channel {
         let mut changes = self.peers.subscribe();
         loop {
@@ -173,6 +174,7 @@ impl DataCenters {
     }
 
     /// Waits for [`Self::admits_clients`].
+    #[crate::boxed]
     pub async fn until_clients_are_admitted(&self) {
         let _ = self.admits_clients.subscribe().wait_for(|admits| *admits).await;
     }

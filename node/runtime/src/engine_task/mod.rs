@@ -57,6 +57,7 @@ pub trait Departures: std::fmt::Debug + Send + Sync {
 }
 
 /// Runs until the process ends or a shard panics.
+#[crate::boxed]
 pub async fn run(engine: Engine, parts: Parts, Inputs(queues): Inputs) {
     let (count, now, seed) = (queues.len(), clock::now(), random::number());
     let shards = Shard::all(

@@ -106,6 +106,7 @@ impl ListenerTls {
     }
 
     /// Returns when there is a certificate that clients believe, where there shall be one.
+    #[crate::boxed]
     pub async fn is_usable(&self) {
         if self.files.is_some() {
             // The sender is in `self`: it does not end before.

@@ -65,6 +65,7 @@ pub struct BoundListener {
 
 impl BoundListener {
     /// The next connection, at once written to when there is something; failures are waited over.
+    #[crate::boxed]
     pub async fn accept(&self) -> (TcpStream, SocketAddr) {
         loop {
             match self.listener.accept().await {
@@ -89,6 +90,7 @@ impl BoundListener {
 ///
 /// # Errors
 /// TIM-N101 with the process that has the port, where the system tells.
+#[crate::boxed]
 pub async fn bind(purpose: &str, address: SocketAddr) -> anyhow::Result<BoundListener> {
     let listener = TcpListener::bind(address)
         .await
@@ -196,6 +198,7 @@ impl Drop for Busy<'_> {
 struct Full;
 
 /// Accepts and serves until the process stops.
+#[crate::boxed]
 pub async fn serve(bound: BoundListener, router: Router, door: Door, mut stop: Stop) {
     loop {
         let (socket, remote) = tokio::select! {

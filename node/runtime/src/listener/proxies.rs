@@ -46,6 +46,7 @@ impl Proxies {
 
     /// Consumes the PROXY header of a new connection, if `peer` may send one, and returns the connection's source.
     /// Returns `None` if the connection must be closed.
+    #[crate::boxed]
     pub async fn source(&self, socket: &mut TcpStream, peer: SocketAddr) -> Option<SocketAddr> {
         if !self.proxy_protocol || !self.trusts(peer.ip()) {
             return Some(peer);

@@ -175,6 +175,7 @@ impl Peers {
     }
 
     /// Asks another node's shards where accounts are; nothing when it does not answer.
+    #[crate::boxed]
     pub async fn look_up(
         &self,
         to: &NodeName,
@@ -188,6 +189,7 @@ impl Peers {
     }
 
     /// Whether another node remembers a password; one that does not answer, or does not know the call, does not.
+    #[crate::boxed]
     pub async fn remembers_password(&self, to: &NodeName, tag: &TagBytes) -> bool {
         let Ok(link) = self.links.link(to).await else {
             return false;
@@ -199,6 +201,7 @@ impl Peers {
 
     /// Which of another node's sessions have ended; nothing when it does not answer. With an `answer_limit_ms` the clients of the
     /// others are asked for a sign of life.
+    #[crate::boxed]
     pub async fn gone_sessions(
         &self,
         to: &NodeName,
@@ -215,6 +218,7 @@ impl Peers {
     }
 
     /// Tells another node, as owner of a shard, that sessions have ended.
+    #[crate::boxed]
     pub async fn forget_sessions(&self, to: &NodeName, registrations: &[Registration]) {
         if let Ok(link) = self.links.link(to).await {
             let request = presence::unregister_request(registrations);
@@ -223,6 +227,7 @@ impl Peers {
     }
 
     /// Has another node end the sessions of an account; how many, or nothing when it does not answer.
+    #[crate::boxed]
     pub async fn end_account(&self, to: &NodeName, account: &AccountId, ending: Ending) -> Option<u32> {
         let link = self.links.link(to).await.ok()?;
         let request = peer::EndAccountRequest {
@@ -242,6 +247,7 @@ impl Peers {
 
     /// Has another node find out whether the clients of accounts are still there; how many it asks, or nothing when it does
     /// not answer.
+    #[crate::boxed]
     pub async fn probe_accounts(&self, to: &NodeName, accounts: &[AccountId]) -> Option<u32> {
         let link = self.links.link(to).await.ok()?;
         let request = peer::ProbeAccountsRequest {
@@ -256,6 +262,7 @@ impl Peers {
 
     /// Has another node take a message in the name of one of its sessions; whether the session is there, or nothing when
     /// the node does not answer.
+    #[crate::boxed]
     pub async fn send_as(&self, to: &NodeName, session: SessionId, frame: bytes::Bytes) -> Option<bool> {
         let link = self.links.link(to).await.ok()?;
         let request = peer::SendAsRequest {
@@ -267,6 +274,7 @@ impl Peers {
     }
 
     /// Who has sessions on another node, in the order of the list; nothing when it does not answer.
+    #[crate::boxed]
     pub async fn list_online(
         &self,
         to: &NodeName,
@@ -283,6 +291,7 @@ impl Peers {
     }
 
     /// Who comes and goes at another node, from now on; nothing when it does not answer.
+    #[crate::boxed]
     pub async fn watch_online(&self, to: &NodeName) -> Option<tonic::Streaming<peer::OnlineNews>> {
         let link = self.links.link(to).await.ok()?;
         let news = link

@@ -59,6 +59,7 @@ struct Task {
 }
 
 /// Runs until the process ends.
+#[crate::boxed]
 pub async fn run(parts: Parts, Inputs(queue): Inputs) {
     let (parts, is_connected) = (Arc::new(parts), Arc::new(AtomicBool::new(false)));
     let gauge = Arc::clone(&is_connected);

@@ -45,6 +45,7 @@ pub fn config(config: &NodeConfig) -> Config {
 }
 
 /// Runs until the process ends.
+#[crate::boxed]
 pub async fn run(streams: Streams, parts: Parts, inputs: Inputs) {
     let mut receiver = inputs.0;
     let now = crate::clock::now();

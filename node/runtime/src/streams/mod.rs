@@ -91,6 +91,7 @@ impl Streams {
     }
 
     /// What a session wants of a room.
+    #[crate::boxed]
     pub async fn ask(&self, session: SessionId, room: VirtualRoomId, operation: Operation) -> Outcome {
         let (reply, outcome) = oneshot::channel();
         self.post(Input::Asked {

@@ -73,6 +73,7 @@ impl BlockNews {
 }
 
 /// Blocks an account until a time in Unix milliseconds; the nodes that could not be told, which find out by themselves.
+#[crate::boxed]
 pub async fn block(
     accounts: &Accounts,
     account: &AccountId,
@@ -127,11 +128,13 @@ async fn is_known(accounts: &Accounts, account: &AccountId) -> Result<bool, Bloc
 }
 
 /// Lifts a block.
+#[crate::boxed]
 pub async fn unblock(accounts: &Accounts, account: &AccountId) -> Result<Vec<NodeName>, BlockError> {
     block(accounts, account, 0).await
 }
 
 /// All blocks that are in force, of all databases of the map; those of a range that is just moving may be missing.
+#[crate::boxed]
 pub async fn list(runtime: &Runtime) -> Result<Vec<Block>, Report> {
     let mut all = Vec::new();
     for name in runtime.databases.map().databases() {
@@ -153,6 +156,7 @@ pub(super) async fn tell_all(accounts: &Accounts, account: &AccountId, until_ms:
 }
 
 /// Tells every node that an account is deleted; those that could not be told.
+#[crate::boxed]
 pub async fn tell_deleted(accounts: &Accounts, account: &AccountId) -> Vec<NodeName> {
     // Before the deletion task wakes, because it releases the address.
     accounts.revoke_address(account).await;
@@ -208,6 +212,7 @@ async fn end_if_blocked(runtime: &Runtime, account: &AccountId) {
 }
 
 /// Looks for blocks that this node was not told of, until the process ends.
+#[crate::boxed]
 pub async fn follow(runtime: Arc<Runtime>) {
     loop {
         let wait = random::jittered_ms(LOOK_INTERVAL_MS);

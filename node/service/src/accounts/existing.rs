@@ -41,6 +41,7 @@ impl Existing {
 
 impl Accounts {
     /// Fails unless the account exists.
+    #[crate::boxed]
     pub async fn require(&self, account: &AccountId) -> Result<(), Error> {
         self.exists(account)
             .await?
@@ -57,6 +58,7 @@ impl Accounts {
 
     /// Returns the deleted ones among `accounts`, with what becomes of their messages. An account that has not arrived from
     /// another data centre yet is not deleted.
+    #[crate::boxed]
     pub async fn deleted_among(
         &self,
         accounts: &[AccountId],
@@ -92,6 +94,7 @@ impl Accounts {
     }
 
     /// Whether an account exists.
+    #[crate::boxed]
     pub async fn exists(&self, account: &AccountId) -> Result<bool, Error> {
         if self.existing.there.contains_key(account) {
             return Ok(true);

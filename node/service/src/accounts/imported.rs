@@ -77,6 +77,7 @@ async fn stored(text: String) -> Result<String, String> {
 
 impl Accounts {
     /// Makes an account with a hash from elsewhere; one that is there stays as it is.
+    #[crate::boxed]
     pub async fn import(
         &self,
         account: AccountId,

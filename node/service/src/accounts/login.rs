@@ -66,6 +66,7 @@ pub struct LoggedIn {
 }
 
 /// Decides a login.
+#[crate::boxed]
 pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<LoggedIn, Error> {
     let asker = Asker::client(from);
     let token = auth.token.as_ref().filter(|token| !token.is_empty());

@@ -13,6 +13,7 @@ use tim_wire::{LoginToken, Tid, TimAuth, Token};
 impl Accounts {
     /// A login token for an account, and when it ends in Unix milliseconds. Domain and free map of the owner become those of
     /// the login.
+    #[crate::boxed]
     pub async fn make_token(&self, verified: &Verified, owner: Tid) -> Result<(LoginToken, i64), Error> {
         // An external user may not have logged in yet, and needs a row for the stamp.
         if self.users.are_elsewhere() {

@@ -124,6 +124,7 @@ fn no_free_class() -> Error {
 
 impl Accounts {
     /// Removes a named device and logs it out. Returns false if the account has no record of it.
+    #[crate::boxed]
     pub async fn remove_device(&self, account: &AccountId, id: &str) -> Result<bool, Error> {
         let now_ms = clock::wall_ms();
         let remove = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
@@ -140,6 +141,7 @@ impl Accounts {
 }
 
 /// Returns the `termtyp` behind each class, or the class itself if the account's database does not respond.
+#[crate::boxed]
 pub async fn termtyps(runtime: &Runtime, classes: &[(&AccountId, DeviceClass)]) -> Vec<DeviceClass> {
     let named = classes.iter().filter(|(_, class)| device::may_be_named(*class));
     let named: BTreeSet<&AccountId> = named.map(|(account, _)| *account).collect();

@@ -100,6 +100,7 @@ pub fn probe_here(runtime: &Runtime, accounts: &[AccountId]) -> usize {
 }
 
 /// The same on every node. Sessions whose clients give no sign of life end soon after.
+#[crate::boxed]
 pub async fn probe(runtime: &Runtime, accounts: &[AccountId]) {
     probe_here(runtime, accounts);
     let asked = others(runtime).into_iter().map(|name| async move {
@@ -120,6 +121,7 @@ pub enum SentAs {
 }
 
 /// Has a session of this node take a message as if its client had sent it; whether there is such a session.
+#[crate::boxed]
 pub async fn send_as_here(runtime: &Runtime, session: SessionId, frame: Bytes) -> bool {
     let (taken, done) = oneshot::channel();
     let posted = runtime.sessions.post(session, Input::SendAs { frame, taken });
@@ -128,6 +130,7 @@ pub async fn send_as_here(runtime: &Runtime, session: SessionId, frame: Bytes) -
 }
 
 /// Has a session, wherever it is, take a message as if its client had sent it.
+#[crate::boxed]
 pub async fn send_as(runtime: &Runtime, session: SessionId, frame: Bytes) -> SentAs {
     let here = async { Some(send_as_here(runtime, session, frame.clone()).await) };
     if within_limit(here).await == Some(true) {
@@ -148,6 +151,7 @@ pub async fn send_as(runtime: &Runtime, session: SessionId, frame: Bytes) -> Sen
 }
 
 /// Who is online after another account in the list, at most so many.
+#[crate::boxed]
 pub async fn list(runtime: &Runtime, after: Option<&AccountId>, limit: usize) -> OnlinePage {
     let asked = others(runtime).into_iter().map(|name| async move {
         let asking = runtime.peers.list_online(&name, after, limit);

@@ -31,6 +31,7 @@ pub enum PasswordChange {
 
 impl Accounts {
     /// The password of an account from now on, whatever it was; whether there is such an account.
+    #[crate::boxed]
     pub async fn set_password(&self, account: &AccountId, new: String) -> Result<bool, Error> {
         self.refuse_address(account, "a password")?;
         self.users.refuse_changes()?;

@@ -107,6 +107,7 @@ impl Accounts {
 
     /// Creates an account for another data centre. Returns whether this request or an earlier attempt of it did, and the
     /// account that has the name.
+    #[crate::boxed]
     pub async fn create_for_peer(&self, wanted: &AccountRecord) -> Result<(bool, AccountRecord), Report> {
         if !self.runtime.data_centers.as_deref().is_some_and(is_registrar) {
             let observed = "the data centre is catching up, or has another registrar in its configuration";

@@ -19,6 +19,7 @@ impl Accounts {
         }
     }
 
+    #[crate::boxed]
     pub async fn register(&self, auth: &TimAuth, from: IpAddr) -> Result<AccountId, Error> {
         self.refuse_registration()?;
         // Whoever names nothing that could be an account has not used up a registration.
@@ -30,6 +31,7 @@ impl Accounts {
     }
 
     /// Makes an account, for whoever may do so without limit.
+    #[crate::boxed]
     pub async fn create(&self, auth: &TimAuth, asker: Asker) -> Result<AccountId, Error> {
         self.users.refuse_changes()?;
         let (id, password) = credentials(&self.runtime, auth)?;

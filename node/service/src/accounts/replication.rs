@@ -34,6 +34,7 @@ impl Accounts {
 
     /// Merges a record from another data centre and gives its changes the effects of local ones. If this is interrupted after
     /// the commit, the nodes find the changes in the database as they do after a missed notification.
+    #[crate::boxed]
     pub async fn merge(&self, record: &AccountRecord, from: DataCenterNumber) -> Result<(), Report> {
         let Merged { before, after } = Box::pin(self.runtime.databases.merge_account(record, from)).await?;
         if before.as_ref() == Some(&after) {

@@ -40,6 +40,7 @@ pub(super) async fn raise_stamp(runtime: &Runtime, account: &AccountId) -> Resul
 }
 
 /// Revokes an account's tokens and closes its sessions on all nodes. If the database fails, the sessions are closed all the same.
+#[crate::boxed]
 pub async fn log_out(accounts: &Accounts, account: &AccountId) -> Result<LoggedOut, Report> {
     let raised = raise_stamp(&accounts.runtime, account).await;
     let ended = online::log_out(accounts, account, None).await;
@@ -47,6 +48,7 @@ pub async fn log_out(accounts: &Accounts, account: &AccountId) -> Result<LoggedO
 }
 
 /// Closes sessions whose revocation this node missed, until the process ends.
+#[crate::boxed]
 pub async fn follow(accounts: Arc<Accounts>) {
     loop {
         let wait_ms = random::jittered_ms(CHECK_INTERVAL_MS);

@@ -179,6 +179,7 @@ fn lease_end_ms(runtime: &Runtime, holder: &Holder) -> i64 {
 }
 
 /// Renews the leases of open sessions and ends those of logged-out ones, until the process ends.
+#[crate::boxed]
 pub async fn maintain_leases(accounts: Arc<Accounts>) {
     if lease(&accounts.runtime).is_zero() {
         return std::future::pending().await;

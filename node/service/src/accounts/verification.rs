@@ -26,6 +26,7 @@ impl From<AccountId> for Verified {
 
 impl Accounts {
     /// Whether a password fits a stored form; without one it takes as long and says no.
+    #[crate::boxed]
     pub async fn fits(&self, asker: Asker, password: String, stored: Option<String>) -> Result<bool, Error> {
         if password.len() > CREDENTIAL_BYTES_MAX {
             return Ok(false);
@@ -35,6 +36,7 @@ impl Accounts {
     }
 
     /// Whose name and password these are, wherever the users are; nobody's takes as long. Who is shown logins is asked first.
+    #[crate::boxed]
     pub async fn verify(&self, auth: &TimAuth, asker: Asker) -> Result<Option<Verified>, Error> {
         if !self.callback_agrees(auth, asker).await? {
             return Ok(None);

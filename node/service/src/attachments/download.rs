@@ -86,6 +86,7 @@ impl Attachments {
     }
 
     /// Finds a message's attachment in this data centre.
+    #[crate::boxed]
     pub async fn locate_here(
         &self,
         sender: &AccountId,
@@ -144,6 +145,7 @@ impl Attachments {
 
     /// Finds an attachment in this cluster by its ID, if its message is in the conversation and has not been erased. A message's
     /// key differs between clusters, so it does not lead to the attachment.
+    #[crate::boxed]
     pub async fn locate_sent(
         &self,
         sender: &AccountId,

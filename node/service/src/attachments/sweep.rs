@@ -18,6 +18,7 @@ const PAGE_PAUSE: Duration = Duration::from_millis(200);
 const BACKOFF: Duration = Duration::from_secs(2);
 
 /// Runs until the process ends.
+#[crate::boxed]
 pub async fn run(attachments: Arc<Attachments>) {
     if !attachments.config().is_enabled() {
         return std::future::pending().await;

@@ -84,6 +84,7 @@ pub fn channel(service: &Arc<Service>, webhooks: &Arc<Webhooks>) -> (Arc<Comings
 }
 
 /// Tells, until the process ends.
+#[crate::boxed]
 pub async fn run(comings: Arc<Comings>, inputs: Inputs) {
     tokio::join!(
         came::tell(Arc::clone(&comings)),

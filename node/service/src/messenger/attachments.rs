@@ -86,6 +86,7 @@ fn media_type(declared: &str) -> Result<String, Error> {
 
 impl Service {
     /// Returns the attachment limits, and how much of its quota the account uses.
+    #[crate::boxed]
     pub async fn limits(&self, principal: &Principal) -> Result<TimLimits, Error> {
         self.require_messenger()?;
         let config = &self.runtime.config.attachments;
@@ -105,6 +106,7 @@ impl Service {
     }
 
     /// Reserves quota for a file, and returns the path to `PUT` it to.
+    #[crate::boxed]
     pub async fn begin_upload(
         &self,
         principal: &Principal,
@@ -140,6 +142,7 @@ impl Service {
     }
 
     /// Stores the content of an upload. The future must not be dropped, or a failed upload is left to the sweep.
+    #[crate::boxed]
     pub async fn receive_upload(
         &self,
         ticket: &str,
@@ -155,6 +158,7 @@ impl Service {
     }
 
     /// Deletes an upload that has not been sent. An expired ticket suffices, because an upload can outlast it.
+    #[crate::boxed]
     pub async fn cancel_upload(&self, ticket: &str) -> Result<(), Error> {
         let ticket = self.decode(ticket)?;
         let Grant::Upload(id) = ticket.grant else {
@@ -193,6 +197,7 @@ impl Service {
     }
 
     /// Returns a message's attachment, and the path to `GET` it from.
+    #[crate::boxed]
     pub async fn download(
         &self,
         principal: &Principal,
@@ -225,6 +230,7 @@ impl Service {
     }
 
     /// Returns a ticket's attachment if its holder may still read the message. The permit also limits these queries.
+    #[crate::boxed]
     pub async fn open_download(&self, ticket: &str) -> Result<(Permit, Download), Error> {
         let ticket = self.decode(ticket)?;
         let permit = self.attachments.admit_download(&ticket.account)?;

@@ -52,6 +52,7 @@ impl Candidate {
 
 impl Service {
     /// Returns the top conversations that `token` does not cover, in a response of at most `bytes_max` bytes.
+    #[crate::boxed]
     pub async fn conversations(
         &self,
         principal: &Principal,

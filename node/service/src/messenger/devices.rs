@@ -7,6 +7,7 @@ use tim_wire::extension::TimDevice;
 
 impl Service {
     /// Returns the caller's named devices, most recent login first.
+    #[crate::boxed]
     pub async fn devices(&self, principal: &Principal) -> Result<Vec<TimDevice>, Error> {
         let list = Box::pin(self.runtime.databases.device_list(&principal.account)).await?;
         let devices = list.devices().into_iter().map(|(class, device)| TimDevice {
@@ -19,6 +20,7 @@ impl Service {
     }
 
     /// Removes one of the caller's devices and logs it out. It can be repeated.
+    #[crate::boxed]
     pub async fn remove_device(&self, principal: &Principal, id: &str) -> Result<(), Error> {
         match self.accounts.remove_device(&principal.account, id).await? {
             true => Ok(()),

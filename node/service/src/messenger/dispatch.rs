@@ -56,6 +56,7 @@ pub fn op_name(op: &str) -> &'static str {
 
 impl Service {
     /// Runs a request of command 98. Pages end before the response exceeds `bytes_max`.
+    #[crate::boxed]
     pub async fn extension(
         &self,
         principal: &Principal,

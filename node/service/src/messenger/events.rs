@@ -51,6 +51,7 @@ fn in_room(event: TimEvent, room: &RoomId) -> TimEvent {
 }
 
 /// Sends the queued events until the process ends.
+#[crate::boxed]
 pub async fn run(service: Arc<Service>) {
     let (service, databases) = (&*service, &service.runtime.databases);
     let changes = async {

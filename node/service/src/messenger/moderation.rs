@@ -25,6 +25,7 @@ const REMOVALS_AT_ONCE: usize = 64;
 
 impl Service {
     /// Stops a member from sending for `seconds`; 0 ends the mute. The principal is a manager or [`Principal::system`].
+    #[crate::boxed]
     pub async fn mute_member(
         &self,
         principal: &Principal,
@@ -47,6 +48,7 @@ impl Service {
     }
 
     /// Changes the settings that are given. The principal is a manager or [`Principal::system`].
+    #[crate::boxed]
     pub async fn configure_room(
         &self,
         principal: &Principal,
@@ -81,6 +83,7 @@ impl Service {
     }
 
     /// Erases a message for an administrator, as if its author had revoked it. `account` is the other side of a [`Chat::Peer`].
+    #[crate::boxed]
     pub async fn delete_message(&self, account: &AccountId, chat: &Chat, mid: Mid) -> Result<(), Error> {
         self.require_messenger()?;
         let conversation = chat.conversation(account);
@@ -111,6 +114,7 @@ impl Service {
     }
 
     /// Closes a room, removes its members and cancels it. After a failure, another call continues with the remaining members.
+    #[crate::boxed]
     pub async fn delete_room(&self, room: &RoomId) -> Result<(), Error> {
         self.accounts.users.refuse_room_changes()?;
         let close = RoomConfiguration {

@@ -10,6 +10,7 @@ use tim_store::push::DeviceId;
 
 impl Service {
     /// Registers a device for push notifications, or renews or replaces its registration.
+    #[crate::boxed]
     pub async fn register_push(&self, device: &DeviceId, provider: &str, address: &str) -> Result<(), Error> {
         self.require_privacy()?;
         let unknown = || Error::Invalid("provider: unknown; valid: web, apns, fcm".to_owned());
@@ -29,12 +30,14 @@ impl Service {
     }
 
     /// Deletes a device's registration, if it has one.
+    #[crate::boxed]
     pub async fn unregister_push(&self, device: DeviceId) -> Result<(), Error> {
         self.require_privacy()?;
         Ok(Box::pin(self.runtime.databases.change_push(&[(device, Change::Remove)])).await?)
     }
 
     /// Returns an account's registrations in this data centre.
+    #[crate::boxed]
     pub async fn push_registrations(
         &self,
         account: &AccountId,

@@ -25,6 +25,7 @@ pub(super) fn limit_within(limit: u32, bytes_max: usize) -> u32 {
 
 impl Service {
     /// Advances the account's read position. An earlier `mid` changes nothing.
+    #[crate::boxed]
     pub async fn mark_read(&self, principal: &Principal, chat: &Chat, mid: Mid) -> Result<(), Error> {
         let change = MemberStateChange {
             read: Some(mid),
@@ -37,6 +38,7 @@ impl Service {
     }
 
     /// Sets the given preferences and keeps the other.
+    #[crate::boxed]
     pub async fn set_preferences(
         &self,
         principal: &Principal,
@@ -61,6 +63,7 @@ impl Service {
     }
 
     /// Returns a page of the members' read positions, including the caller's. A block hides the peer's.
+    #[crate::boxed]
     pub async fn receipts(
         &self,
         principal: &Principal,

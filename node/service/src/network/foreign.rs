@@ -41,6 +41,7 @@ impl Part {
 
 impl Service {
     /// Returns a part of each address for another cluster, or `None` unless this cluster hosts the address and has that part.
+    #[crate::boxed]
     pub async fn hosted_parts(&self, addresses: &[Address], part: Part) -> Result<Vec<Option<Bytes>>, Error> {
         let hosts = self.runtime.databases.hosts(addresses).await?;
         let accounts: Vec<AccountId> = addresses.iter().map(Address::account).collect();
@@ -53,6 +54,7 @@ impl Service {
     }
 
     /// Updates the cached part of the foreign addresses among `accounts`. The cache stays as it is where no host responds in time.
+    #[crate::boxed]
     pub async fn refresh(&self, accounts: &[AccountId], part: Part) -> Result<(), Error> {
         let addresses: BTreeSet<Address> = accounts.iter().filter_map(|id| self.address_of(id)).collect();
         if addresses.is_empty() {

@@ -22,6 +22,7 @@ impl Service {
     pub const TRANSFERS_MAX: usize = 20_000;
 
     /// Returns the address's row if this cluster hosts it and its newest record agrees.
+    #[crate::boxed]
     pub async fn current_host(&self, address: &Address) -> Result<Option<Host>, Report> {
         let host = self.runtime.databases.host(address).await?;
         Ok(host.filter(|host| self.hosting_state(host).is_some()))
@@ -44,6 +45,7 @@ impl Service {
 
     /// Checks that this cluster may sign the address's operations in a conversation. A new host must have copied the log first,
     /// because its first event logs the new record, after which the former hosts' events are void.
+    #[crate::boxed]
     pub async fn acts_for(&self, host: &Host, scope: Scope) -> Result<(), Error> {
         let address = host.record.address;
         match self.hosting_state(host) {
@@ -98,6 +100,7 @@ impl Service {
     }
 
     /// Returns the conversations in an address's list.
+    #[crate::boxed]
     pub async fn scopes_of(&self, address: &Address) -> Result<Vec<Scope>, Report> {
         let listed = self.runtime.databases.listed(&address.account()).await?;
         let scope = |listed: &ListedConversation| match &listed.what {
@@ -110,6 +113,7 @@ impl Service {
     }
 
     /// Adds conversations to an address's list.
+    #[crate::boxed]
     pub async fn list_scopes(&self, address: Address, scopes: &[Scope]) -> Result<(), Report> {
         let entry = |scope: &Scope| {
             let conversation = scope.conversation(address).id();
@@ -124,11 +128,13 @@ impl Service {
     }
 
     /// Returns whether an address has a queued task of one of the kinds.
+    #[crate::boxed]
     pub async fn has_task(&self, address: Address, kinds: &[Kind]) -> Result<bool, Report> {
         Ok(!self.tasks_of(address, kinds, 1).await?.is_empty())
     }
 
     /// Returns up to `limit` of an address's queued tasks of these kinds.
+    #[crate::boxed]
     pub async fn tasks_of(
         &self,
         address: Address,
@@ -140,6 +146,7 @@ impl Service {
     }
 
     /// Changes the state of a hosted address if it is `from`.
+    #[crate::boxed]
     pub async fn change_hosting_state(
         &self,
         address: &Address,

@@ -15,6 +15,7 @@ impl Originate for Service {
 
 impl Service {
     /// Finishes interrupted changes of key epochs, of local accounts and addresses. Never returns.
+    #[crate::boxed]
     pub async fn resume_rekeys(self: Arc<Self>) {
         rekey::resume(&self.runtime, &*self).await;
     }

@@ -31,6 +31,7 @@ impl BorderLink {
     ///
     /// # Errors
     /// The databases belong to another data centre.
+    #[crate::boxed]
     pub async fn load(&self) -> Result<(), Report> {
         loop {
             match Box::pin(self.sync(|_| {})).await {

@@ -95,6 +95,7 @@ impl BorderLink {
     }
 
     /// Runs until the process ends, or until the databases turn out to belong to another data centre.
+    #[crate::boxed]
     pub async fn run(self: Arc<Self>) {
         let _ = self.loaded.subscribe().wait_for(|loaded| *loaded).await;
         let connections = self

@@ -29,6 +29,7 @@ type Accepted = PeerStream<TlsStream<TcpStream>, OwnedSemaphorePermit, Session>;
 
 impl BorderLink {
     /// Serves the border listener. Returns only if the server fails as a whole.
+    #[crate::boxed]
     pub async fn serve(self: Arc<Self>, listener: TcpListener) {
         let (link, permits) = (Arc::clone(&self), Arc::new(Semaphore::new(CONNECTIONS_MAX)));
         let incoming = TcpListenerStream::new(listener)

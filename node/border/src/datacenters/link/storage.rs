@@ -112,6 +112,7 @@ pub(super) async fn holds_data(databases: &Databases) -> Option<bool> {
 }
 
 /// For a node without the section `[data_center]`: fails if a database shows that the cluster replicates.
+#[crate::boxed]
 pub async fn check_unconfigured(runtime: &Runtime) -> Result<(), Report> {
     let mut opened = runtime.databases.opened();
     let _ = timeout(TIMEOUT, opened.wait_for(|open| !open.is_empty())).await;
@@ -125,6 +126,7 @@ pub async fn check_unconfigured(runtime: &Runtime) -> Result<(), Report> {
 }
 
 /// Repeats [`check_unconfigured`] until it fails, for a node that started just as the cluster began to replicate.
+#[crate::boxed]
 pub async fn watch_unconfigured(runtime: Arc<Runtime>) {
     loop {
         sleep(UNCONFIGURED_INTERVAL).await;

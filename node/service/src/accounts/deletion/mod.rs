@@ -47,6 +47,7 @@ pub struct Begun {
 }
 
 /// Begins to delete an account; nothing when there is none of that id (any more).
+#[crate::boxed]
 pub async fn begin(
     accounts: &Accounts,
     account: &AccountId,
@@ -107,6 +108,7 @@ pub fn end_here(accounts: &Accounts, account: &AccountId) -> usize {
 }
 
 /// The accounts that are being deleted, of all databases of the map; those of a range that is just moving may be missing.
+#[crate::boxed]
 pub async fn list(runtime: &Runtime) -> Result<Vec<Deletion>, Report> {
     let mut all = Vec::new();
     for name in runtime.databases.map().databases() {
@@ -123,6 +125,7 @@ fn is_our_turn(runtime: &Runtime, account: &AccountId) -> bool {
 }
 
 /// Deletes what is to be deleted, until the process ends.
+#[crate::boxed]
 pub async fn run(accounts: Arc<Accounts>) {
     // Before it serves no deletion is its turn.
     let mut members = accounts.runtime.members.clone();

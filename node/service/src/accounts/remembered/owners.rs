@@ -109,6 +109,7 @@ fn owners<'a>(account: &AccountId, view: &'a View) -> impl Iterator<Item = &'a N
 }
 
 /// Tells the owners for as long as the node runs: what is verified, and again what live sessions logged in with.
+#[crate::boxed]
 pub async fn run(accounts: Arc<Accounts>) {
     tokio::join!(tell_what_is_new(&accounts), repeat(&accounts));
 }

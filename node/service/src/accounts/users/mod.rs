@@ -91,6 +91,7 @@ impl Users {
     ///
     /// # Errors
     /// A statement that is of no use.
+    #[crate::boxed]
     pub async fn check(&self) -> Result<(), Report> {
         match self {
             Self::Own(_) | Self::Anyone(_) => Ok(()),
@@ -126,6 +127,7 @@ impl Users {
     }
 
     /// The friends of an account, where they are elsewhere.
+    #[crate::boxed]
     pub async fn roster(&self, account: &AccountId) -> Option<Result<Vec<AccountId>, Error>> {
         match self {
             Self::Database(directory, ..) => directory.roster(account).await,
@@ -268,12 +270,14 @@ impl Accounts {
     }
 
     /// Whether another system has such an account, also one that has never been here.
+    #[crate::boxed]
     pub async fn is_elsewhere(&self, account: &AccountId) -> Result<bool, Error> {
         let may_exist = self.users.are_elsewhere() && self.runtime.ids.is_valid(account.as_str());
         Ok(may_exist && self.exists(account).await?)
     }
 
     /// Gives an account of another system its row before its first login; whether it has one.
+    #[crate::boxed]
     pub async fn introduce(&self, account: &AccountId) -> Result<bool, Error> {
         Ok(self.is_elsewhere(account).await? && self.ensure(account).await?)
     }

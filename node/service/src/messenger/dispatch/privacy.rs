@@ -58,6 +58,7 @@ impl Service {
 
     /// Runs a `deleteAccount` request. After sending the response, the adapter must close the account's sessions with
     /// [`crate::accounts::blocks::tell_deleted`].
+    #[crate::boxed]
     pub async fn delete_account(
         &self,
         principal: &Principal,

@@ -11,6 +11,7 @@ const OTHER_HOST: DataCenterNumber = DataCenterNumber(0);
 
 impl Service {
     /// Returns a hosted address's profile, devices and keys.
+    #[crate::boxed]
     pub async fn shared_account(&self, address: &Address) -> Result<Option<AccountRecord>, Report> {
         let record = self.runtime.databases.account_record(&address.account()).await?;
         let shared = |account: LiveAccount| record_of(address, account.shared_between_hosts(0));
@@ -18,6 +19,7 @@ impl Service {
     }
 
     /// Merges the other host's [`Self::shared_account`]. It cannot set a password, or block or delete the account.
+    #[crate::boxed]
     pub async fn merge_shared_account(&self, address: &Address, theirs: AccountRecord) -> Result<(), Report> {
         let databases = &self.runtime.databases;
         let ours = databases.account_record(&address.account()).await?;

@@ -13,6 +13,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 
 impl Service {
     /// Closes an address's sessions and revokes its login tokens.
+    #[crate::boxed]
     pub async fn log_out_address(&self, address: &Address) -> Result<(), Report> {
         Box::pin(revocation::log_out(&self.accounts, &address.account()))
             .await
@@ -21,6 +22,7 @@ impl Service {
 
     /// Erases the address's vault, devices and unshared conversations, and ends its hosting. Returns `false` if a repartition
     /// prevents that for now.
+    #[crate::boxed]
     pub async fn erase_address(&self, address: Address) -> Result<bool, Report> {
         let (databases, account) = (&self.runtime.databases, address.account());
         let Some(hosting) = databases.host(&address).await?.and_then(|host| host.hosting) else {

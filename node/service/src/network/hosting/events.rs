@@ -20,12 +20,14 @@ const PAGE_MESSAGES: u32 = 200;
 
 impl Service {
     /// Adds the address's newest record to a conversation's log, unless the log has it or is empty.
+    #[crate::boxed]
     pub async fn log_record(&self, host: &Host, scope: Scope) -> Result<(), Error> {
         self.submit_all(vec![restated(host, scope, Restate::Record)])
             .await
     }
 
     /// Writes the registers that the address owns again. A room's founder also owns those of `members`.
+    #[crate::boxed]
     pub async fn restate(&self, host: &Host, scope: Scope, members: &[Address]) -> Result<(), Error> {
         let mut submissions = vec![restated(host, scope, Restate::Own)];
         if matches!(scope, Scope::Room(name) if name.founder == host.record.address) {
@@ -36,6 +38,7 @@ impl Service {
     }
 
     /// Begins a new key epoch in a conversation.
+    #[crate::boxed]
     pub async fn begin_key_epoch(&self, host: &Host, scope: Scope) -> Result<(), Error> {
         let rekey = notice(host, scope, (Operation::Rekey, RoomOperation::Rekey))?;
         self.submit_all(vec![rekey]).await
@@ -43,6 +46,7 @@ impl Service {
 
     /// Ends a deleted user's part in a conversation: revokes its messages if `sent` says so, then ends the friendship or leaves the
     /// room. A founder cannot leave.
+    #[crate::boxed]
     pub async fn withdraw(&self, host: &Host, scope: Scope, sent: SentMessages) -> Result<(), Error> {
         if sent == SentMessages::Erased {
             self.revoke_all(host, scope).await?;

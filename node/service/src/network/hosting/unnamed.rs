@@ -56,6 +56,7 @@ impl Service {
     }
 
     /// Stops acting for a hosted address in a conversation until its log is copied.
+    #[crate::boxed]
     pub async fn copy_before_acting(&self, address: Address, scope: Scope) -> Result<(), Report> {
         let (databases, members) = (&self.runtime.databases, Vec::new());
         let copy = Work::Copy { scope, members };
