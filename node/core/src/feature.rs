@@ -24,6 +24,8 @@ pub enum Feature {
     Privacy,
     /// Addresses, and conversations with other clusters.
     Federation,
+    /// An administrator's mute or closing of a room, which its leaders cannot undo.
+    ModerationLocks,
 }
 
 impl Feature {
@@ -37,6 +39,7 @@ impl Feature {
             | Self::Messenger
             | Self::Privacy
             | Self::Federation => FeatureLevel(2),
+            Self::ModerationLocks => FeatureLevel(3),
         }
     }
 }
@@ -49,7 +52,7 @@ impl FeatureLevel {
     /// The level of a new database, and of a node that reports none.
     pub const BASE: Self = Self(1);
     /// The highest level that this build can read.
-    pub const SUPPORTED: Self = Self(2);
+    pub const SUPPORTED: Self = Self(3);
 
     /// Converts a stored or received number, clamping it to the valid range.
     #[must_use]
