@@ -1,0 +1,147 @@
+//! Generates a history from a seed.
+
+use crate::action::{
+    Action, Call, Chat, Device, Marker, Request, Role, RoomRequest, Setting, Step, Text, USERS, User,
+};
+use crate::rules::Denial;
+use crate::state::Model;
+use rand::rngs::StdRng;
+use rand::seq::IteratorRandom as _;
+use rand::{Rng as _, SeedableRng as _};
+
+const STEPS: usize = 60;
+/// The share of refused actions that is kept. Uniform actions would mostly be refused, and the state would stay shallow.
+const REFUSALS_KEPT: f64 = 0.2;
+
+pub(crate) fn history(seed: u64) -> Vec<Step> {
+    let mut generator = Generator {
+        random: StdRng::seed_from_u64(seed),
+        model: Model::new(),
+    };
+    let mut steps: Vec<Step> = Vec::new();
+    while steps.len() < STEPS {
+        let marker = steps.len() + 1;
+        // Repeating a request is a rich source of faults.
+        let repeated = steps.last().filter(|_| generator.random.random_bool(0.05));
+        let action = repeated.map_or_else(|| generator.action(marker), |(_, action)| *action);
+        match generator.model.after(marker, action) {
+            Ok(next) => generator.model = next,
+            Err(Denial::NoSuchMessage) => {}
+            Err(Denial::Refused) if generator.random.random_bool(REFUSALS_KEPT) => {}
+            Err(_) => continue,
+        }
+        steps.push((marker, action));
+    }
+    steps
+}
+
+struct Generator {
+    random: StdRng,
+    model: Model,
+}
+
+impl Generator {
+    fn below(&mut self, limit: usize) -> usize {
+        self.random.random_range(0..limit)
+    }
+
+    fn chat(&mut self, user: User) -> Chat {
+        match self.below(2) {
+            0 => Chat::Room(self.below(2)),
+            _ => Chat::between(user, self.below(USERS)),
+        }
+    }
+
+    /// Prefers recent messages, so that several actions meet in one.
+    fn message(&mut self) -> Marker {
+        let recent = if self.below(3) == 0 { STEPS } else { 3 };
+        let markers = self.model.sent.keys().rev().take(recent);
+        markers.choose(&mut self.random).copied().unwrap_or_default()
+    }
+
+    fn text(&mut self) -> Text {
+        if self.below(6) == 0 {
+            Text::Oversized
+        } else {
+            Text::Short
+        }
+    }
+
+    fn setting(&mut self) -> (Setting, bool) {
+        match self.below(2) {
+            0 => (Setting::Closed, self.below(4) == 0),
+            _ => (Setting::HistoryHidden, self.below(3) > 0),
+        }
+    }
+
+    fn action(&mut self, marker: Marker) -> Action {
+        let user = self.below(USERS);
+        let device = [Device::Classic, Device::Modern][self.below(2)];
+        match self.below(100) {
+            0..3 => Action::Connect(user, device),
+            3..11 => Action::Disconnect(user, device),
+            11..23 => Action::Api(
+                [Role::Read, Role::Operate, Role::Admin][self.below(3)],
+                self.call(user, marker),
+            ),
+            _ => match self.request(user) {
+                request @ (Request::Edit(_) | Request::React(_)) => Action::As(user, Device::Modern, request),
+                request => Action::As(user, device, request),
+            },
+        }
+    }
+
+    fn request(&mut self, user: User) -> Request {
+        let other = self.below(USERS);
+        match self.below(100) {
+            0..8 => Request::AddFriend(other, self.text()),
+            8..10 => Request::RemoveFriend(other),
+            10..12 => Request::Block(other),
+            12..30 => Request::Send(self.chat(user), None),
+            30..35 if other != user => Request::Send(Chat::between(user, other), Some(self.below(2))),
+            30..46 => Request::Edit(self.message()),
+            46..53 => Request::React(self.message()),
+            53..58 => Request::Revoke(self.message()),
+            58..62 => Request::Burn(self.message()),
+            62..64 => Request::MarkRead(self.message()),
+            64..67 => Request::History(self.chat(user)),
+            67..70 => Request::List,
+            _ => Request::In(self.below(2), self.room_request(other)),
+        }
+    }
+
+    fn room_request(&mut self, other: User) -> RoomRequest {
+        let (setting, on) = self.setting();
+        match self.below(100) {
+            0..12 => RoomRequest::Join(self.text()),
+            12..38 => RoomRequest::Add(other, self.text()),
+            38..44 => RoomRequest::Reject(other),
+            44..52 => RoomRequest::Remove(other),
+            52..56 => RoomRequest::Ban(other),
+            56..61 => RoomRequest::Leave,
+            61..63 => RoomRequest::BlockRoom,
+            63 => RoomRequest::Dissolve,
+            64..74 => RoomRequest::Mute(other, self.below(2) == 0),
+            74..83 => RoomRequest::Configure(setting, on),
+            83..89 => RoomRequest::SetManager((self.below(4) > 0).then_some(other)),
+            89..94 => RoomRequest::Transfer(other),
+            _ => RoomRequest::Describe(self.below(2) == 0),
+        }
+    }
+
+    /// Deletions come late, because little can happen after them.
+    fn call(&mut self, user: User, marker: Marker) -> Call {
+        let (room, (setting, on)) = (self.below(2), self.setting());
+        match self.below(if marker > STEPS / 2 { 20 } else { 16 }) {
+            0..2 => Call::Greet(user, self.below(USERS)),
+            2..5 => Call::AddMember(room, user),
+            5 => Call::HandOver(room, user),
+            6..9 => Call::Silence(room, user, self.below(3) > 0),
+            9..12 => Call::Set(room, setting, on),
+            12..14 => Call::ReadMessages(self.chat(user)),
+            14..16 => Call::DeleteMessage(self.message()),
+            16 => Call::DeleteRoom(room),
+            _ => Call::DeleteAccount(user),
+        }
+    }
+}
