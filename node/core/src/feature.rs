@@ -24,8 +24,8 @@ pub enum Feature {
     Privacy,
     /// Addresses, and conversations with other clusters.
     Federation,
-    /// An administrator's mute or closing of a room, which its leaders cannot undo.
-    ModerationLocks,
+    /// A home's response that a request changed nothing and was not stored.
+    UnchangedRequests,
 }
 
 impl Feature {
@@ -39,7 +39,7 @@ impl Feature {
             | Self::Messenger
             | Self::Privacy
             | Self::Federation => FeatureLevel(2),
-            Self::ModerationLocks => FeatureLevel(3),
+            Self::UnchangedRequests => FeatureLevel(3),
         }
     }
 }

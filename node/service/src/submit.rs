@@ -6,6 +6,7 @@ use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::transient::Relay;
+use tim_core::conversation::Refusal;
 use tim_core::id::{Mid, RoomId};
 use tim_core::submit;
 
@@ -23,6 +24,8 @@ pub enum Outcome {
     Stored { mid: Mid, room: Option<RoomId> },
     /// The content was passed to the recipients' open sessions.
     Relayed,
+    /// The command's result already held, so nothing was stored.
+    Unchanged,
 }
 
 impl Service {
@@ -99,6 +102,7 @@ impl Service {
                     room,
                 })
             }
+            Some(submit::Outcome::Refused(Refusal::Unchanged)) => Ok(Outcome::Unchanged),
             Some(
                 submit::Outcome::Stored {
                     refusal: Some(refusal),

@@ -17,6 +17,7 @@ use tim_core::conversation::{
     BatchResult, ConversationBatch, ConversationOutcome, Decision, FenceRefusal, Found, KnownEntry,
     Operation, Replication, RoomMember, Submission, decide,
 };
+use tim_core::feature::Feature;
 use tim_core::id::{ConversationId, DataCenterNumber, Slot};
 use tim_core::placement;
 use tim_federation::Logged;
@@ -326,6 +327,7 @@ impl Locked<'_> {
             known: at(&loaded.known, place),
             targets: &erasable,
             members: self.members,
+            reports_unchanged: database.features().enables(Feature::UnchangedRequests),
             replication: own.map(|data_center| Replication {
                 data_center,
                 events: at(&loaded.events, place),

@@ -198,7 +198,7 @@ pub(super) async fn send(
         let command = tim::message_command(&service.runtime.ids, message)?;
         match service.submit(&sender, command).await? {
             Outcome::Stored { mid, .. } => Ok(mid.0),
-            Outcome::Relayed => Err(Problem::field("id", "the message was not stored")),
+            Outcome::Relayed | Outcome::Unchanged => Err(Problem::field("id", "the message was not stored")),
         }
     };
     let number = caller.change("send_upload", concerned, work).await?;

@@ -159,6 +159,7 @@ fn to_refusal(refusal: Option<Refusal>) -> peer::Refusal {
         Some(Refusal::Deferred) => peer::Refusal::Deferred,
         Some(Refusal::TooManyRequests) => peer::Refusal::TooManyRequests,
         Some(Refusal::EventTooLarge) => peer::Refusal::EventTooLarge,
+        Some(Refusal::Unchanged) => peer::Refusal::Unchanged,
     }
 }
 
@@ -200,5 +201,6 @@ fn refusal(refusal: peer::Refusal) -> Option<Refusal> {
         peer::Refusal::Deferred => Refusal::Deferred,
         peer::Refusal::TooManyRequests => Refusal::TooManyRequests,
         peer::Refusal::EventTooLarge => Refusal::EventTooLarge,
+        peer::Refusal::Unchanged => Refusal::Unchanged,
     })
 }

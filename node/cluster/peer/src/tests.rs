@@ -177,6 +177,7 @@ fn answers() {
         Refusal::Deferred,
         Refusal::TooManyRequests,
         Refusal::EventTooLarge,
+        Refusal::Unchanged,
     ];
     let mut all: Vec<Answer> = refused.into_iter().map(Answer::Refused).collect();
     all.extend([Answer::Conflict, Answer::Busy]);

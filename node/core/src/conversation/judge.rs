@@ -58,6 +58,8 @@ pub struct Found<'a> {
     pub members: &'a [RoomMember],
     /// Set if the cluster replicates to other data centres.
     pub replication: Option<Replication<'a>>,
+    /// Whether every node understands [`Refusal::Unchanged`].
+    pub reports_unchanged: bool,
 }
 
 /// Decides a batch against the locked state of its conversation and what else was found under the lock; `now_ns` is the
@@ -116,6 +118,7 @@ pub fn decide_with(
         encrypted_members_max: batch.encrypted_members_max,
         now_ns,
         replication: found.replication,
+        reports_unchanged: found.reports_unchanged,
         events: Vec::new(),
     };
     let mut verdicts: Vec<Verdict> = batch
@@ -223,6 +226,7 @@ pub struct Judge<'a> {
     encrypted_members_max: u32,
     now_ns: i64,
     replication: Option<Replication<'a>>,
+    reports_unchanged: bool,
     /// The events that this batch has stored.
     events: Vec<EventRecord>,
 }
@@ -259,16 +263,40 @@ impl Judge<'_> {
             return Verdict::Known(entry.clone());
         }
         let allowed = self.rights(submission);
-        match allowed.and_then(|allowed| self.check_keys(submission).map(|()| allowed)) {
-            Err(refusal) => self.refuse(submission, refusal),
-            Ok(allowed) => match self.replication {
-                Some(replication) => self.originate(replication.data_center, submission, allowed),
-                None => {
-                    let entry = self.entry(submission, &allowed, None);
-                    self.annotate(allowed.target, &entry);
-                    self.store(submission, allowed, entry)
-                }
-            },
+        let mut allowed = match allowed.and_then(|allowed| self.check_keys(submission).map(|()| allowed)) {
+            Ok(allowed) => allowed,
+            Err(refusal) => return self.refuse(submission, refusal),
+        };
+        if self.changes_nothing(submission.operation, &allowed) {
+            // An event must still be written, because it may override a concurrent change in another data centre.
+            if self.replication.is_none() && self.reports_unchanged {
+                return self.refuse(submission, Refusal::Unchanged);
+            }
+            allowed.kind = EntryKind::Unannounced;
+        }
+        if let Some(replication) = self.replication {
+            return self.originate(replication.data_center, submission, allowed);
+        }
+        let entry = self.entry(submission, &allowed, None);
+        self.annotate(allowed.target, &entry);
+        self.store(submission, allowed, entry)
+    }
+
+    /// Whether an allowed operation sets a state that already holds.
+    fn changes_nothing(&self, operation: Operation, allowed: &Allowed) -> bool {
+        use RoomOperation::{Ban, Block, Configure, Modify, Mute};
+        match (operation, &allowed.step) {
+            (Operation::AddFriend | Operation::RemoveFriend | Operation::BlockAccount, _) => {
+                allowed.relations == self.state.relations && allowed.refusal.is_none()
+            }
+            (Operation::Room(Ban | Block | Configure | Modify | Mute), Some(step)) => {
+                let is_stored = |row: &RoomMember| self.members.get(&row.account) == Some(row);
+                step.room
+                    .as_ref()
+                    .is_none_or(|room| self.state.room.as_deref() == Some(room))
+                    && step.member.as_ref().is_none_or(is_stored)
+            }
+            _ => false,
         }
     }
 
@@ -353,7 +381,7 @@ impl Judge<'_> {
             audience: step.map(|step| step.audience.clone()).unwrap_or_default(),
             body: match (submission.operation, kind) {
                 // How a room was changed is in the room; of the entry the place is enough.
-                (Operation::Room(_), EntryKind::Unannounced) => Bytes::new(),
+                (Operation::Room(_) | Operation::AddFriend, EntryKind::Unannounced) => Bytes::new(),
                 (operation, _) if operation.on_keys().is_some() => Bytes::new(),
                 _ => submission.body.clone(),
             },

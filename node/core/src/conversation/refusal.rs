@@ -111,6 +111,9 @@ pub enum Refusal {
     /// The signed event would exceed the limit between clusters.
     #[error("the event is too large for other clusters")]
     EventTooLarge,
+    /// The request is allowed, but its result already holds. Clients see a success.
+    #[error("the request changes nothing")]
+    Unchanged,
 }
 
 impl Refusal {
@@ -118,9 +121,11 @@ impl Refusal {
     #[must_use]
     pub fn wire_code(self) -> i32 {
         match self {
-            Self::AlreadyMember | Self::AlreadyApplied | Self::AlreadyReplicated | Self::AlreadyEncrypted => {
-                4101
-            }
+            Self::AlreadyMember
+            | Self::AlreadyApplied
+            | Self::AlreadyReplicated
+            | Self::AlreadyEncrypted
+            | Self::Unchanged => 4101,
             Self::OtherwiseRelated => 4103,
             Self::NotRelated
             | Self::NoSuchMessage

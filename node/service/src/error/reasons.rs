@@ -247,6 +247,7 @@ fn of_conversation(refusal: Refusal) -> Explanation {
             "between clusters, a message has at most 1 MiB and a room's profile less than 64 KiB",
             "shorten it, or send the content as an attachment",
         ),
+        Refusal::Unchanged => rule("unchanged", "the request changes nothing", "no action is needed"),
         // Only the border gateway gets these, and it handles them itself.
         Refusal::MissingDependency | Refusal::AlreadyReplicated | Refusal::Deferred => rule(
             "replication",

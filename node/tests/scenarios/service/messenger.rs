@@ -37,7 +37,7 @@ async fn post(
     let command = tim::message_command(&service.runtime.ids, message)?;
     Ok(match service.submit(from, command).await? {
         Outcome::Stored { mid, .. } => mid,
-        Outcome::Relayed => Mid(0),
+        Outcome::Relayed | Outcome::Unchanged => Mid(0),
     })
 }
 

@@ -93,7 +93,7 @@ async fn send(
     assert_eq!(relayed.err(), stored.clone().err());
     match stored? {
         Outcome::Stored { mid, .. } => Ok(mid),
-        Outcome::Relayed => panic!("not stored"),
+        Outcome::Relayed | Outcome::Unchanged => panic!("not stored"),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{Allowed, Judge};
 use crate::conversation::{
-    Grants, KeyOperation, MemberList, Refusal, RoomBody, Submission, Write, next_key_epoch,
+    Grants, KeyOperation, MemberList, Refusal, RoomBody, Standing, Submission, Write, next_key_epoch,
 };
 use crate::id::AccountId;
 
@@ -70,7 +70,9 @@ impl Judge<'_> {
                 let row = allowed.step.as_ref().and_then(|step| step.member.as_ref());
                 row.is_some_and(|row| {
                     let before = self.members.get(&row.account).map(|before| before.standing);
-                    before.unwrap_or_default() != row.standing
+                    // An outsider's join request or block must not make the members' messages stale.
+                    let access = |standing: Standing| (standing.is_member(), standing.is_banned());
+                    access(before.unwrap_or_default()) != access(row.standing)
                 })
             }
         }

@@ -90,6 +90,7 @@ impl Site {
                 data_center: DataCenterNumber(self.number),
                 events: &events,
             }),
+            ..Found::default()
         };
         let batch = ConversationBatch {
             conversation: ConversationId([7; 16]),

@@ -53,6 +53,11 @@ pub(crate) fn outcome(
                 }
             }
         }
+        Outcome::Refused(conversation::Refusal::Unchanged) => {
+            if let Some(pending) = pending {
+                succeeded(connection, &pending);
+            }
+        }
         Outcome::Refused(refusal) => {
             if let Some(pending) = pending {
                 refused(connection, pending, refusal);

@@ -73,6 +73,7 @@ impl Log {
                 data_center,
                 events: &events,
             }),
+            ..Found::default()
         };
         Some(decide(found, &batch))
     }

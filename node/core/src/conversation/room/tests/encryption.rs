@@ -81,6 +81,8 @@ fn epoch_changes_exactly_when_the_readers_may_have_changed() {
         ("m", "p", Ban, Bytes::new(), true),
         ("p", "p", Leave, Bytes::new(), true),
         ("p", "p", Block, Bytes::new(), true),
+        ("x", "x", Block, Bytes::new(), false),
+        ("x", "x", RoomOperation::Join, Bytes::new(), false),
         ("x", "x", Rekey, Bytes::new(), true),
         ("f", "f", RoomOperation::MemberList, member_list(), true),
         (
