@@ -42,7 +42,7 @@ pub struct Keep {
     /// Those that not every device has confirmed stay until they are so old; `None`: it does not matter who has confirmed
     /// what. Not for rooms.
     pub undelivered_ns: Option<i64>,
-    /// Only so many entries stay, notices and what was taken back among them; `None`: any number.
+    /// Only so many entries that are [written by participants](EntryKind::is_by_participant) stay, with the others between them.
     pub entries_max: Option<u64>,
 }
 
@@ -88,6 +88,8 @@ struct Candidate {
     slot: i32,
     conversation: RowKey,
     head: u64,
+    /// Earlier entries exceed [`Keep::entries_max`]. An upper bound until [`Transaction::count`] has run.
+    kept_from: u64,
     keep: Keep,
     is_direct: bool,
     is_replicated: bool,
@@ -166,8 +168,7 @@ impl Candidate {
     fn goes(&self, seq: u64, timestamp_ns: i64, confirmed: Option<u64>, now_ns: i64) -> bool {
         let is_older = |age_ns: i64| timestamp_ns < now_ns.saturating_sub(age_ns);
         let is_old = self.keep.age_ns.is_some_and(is_older);
-        let is_beyond = |most: u64| seq <= self.head.saturating_sub(most);
-        let is_many = self.keep.entries_max.is_some_and(is_beyond);
+        let is_many = seq < self.kept_from;
         let waits = match (confirmed, self.keep.undelivered_ns) {
             (Some(confirmed), Some(undelivered_ns)) => seq > confirmed && !is_older(undelivered_ns),
             _ => false,
@@ -226,12 +227,39 @@ impl Transaction {
             let found = candidate(row, retention, now_ns).map_err(|error| self.database.error(error))?;
             let (cursor, candidate) = found;
             last = Some(cursor);
-            candidates.extend(candidate);
+            if let Some((mut candidate, (seq, timestamp_ns))) = candidate {
+                candidate.kept_from = self.count(&candidate).await?;
+                candidates.extend(
+                    candidate
+                        .goes(seq, timestamp_ns, None, now_ns)
+                        .then_some(candidate),
+                );
+            }
             encrypted.extend(retained(row, cursor, now_ns).map_err(|error| self.database.error(error))?);
         }
         let is_full = rows.len() == PAGE_CONVERSATIONS as usize;
         let expired = self.with_expired_grants(&encrypted).await?;
         Ok((candidates, expired, last.filter(|_| is_full)))
+    }
+
+    /// Returns the oldest entry that [`Keep::entries_max`] keeps, or 0. Notices do not count, or any account could push a
+    /// conversation's messages out with them.
+    async fn count(&self, candidate: &Candidate) -> Result<u64, StoreError> {
+        let Some(max) = candidate.keep.entries_max.filter(|_| candidate.kept_from > 1) else {
+            return Ok(0);
+        };
+        let kinds = EntryKind::all().filter(|kind| kind.is_by_participant());
+        let kinds: Vec<String> = kinds.map(|kind| kind.to_code().to_string()).collect();
+        let text = format!(
+            "SELECT seq FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} AND kind IN ({}) \
+             ORDER BY seq DESC LIMIT 1 OFFSET {}",
+            kinds.join(", "),
+            max.saturating_sub(1),
+        );
+        let values = vec![candidate.slot.into(), candidate.conversation.to_vec().into()];
+        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
+        let seq = rows.first().map(|row| read::number(row, 0)).transpose();
+        Ok(seq.map_err(|error| self.database.error(error))?.unwrap_or(0))
     }
 
     /// Removes the beginning of a conversation, as far as it is to go; how many entries.
@@ -349,11 +377,14 @@ fn retained(row: &QueryResult, of: WalkCursor, now_ns: i64) -> Result<Option<Ret
     Ok((read::is_encrypted(row, 3)? && retained.seq > 1).then_some(retained))
 }
 
+/// The `seq` and the timestamp of a conversation's oldest entry.
+type Oldest = (u64, i64);
+
 fn candidate(
     row: &QueryResult,
     retention: &Retention,
     now_ns: i64,
-) -> Result<(WalkCursor, Option<Candidate>), sea_orm::DbErr> {
+) -> Result<(WalkCursor, Option<(Candidate, Oldest)>), sea_orm::DbErr> {
     let cursor = WalkCursor {
         slot: row.try_get_by_index(0)?,
         conversation: read::key(row, 1)?,
@@ -376,16 +407,19 @@ fn candidate(
         (false, true) => retention.system,
         (false, false) => retention.direct,
     };
+    let head = read::number(row, 2)?;
     let candidate = Candidate {
         slot: cursor.slot,
         conversation: cursor.conversation,
-        head: read::number(row, 2)?,
+        head,
+        kept_from: keep.entries_max.map_or(0, |max| (head + 1).saturating_sub(max)),
         keep,
         is_direct: !is_room && !is_system,
         is_replicated: read::is_replicated(row, 3)?,
     };
-    let goes = candidate.goes(oldest.max(0) as u64, row.try_get_by_index(5)?, None, now_ns);
-    Ok((cursor, goes.then_some(candidate)))
+    let oldest = (oldest.max(0) as u64, row.try_get_by_index(5)?);
+    let goes = candidate.goes(oldest.0, oldest.1, None, now_ns);
+    Ok((cursor, goes.then_some((candidate, oldest))))
 }
 
 #[cfg(test)]
@@ -394,10 +428,11 @@ mod tests {
 
     #[test]
     fn what_goes_is_old_or_too_much_and_not_waited_for() {
-        let with = |keep| Candidate {
+        let with = |keep: Keep| Candidate {
             slot: 0,
             conversation: RowKey::default(),
             head: 10,
+            kept_from: keep.entries_max.map_or(0, |max| 11 - max),
             keep,
             is_direct: true,
             is_replicated: false,

@@ -89,6 +89,17 @@ impl EntryKind {
         (Self::System, 40),
     ];
 
+    /// Returns every kind.
+    pub fn all() -> impl Iterator<Item = Self> {
+        Self::CODES.into_iter().map(|(kind, _)| kind)
+    }
+
+    /// Whether it takes permission to send, or stands for a message that took it. Outsiders can cause the other kinds.
+    #[must_use]
+    pub fn is_by_participant(self) -> bool {
+        self.has_content() && self.notice_type().is_none()
+    }
+
     /// tim's `bnType` of a notice.
     #[must_use]
     pub fn notice_type(self) -> Option<i32> {

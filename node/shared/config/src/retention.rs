@@ -21,7 +21,7 @@ pub struct Retention {
     /// Direct and system messages that some device has not confirmed are kept until this age, in seconds. If 0, the
     /// normal retention period applies.
     pub undelivered_seconds: u64,
-    /// Maximum entries kept per conversation. The oldest are deleted first. 0 disables the limit.
+    /// Maximum messages, edits and reactions kept per conversation. The oldest are deleted first. 0 disables the limit.
     pub entries_per_conversation_max: u64,
     /// Delay between retention scans, in seconds.
     pub interval_seconds: u64,

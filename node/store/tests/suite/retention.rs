@@ -139,6 +139,16 @@ async fn only_so_many_entries_stay(engine: Engine) {
     };
     assert_eq!(walk(&database, &direct(most), NOW_NS).await, 17);
     assert_eq!(left(&database, pair.id).await, [18, 19, 20, 21, 22]);
+    // A non-friend can cause any number of notices.
+    let notices = [Operation::RemoveFriend, Operation::AddFriend]
+        .repeat(5)
+        .into_iter();
+    let notices = notices.map(|operation| submission(&pair, &pair.other, &pair.one, operation, b""));
+    assert_eq!(
+        stored(&append_one(&database, pair.batch(3, notices.collect())).await).len(),
+        10
+    );
+    assert_eq!(walk(&database, &direct(most), NOW_NS).await, 0);
 }
 
 async fn what_waits_for_a_device_has_a_time_of_its_own(engine: Engine) {
