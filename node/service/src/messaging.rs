@@ -34,7 +34,13 @@ impl Service {
             Box::pin(list_own(&self.runtime.databases, &to)).await?;
             true
         } else {
-            self.authorise(from, &to, within.as_ref(), burnt).await?
+            match self.authorise(from, &to, within.as_ref(), burnt).await {
+                // The home lets the author revoke without any basis.
+                Err(Error::Rule(_) | Error::DeniedByPolicy) if matches!(operation, Operation::Revoke(_)) => {
+                    false
+                }
+                basis => basis?,
+            }
         };
         if let Some(room) = within.filter(|_| operation.erases().is_none()) {
             Box::pin(self.writable_room(&room, &from.account)).await?;

@@ -324,7 +324,8 @@ impl Judge<'_> {
             Operation::AddFriend => add_friend(relations, sender, peer),
             Operation::RemoveFriend => remove_friend(relations, sender, peer),
             Operation::BlockAccount => block_account(relations, sender, peer),
-            Operation::Revoke(_) => as_sender(EntryKind::Revoke),
+            // An author can always revoke its message. Others learn only that they may not write here.
+            Operation::Revoke(_) => on_target(EntryKind::Revoke).or_else(|_| as_sender(EntryKind::Revoke)),
             Operation::Burn(_) => as_sender(EntryKind::Burn),
             Operation::Edit(_) => as_sender(EntryKind::Edit),
             Operation::React(_) => as_sender(EntryKind::Reaction),

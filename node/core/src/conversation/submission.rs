@@ -23,7 +23,7 @@ pub enum Operation {
     /// No messages and no requests of the other account any more (tim rtype 7). The lists as with
     /// [`Operation::AddFriend`].
     BlockAccount,
-    /// The sender takes back the message with this `mid` (tim odType 2). Needs friendship.
+    /// The sender takes back the message with this `mid` (tim odType 2). Needs no friendship.
     Revoke(Mid),
     /// The receiver has read the message with this `mid`, nobody shall again (tim odType 3). Needs friendship.
     Burn(Mid),

@@ -266,15 +266,11 @@ async fn messages_within_a_room_reach_one_member(nodes: usize) {
     people.at("a").send_struct(Command::Message, &private).await;
     let refused = people.at("a").ack(Command::Message).await;
     assert_eq!(refused.error.unwrap().code, Some(4105));
-    // What it was sent there the receiver burns all the same, and need not name the room; its sender has to.
+    // What it was sent there the receiver burns all the same, and need not name the room.
     let erase = |to: String, od_type| TimMessage {
         mid,
         ..TimMessage::direct(to, od_type)
     };
-    let revoke = erase(people.id("b"), operation::REVOKE);
-    people.at("a").send_struct(Command::RevokeMessage, &revoke).await;
-    let refused = people.at("a").ack(Command::RevokeMessage).await;
-    assert_eq!(refused.error.unwrap().code, Some(4105));
     let burn = erase(people.id("a"), operation::BURN);
     people.at("b").send_struct(Command::BurnMessage, &burn).await;
     let ack = people.at("b").ack(Command::BurnMessage).await;

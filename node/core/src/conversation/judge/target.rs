@@ -23,7 +23,17 @@ impl Judge<'_> {
         let Some(mid) = operation.target() else {
             return Ok(None);
         };
-        let (event, message) = self.find_message(submission, mid).ok_or(Refusal::NoSuchMessage)?;
+        let found = self.find_message(submission, mid);
+        let is_own = found.is_some_and(|(_, message)| message.sender == *sender);
+        let is_member = || {
+            self.members
+                .get(sender)
+                .is_some_and(|row| row.standing.is_member())
+        };
+        if matches!(operation, Operation::Room(RoomOperation::Revoke(_))) && !is_own && !is_member() {
+            return Err(Refusal::NotAMember);
+        }
+        let (event, message) = found.ok_or(Refusal::NoSuchMessage)?;
         let (author, seq) = (&message.sender, message.seq);
         let require = |holds: bool, refusal| holds.then_some(()).ok_or(refusal);
         match operation {
@@ -35,17 +45,22 @@ impl Judge<'_> {
                 require(!is_full, Refusal::TooManyAnnotations)?;
             }
             Operation::Edit(_) | Operation::Room(RoomOperation::Edit(_)) => {
-                require(author == sender, Refusal::NotTheirs)?;
+                require(is_own || self.is_visible(sender, seq), Refusal::NoSuchMessage)?;
+                require(is_own, Refusal::NotTheirs)?;
                 let edits = self.annotations_of(seq).map_or(0, |known| known.edits.len());
                 require(edits < MAX_EDITS, Refusal::TooManyAnnotations)?;
             }
             Operation::Room(RoomOperation::Revoke(_)) => {
                 let room = self.state.room.as_ref();
                 let outranks = room.is_some_and(|room| room.rank(sender) > room.rank(author));
-                require(author == sender || outranks, Refusal::NotTheirs)?;
+                require(
+                    is_own || outranks || self.is_visible(sender, seq),
+                    Refusal::NoSuchMessage,
+                )?;
+                require(is_own || outranks, Refusal::NotTheirs)?;
             }
             Operation::Burn(_) => require(*author == submission.peer, Refusal::NotTheirs)?,
-            _ => require(author == sender, Refusal::NotTheirs)?,
+            _ => require(is_own, Refusal::NotTheirs)?,
         }
         Ok(Some(Target { event, seq }))
     }

@@ -430,13 +430,14 @@ fn a_message_is_erased_once_and_by_whom_it_belongs_to() {
         relations: Relations::default(),
         ..state
     };
-    let (verdicts, _, _) = apply(
-        &strangers,
-        &known,
-        &batch(1, vec![submission("a", "b", 7, revoke)]),
-        1,
+    let revokes = vec![submission("b", "a", 6, revoke), submission("a", "b", 7, revoke)];
+    let (verdicts, _, _) = apply(&strangers, &known, &batch(1, revokes), 1);
+    assert_eq!(verdicts[0], Verdict::Refuse(Refusal::NotFriends));
+    assert_eq!(
+        stored(&verdicts[1]).kind,
+        EntryKind::Revoke,
+        "its author needs no friendship"
     );
-    assert_eq!(verdicts, [Verdict::Refuse(Refusal::NotFriends)]);
 }
 
 #[test]

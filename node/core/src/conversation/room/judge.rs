@@ -75,7 +75,6 @@ pub(crate) fn judge(
         RoomOperation::Application => of.speak(EntryKind::RoomApplication),
         RoomOperation::Edit(_) => of.speak(EntryKind::RoomEdit),
         RoomOperation::React(_) => of.speak(EntryKind::RoomReaction),
-        RoomOperation::Revoke(_) if !of.is_member(of.sender) => Err(Refusal::NotAMember),
         RoomOperation::Revoke(_) | RoomOperation::Delete(_) => Ok(Step::of(EntryKind::RoomRevoke)),
         RoomOperation::Mute => of.mute(submission),
         RoomOperation::Configure => of.configure(submission),

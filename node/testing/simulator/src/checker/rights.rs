@@ -58,20 +58,21 @@ impl Conversation {
             }
             Operation::Message
             | Operation::Application
-            | Operation::Revoke(_)
             | Operation::Burn(_)
             | Operation::Edit(_)
             | Operation::React(_) => {
                 return (added.len() < 2).then_some("the two are no friends");
             }
-            Operation::Room(RoomOperation::Message | RoomOperation::Revoke(_)) => {
+            Operation::Room(RoomOperation::Message) => {
                 let is_member = self
                     .members
                     .as_ref()
                     .is_some_and(|members| members.contains(&sender));
                 return (!is_member).then_some("its sender is not in the room");
             }
-            Operation::Room(_)
+            // An author can always revoke.
+            Operation::Revoke(_)
+            | Operation::Room(_)
             | Operation::System
             | Operation::Delete(_)
             | Operation::Encrypt

@@ -45,7 +45,7 @@ fn administrator_deletes_a_message_of_a_former_member() {
     let mut world = World::with_members(false);
     let said = world.done("p", "p", Message);
     world.done("p", "p", Leave);
-    assert_eq!(world.refusal("p", Revoke(said.mid())), Some(Refusal::NotAMember));
+    assert_eq!(world.refusal("x", Revoke(said.mid())), Some(Refusal::NotAMember));
     assert_eq!(
         world.done("p", "p", Delete(said.mid())).kind,
         EntryKind::RoomRevoke
