@@ -11,7 +11,7 @@ use tim_peer::federation::REACTION_DATA_BYTES_MAX;
 use tim_wire::TimMessage;
 use tim_wire::extension::message::{
     ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, CONTENT_WITHHELD, EDIT, KEY_EPOCH,
-    REACTION, REACTION_BYTES_MAX, REPLY_TO,
+    REACTION, REACTION_BYTES_MAX, REPLY_TO, TRUNCATED,
 };
 use tim_wire::structs::operation::{BURN, NORMAL, REVOKE};
 
@@ -65,6 +65,8 @@ pub(crate) fn sanitize(message: &mut TimMessage) -> Result<(), Error> {
                 extend.retain(|key, _| !key.starts_with(RESERVED_PREFIX));
             }
         }
+        // A client may erase by sending back a copy of the message.
+        REVOKE | BURN => (message.data_string, message.data_binary, message.extend) = (None, None, None),
         _ => return check_reserved_keys(message),
     }
     (message.extra, message.udtype, message.udshow, message.bn_type) = (None, None, None, None);
@@ -100,14 +102,16 @@ fn check_reserved_keys(message: &mut TimMessage) -> Result<(), Error> {
     let Some(extend) = &mut message.extend else {
         return Ok(());
     };
-    for key in [ATTACHMENT_NAME, ATTACHMENT_TYPE, ATTACHMENT_SIZE] {
+    for key in [
+        ATTACHMENT_NAME,
+        ATTACHMENT_TYPE,
+        ATTACHMENT_SIZE,
+        CONTENT_WITHHELD,
+        TRUNCATED,
+    ] {
         extend.remove(key);
     }
-    // A client may revoke or burn by sending back a copy of the message.
-    if message.od_type != NORMAL
-        && extend.remove(ATTACHMENT).is_some()
-        && !matches!(message.od_type, REVOKE | BURN)
-    {
+    if message.od_type != NORMAL && extend.contains_key(ATTACHMENT) {
         return Err(Error::Invalid(format!(
             "message.extend: {ATTACHMENT} is valid only with odType 1"
         )));
@@ -181,16 +185,27 @@ mod tests {
 
     #[test]
     fn sender_cannot_set_server_keys() {
-        let forged = [(ATTACHMENT, "a"), (ATTACHMENT_SIZE, "1"), ("own", "1")];
+        let forged = [
+            (ATTACHMENT, "a"),
+            (ATTACHMENT_SIZE, "1"),
+            (CONTENT_WITHHELD, "1"),
+            (TRUNCATED, "1"),
+            ("own", "1"),
+        ];
         for (od_type, kept) in [
             (NORMAL, &[(ATTACHMENT, "a"), ("own", "1")][..]),
             (EDIT, &[("own", "1")]),
-            (REVOKE, &[("own", "1")]),
         ] {
             let result = sanitized(message(od_type, "text", &forged));
             assert_eq!(result, Ok(message(od_type, "text", kept)));
         }
         assert_eq!(sanitized(message(REACTION, "+", &forged)).unwrap().extend, None);
+        for od_type in [REVOKE, BURN] {
+            assert_eq!(
+                sanitized(message(od_type, "text", &forged)),
+                Ok(TimMessage::direct("bob", od_type))
+            );
+        }
         for od_type in [5, 31] {
             assert!(sanitized(message(od_type, "text", &forged)).is_err());
         }

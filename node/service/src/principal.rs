@@ -42,12 +42,17 @@ impl Principal {
     }
 
     /// The sender's address in an entry. A reaction names only the account, because its body is copied into the message's
-    /// annotations.
+    /// annotations. An erasure omits the device's free text, because an account that may not send can still erase.
     pub(crate) fn address_for(&self, operation: Operation) -> Cow<'_, Tid> {
         match operation {
             Operation::React(_) | Operation::Room(RoomOperation::React(_)) => {
                 Cow::Owned(Tid::of(self.account.as_str()))
             }
+            _ if operation.erases().is_some() => Cow::Owned(Tid {
+                resource: None,
+                extend: None,
+                ..Tid::clone(&self.address)
+            }),
             _ => Cow::Borrowed(&self.address),
         }
     }

@@ -4,6 +4,7 @@ use super::frames;
 use crate::refusal::Refusal;
 use bytes::Bytes;
 use tim_node_runtime::session::Relayed;
+use tim_wire::extension::message::TRUNCATED;
 use tim_wire::frame::{BigData, server_frame};
 use tim_wire::{Command, ErrorCode, TimAck, TimMessage, WireStruct};
 
@@ -11,8 +12,6 @@ use tim_wire::{Command, ErrorCode, TimAck, TimMessage, WireStruct};
 pub(super) const MARKER: &str = "… [truncated]";
 /// The same for big strings, which atim decodes as ISO 8859-1.
 const ASCII_MARKER: &[u8] = b"... [truncated]";
-/// Key in `extend` of a truncated message, for the application. Its value is the original size in bytes.
-const TRUNCATED_KEY: &str = "tim.truncated";
 /// Size of a truncated text with its marker. Every small-buffer client decodes a field of this size.
 const TRUNCATED_TEXT_BYTES: usize = 1 << 10;
 /// Most bytes that a frame adds around a single message.
@@ -48,7 +47,7 @@ pub(super) fn message(payload: Bytes, form: frames::Form) -> Bytes {
     }
     let start = &text[..text.floor_char_boundary(TRUNCATED_TEXT_BYTES - MARKER.len())];
     message.data_string = Some(format!("{start}{MARKER}"));
-    let flag = (TRUNCATED_KEY.to_owned(), payload.len().to_string());
+    let flag = (TRUNCATED.to_owned(), payload.len().to_string());
     message.extend.get_or_insert_default().extend([flag.clone()]);
     let truncated = message.encode_payload(form.encoding);
     if maps_fit && fits_frame(&truncated) {

@@ -61,6 +61,8 @@ pub mod message {
     pub const REPLY_TO: &str = "tim.reply_to";
     /// Key of `extend`, set by the server: this edit has no content because the room hides its history. Read the message from history.
     pub const CONTENT_WITHHELD: &str = "tim.content_withheld";
+    /// Key in `extend` of a message that was truncated for a client with small buffers. Its value is the original size in bytes.
+    pub const TRUNCATED: &str = "tim.truncated";
     /// Key of `extend`: the ID of an uploaded attachment.
     pub const ATTACHMENT: &str = "tim.attachment";
     /// Key of `extend`, set by the server: the attachment's file name.
