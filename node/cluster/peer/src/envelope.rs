@@ -161,7 +161,7 @@ impl Envelope {
         let (from_tid, to_tid) = addresses(entry, to, self.stamp.from_tid, self.stamp.to_tid);
         let only_account = |tid: Option<Tid>| tid.map(|tid| Tid::of(tid.node));
         let stamp = MessageStamp {
-            id: offline.then(|| entry.wire_id()),
+            id: Some(entry.wire_id()),
             mid: self.stamp.mid.or(Some(mid(entry.mid()))),
             timestamp: Some(entry.timestamp_ns),
             from_tid: only_account(from_tid).or_else(|| offline.then(|| Tid::of(to.as_str()))),
