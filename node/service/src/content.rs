@@ -5,8 +5,10 @@ use crate::command::Body;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
+use bytes::Bytes;
 use std::collections::BTreeMap;
 use tim_core::id::MessageKey;
+use tim_node_runtime::session::Envelope;
 use tim_peer::federation::REACTION_DATA_BYTES_MAX;
 use tim_wire::TimMessage;
 use tim_wire::extension::message::{
@@ -31,6 +33,13 @@ pub fn merge_edit(original: TimMessage, edit: TimMessage) -> TimMessage {
         extend: (!extend.is_empty()).then_some(extend),
         ..original
     }
+}
+
+/// [`merge_edit`] for stored bodies.
+pub(crate) fn merge_stored_edit(original: &Bytes, edit: &Bytes) -> Option<Bytes> {
+    let envelope = Envelope::open(original).ok()?;
+    let edit = Envelope::open(edit).ok()?.message().ok()?;
+    Some(envelope.with_content(merge_edit(envelope.clone().message().ok()?, edit)))
 }
 
 /// Returns an edit as other accounts receive it. In a room with hidden history it has no content, because members who cannot read
@@ -79,7 +88,7 @@ fn sanitize_reaction(message: &mut TimMessage) -> Result<(), Error> {
     message.data_binary.take_if(|_| epoch.is_none());
     message.extend = epoch.map(|epoch| [epoch].into());
     let text_bytes = message.data_string.as_ref().map_or(0, String::len);
-    let data_bytes = message.data_binary.as_ref().map_or(0, bytes::Bytes::len);
+    let data_bytes = message.data_binary.as_ref().map_or(0, Bytes::len);
     for (field, bytes, max) in [
         ("dataString", text_bytes, REACTION_BYTES_MAX),
         ("dataBinary", data_bytes, REACTION_DATA_BYTES_MAX),

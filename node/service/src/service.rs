@@ -3,6 +3,7 @@
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::audience::Audiences;
+use crate::content::merge_stored_edit;
 use crate::online_news::OnlineNews;
 use crate::pending_events::PendingEvents;
 use crate::push::Push;
@@ -28,6 +29,7 @@ pub struct Service {
 
 impl Service {
     pub fn new(runtime: Arc<Runtime>, accounts: Accounts, push: Push, network: Option<Arc<Network>>) -> Self {
+        runtime.databases.store().merge_edits_with(merge_stored_edit);
         Self {
             accounts: Arc::new(accounts),
             attachments: Arc::new(Attachments::new(Arc::clone(&runtime))),

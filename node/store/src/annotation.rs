@@ -7,6 +7,7 @@ mod read;
 use tim_core::conversation::Annotations;
 use tim_core::id::{Seq, Slot};
 
+use crate::contents::Fields;
 use crate::erase::Deletion;
 use crate::error::StoreError;
 use crate::keys::RowKey;
@@ -47,10 +48,17 @@ impl Database {
         seq: Seq,
         sealed: Vec<u8>,
     ) -> Result<Annotations, StoreError> {
-        match self.decrypt::<(Seq, Annotations)>(place(&ANNOTATION, &[conversation]), sealed)? {
-            (stored, annotations) if stored == seq => Ok(annotations),
-            _ => Err(self.corrupt(&ANNOTATION, "the value belongs to another message")),
+        let plain = self.open_sealed(place(&ANNOTATION, &[conversation]), sealed)?;
+        let (mut fields, undecodable) = (Fields(&plain), |_| self.undecodable(&ANNOTATION));
+        let (stored, mut annotations): (Seq, Annotations) = fields.required().map_err(undecodable)?;
+        if stored != seq {
+            return Err(self.corrupt(&ANNOTATION, "the value belongs to another message"));
         }
+        let places: Vec<Option<Seq>> = fields.added().map_err(undecodable)?;
+        for (reaction, seq) in annotations.reactions.values_mut().zip(places) {
+            reaction.seq = seq;
+        }
+        Ok(annotations)
     }
 
     /// Decodes all columns of a row.
@@ -69,7 +77,12 @@ impl Database {
     }
 
     pub(crate) fn encode_annotation_row(&self, row: &AnnotationRow) -> Result<Row, StoreError> {
-        let fields = (row.seq, &row.annotations);
+        let reactions = row.annotations.reactions.values();
+        let fields = (
+            row.seq,
+            &row.annotations,
+            Vec::from_iter(reactions.map(|reaction| reaction.seq)),
+        );
         let sealed = self.encrypt(place(&ANNOTATION, &[&row.conversation]), &fields)?;
         let mut cells = row.key();
         cells.extend([Cell::Bytes(sealed), Cell::Number(row.version)]);

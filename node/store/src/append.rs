@@ -376,10 +376,13 @@ impl Locked<'_> {
                 if changed {
                     writes.add(database, one, &verdicts, &state, loaded.states.get(&place))?;
                     writes.add_members(database, one, &state, &members)?;
-                    writes.erase(one, &verdicts, &state, self.targets);
-                    writes
-                        .annotations
-                        .add((place, one), annotations, self.targets, state.version);
+                    writes.erase(database, one, &verdicts, &state, self.targets)?;
+                    writes.annotations.add(
+                        database,
+                        (place, one),
+                        (&verdicts, &state, annotations),
+                        self.targets,
+                    )?;
                     writes.announce(database, one, &verdicts, &state)?;
                 }
                 if let Some(peers) = peers.filter(|_| changed) {

@@ -76,6 +76,12 @@ impl Envelope {
         (bytes.freeze(), hash)
     }
 
+    /// Encodes these addresses with other content.
+    #[must_use]
+    pub fn with_content(&self, message: TimMessage) -> Bytes {
+        Self::sealed(message, &self.stamp, 0).0
+    }
+
     /// Reads what was sealed.
     ///
     /// # Errors

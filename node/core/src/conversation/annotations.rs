@@ -25,36 +25,53 @@ pub struct Reaction {
     pub timestamp_ns: i64,
     /// The entry's body.
     pub body: Bytes,
+    /// The entry's place. Older rows lack it, so the store appends it to the encoded annotations.
+    #[serde(skip)]
+    pub seq: Option<Seq>,
+}
+
+impl Reaction {
+    fn place(&self) -> Option<Seq> {
+        self.seq.or(self.mid.as_seq())
+    }
 }
 
 /// The annotations of one message. They are stored with postcard, so fields are only added at the end.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Annotations {
-    /// The edit entries in the order of history. The last holds the current content; all are erased with the message.
+    /// The edit entries in the order of history. The last holds the current content, and the others are erased.
     pub edits: BTreeMap<EventRef, Seq>,
     /// The reactions by account.
     pub reactions: BTreeMap<AccountId, Reaction>,
 }
 
 impl Annotations {
-    /// Records an edit entry.
-    pub fn edit(&mut self, entry: &Entry) {
-        let (mid, id) = (entry.mid(), entry.key);
+    /// Records an edit entry. Returns the place of the edit that is now replaced, which may be this one.
+    pub fn edit(&mut self, entry: &Entry) -> Option<Seq> {
+        let (mid, id, before) = (entry.mid(), entry.key, self.latest_edit());
         self.edits.insert(EventRef { mid, id }, entry.seq);
+        before
+            .into_iter()
+            .chain([entry.seq])
+            .find(|seq| Some(*seq) != self.latest_edit())
     }
 
-    /// Records a reaction entry, unless its sender has a later one.
-    pub fn react(&mut self, entry: &Entry) {
+    /// Records a reaction entry, unless its sender has a later one. Returns the place of the earlier of the two.
+    pub fn react(&mut self, entry: &Entry) -> Option<Seq> {
+        let known = self.reactions.get(&entry.sender);
+        let other = known.and_then(Reaction::place);
         // A data centre that was restored from a backup may use a `mid` twice.
-        let is_later = |known: &Reaction| (known.mid, &known.body) >= (entry.mid(), &entry.body);
-        if !self.reactions.get(&entry.sender).is_some_and(is_later) {
-            let reaction = Reaction {
-                mid: entry.mid(),
-                timestamp_ns: entry.timestamp_ns,
-                body: entry.body.clone(),
-            };
-            self.reactions.insert(entry.sender.clone(), reaction);
+        if known.is_some_and(|known| (known.mid, &known.body) >= (entry.mid(), &entry.body)) {
+            return (other != Some(entry.seq)).then_some(entry.seq);
         }
+        let reaction = Reaction {
+            mid: entry.mid(),
+            timestamp_ns: entry.timestamp_ns,
+            body: entry.body.clone(),
+            seq: Some(entry.seq),
+        };
+        self.reactions.insert(entry.sender.clone(), reaction);
+        other.filter(|other| *other != entry.seq)
     }
 
     /// Returns the place of the entry that holds the current content, if the message was edited.
@@ -63,10 +80,12 @@ impl Annotations {
         self.edits.values().next_back().copied()
     }
 
-    /// Returns the places of all edit entries in order. An edit that reached two data centres has two `mid`s but one place.
+    /// Returns the places of all edits and current reactions in order. One that reached two data centres has two `mid`s but
+    /// one place.
     #[must_use]
-    pub fn edit_places(&self) -> Vec<Seq> {
-        let places: BTreeSet<Seq> = self.edits.values().copied().collect();
+    pub fn places(&self) -> Vec<Seq> {
+        let reactions = self.reactions.values().filter_map(Reaction::place);
+        let places: BTreeSet<Seq> = self.edits.values().copied().chain(reactions).collect();
         places.into_iter().collect()
     }
 

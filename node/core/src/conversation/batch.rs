@@ -37,7 +37,7 @@ pub enum Verdict {
         becomes_friends: bool,
         /// The place of the message that becomes a tombstone with it.
         erases: Option<Seq>,
-        /// The places of that message's edits, which become tombstones too.
+        /// The places of the edits and reactions that become tombstones: those of that message, or the one that this entry replaces.
         erases_edits: Vec<Seq>,
         /// Who came into a room with it, or went.
         moves: Option<RoomMove>,

@@ -110,6 +110,7 @@ pub fn decide_with(
         fresh: Vec::new(),
         targets: found.targets,
         erased: Vec::new(),
+        replaced: Vec::new(),
         annotations: found.annotations,
         changed_annotations: BTreeMap::new(),
         members: rows_by_account(found.members),
@@ -217,6 +218,8 @@ pub struct Judge<'a> {
     targets: &'a [KnownEntry],
     /// Erased by this very batch.
     erased: Vec<Seq>,
+    /// The edit or reaction that the entry about to be stored replaces.
+    replaced: Vec<Seq>,
     annotations: &'a [(Seq, Annotations)],
     changed_annotations: BTreeMap<Seq, Option<Annotations>>,
     /// Rows of accounts of a room, as this batch has left them.
@@ -413,7 +416,9 @@ impl Judge<'_> {
         self.changed = true;
         let erases = submission.operation.erases().and(allowed.target);
         let erases = erases.map(|target| target.seq);
-        let erases_edits = erases.map(|seq| self.erase(seq)).unwrap_or_default();
+        let replaced = std::mem::take(&mut self.replaced);
+        self.erased.extend(&replaced);
+        let erases_edits = erases.map_or(replaced, |seq| self.erase(seq));
         self.fresh.push(KnownEntry::of(&entry, submission.content_hash));
         Verdict::Store {
             entry: Arc::new(entry),

@@ -4,7 +4,7 @@
 //! were taken back. A session that was given all of them would ask once per handful, and its client would wait for the end of its
 //! offline messages. So they are read and passed over here, in steps that grow.
 
-use tim_core::conversation::{Entry, EntryKind, QuietRuns, RoomMember, Shown, Standing};
+use tim_core::conversation::{Entry, EntryKind, QuietRuns, RoomMember, Shown, Standing, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, Seq};
 use tim_store::{Database, EntriesAfter, Position, StandingQuery, StoreError};
 
@@ -130,6 +130,37 @@ impl Reader<'_> {
         Ok(())
     }
 
+    /// Withholds from a former member the messages that were edited after it had left, because they hold the new content.
+    async fn erase_edited_later(
+        &self,
+        database: &Database,
+        entries: &mut Vec<Entry>,
+    ) -> Result<(), StoreError> {
+        let has_left =
+            |windows: &&Windows| windows.as_slice().last().is_some_and(|last| last.until.is_some());
+        let Some(windows) = self.position.windows.as_ref().filter(has_left) else {
+            return Ok(());
+        };
+        let places = entries
+            .iter()
+            .map(|entry| ((*self.conversation, entry.seq), self.epoch));
+        let found = database
+            .annotations(&Vec::from_iter(places), PAGE_BYTES_MAX)
+            .await?;
+        let found: Vec<_> = found.into_iter().map_while(|annotated| annotated.ok()?).collect();
+        entries.truncate(found.len());
+        for (entry, annotated) in entries.iter_mut().zip(found) {
+            if annotated
+                .annotations
+                .latest_edit()
+                .is_some_and(|edit| !windows.contains(edit))
+            {
+                *entry = entry.erased();
+            }
+        }
+        Ok(())
+    }
+
     /// The last of the entries, if the account is shown none of them and none is missing.
     fn last_unshown(&self, next: &Next) -> Option<Seq> {
         let last = next.entries.last()?.seq;
@@ -149,6 +180,7 @@ impl Reader<'_> {
         let mut entries = database.entries_after(query).await?;
         entries.retain(|entry| entry.seq <= shown.until);
         self.erase_answered(database, &mut entries).await?;
+        self.erase_edited_later(database, &mut entries).await?;
         Ok(entries)
     }
 

@@ -4,7 +4,8 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use sea_orm::{DbErr, QueryResult};
 use tim_core::conversation::{
-    Annotations, ConversationState, KnownEntry, KnownEvent, MemberCursor, Operation, RoomMember, concerned,
+    Annotations, ConversationState, Entry, KnownEntry, KnownEvent, MemberCursor, Operation, RoomMember,
+    concerned,
 };
 use tim_core::id::{AccountId, DeviceClass, Mid, Seq, Version};
 use tim_federation::presented_accounts;
@@ -50,8 +51,7 @@ pub(super) fn at<T>(values: &ByPlace<Vec<T>>, place: usize) -> &[T] {
 pub(super) struct Target {
     pub(super) known: KnownEntry,
     pub(super) client_key: Option<RowKey>,
-    /// Its sealed part without the body.
-    pub(super) tombstone: Vec<u8>,
+    pub(super) entry: Entry,
     /// Its stored annotations, with the version of their row.
     pub(super) annotations: Option<(Annotations, i64)>,
 }
@@ -412,7 +412,7 @@ impl Transaction {
     fn target(&self, conversation: &RowKey, row: &QueryResult) -> Result<Target, StoreError> {
         let (column, error) = (1 + read::ENTRY_COLUMN_COUNT, |error| self.database.error(error));
         let client_key: Option<Vec<u8>> = row.try_get_by_index(column).map_err(error)?;
-        let (known, tombstone) = self.database.erasable(conversation, row, 1)?;
+        let (known, entry) = self.database.erasable(conversation, row, 1)?;
         let annotations = match row
             .try_get_by_index::<Option<Vec<u8>>>(column + 1)
             .map_err(error)?
@@ -427,7 +427,7 @@ impl Transaction {
         Ok(Target {
             known,
             client_key: client_key.and_then(|key| RowKey::try_from(key).ok()),
-            tombstone,
+            entry,
             annotations,
         })
     }

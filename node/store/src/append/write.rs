@@ -1,6 +1,6 @@
 //! What a group commit writes.
 
-use tim_core::conversation::{ConversationState, EntryKind, RoomMember, Verdict};
+use tim_core::conversation::{ConversationState, Entry, EntryKind, RoomMember, Verdict};
 use tim_core::id::{AccountId, ContentHash, MessageKey, Seq, Version};
 
 use super::Prepared;
@@ -156,11 +156,12 @@ impl Writes {
     /// Takes down which entries lose their content: they are written again whole, so that a repartition notices.
     pub(super) fn erase(
         &mut self,
+        database: &Database,
         one: &Prepared<'_>,
         verdicts: &[Verdict],
         state: &ConversationState,
         targets: &[Target],
-    ) {
+    ) -> Result<(), StoreError> {
         for verdict in verdicts {
             let Verdict::Store {
                 erases: Some(erased), ..
@@ -171,22 +172,35 @@ impl Writes {
             let Some(target) = targets.iter().find(|target| target.known.seq == *erased) else {
                 continue;
             };
-            self.tombstones.push(tombstone_row(one, target, state.version));
+            self.tombstones.push(rewritten_row(
+                database,
+                one,
+                target,
+                &target.entry.erased(),
+                state.version,
+            )?);
         }
+        Ok(())
     }
 }
 
-/// Returns the row of an entry without its content.
-pub(super) fn tombstone_row(one: &Prepared<'_>, target: &Target, version: Version) -> Row {
+/// Returns the row that replaces the kind and the body of a stored entry.
+pub(super) fn rewritten_row(
+    database: &Database,
+    one: &Prepared<'_>,
+    target: &Target,
+    entry: &Entry,
+    version: Version,
+) -> Result<Row, StoreError> {
     let columns = Columns {
         seq: target.known.seq,
         key: target.known.key,
         client_key: target.client_key,
-        kind: EntryKind::Tombstone,
+        kind: entry.kind,
         timestamp_ns: target.known.timestamp_ns,
-        sealed: target.tombstone.clone(),
+        sealed: database.seal_decided(&one.conversation, entry, target.known.content_hash)?,
     };
-    entry_row(one, columns, version)
+    Ok(entry_row(one, columns, version))
 }
 
 /// What differs between the rows of a conversation's entries.

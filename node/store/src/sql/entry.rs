@@ -14,7 +14,7 @@ use crate::keys::RowKey;
 use crate::read;
 use crate::schema::MESSAGE;
 use crate::seal::{MAX_SEALED_BYTES, Place};
-use crate::store::Database;
+use crate::store::{Database, MergeEdit, Store};
 
 /// What is sealed with a body takes at most this much: the sender, its device, the client's id, the content's hash.
 const BESIDE_BODY_BYTES: usize = 1_024;
@@ -46,6 +46,13 @@ struct Opened {
     content_hash: ContentHash,
     /// Set if a newer version wrote the row. `entry` is then a placeholder that keeps its place and is shown to nobody.
     too_new: Option<StoreError>,
+}
+
+impl Store {
+    /// Makes an edit replace the stored content of its message. The store does not know the format of bodies.
+    pub fn merge_edits_with(&self, merge: MergeEdit) {
+        self.shared.merge_edit.get_or_init(|| merge);
+    }
 }
 
 impl Database {
@@ -139,16 +146,24 @@ impl Database {
         Ok(KnownEntry::of(&entry, content_hash))
     }
 
-    /// What decides whether an entry may be erased, and its sealed part as it is without the body.
+    /// What decides whether an entry may be erased, and the entry.
     pub(crate) fn erasable(
         &self,
         conversation: &RowKey,
         row: &QueryResult,
         column: usize,
-    ) -> Result<(KnownEntry, Vec<u8>), StoreError> {
+    ) -> Result<(KnownEntry, Entry), StoreError> {
         let opened = self.opened(conversation, row, column)?;
-        let tombstone = self.seal_decided(conversation, &opened.entry.erased(), opened.content_hash)?;
-        Ok((KnownEntry::of(&opened.entry, opened.content_hash), tombstone))
+        Ok((KnownEntry::of(&opened.entry, opened.content_hash), opened.entry))
+    }
+
+    /// Returns a message with the content of its edit, if the two can be merged.
+    pub(crate) fn edited(&self, message: &Entry, edit: &Entry) -> Option<Entry> {
+        let body = self.inner.shared.merge_edit.get()?(&message.body, &edit.body)?;
+        (body.len() <= MAX_BODY_BYTES).then(|| Entry {
+            body,
+            ..message.clone()
+        })
     }
 
     fn opened(&self, conversation: &RowKey, row: &QueryResult, column: usize) -> Result<Opened, StoreError> {

@@ -55,7 +55,11 @@ pub(crate) struct Shared {
     pub(crate) skipped_entries: AtomicU64,
     pub(crate) topology: RwLock<Option<Arc<Topology>>>,
     pub(crate) federation: OnceLock<Arc<Identity>>,
+    pub(crate) merge_edit: OnceLock<MergeEdit>,
 }
+
+/// Takes the bodies of a message and of its edit, and returns the message's new body.
+pub(crate) type MergeEdit = fn(&bytes::Bytes, &bytes::Bytes) -> Option<bytes::Bytes>;
 
 /// One database. Cloning is cheap.
 #[derive(Clone)]
@@ -132,6 +136,7 @@ impl Store {
             skipped_entries: AtomicU64::default(),
             topology: RwLock::default(),
             federation: OnceLock::new(),
+            merge_edit: OnceLock::new(),
         };
         Self {
             shared: Arc::new(shared),

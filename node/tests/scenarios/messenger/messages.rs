@@ -345,7 +345,7 @@ async fn old_client_receives_nothing_new_and_misses_nothing(scene: &mut Scene) {
         .iter()
         .map(|it| (it.od_type, it.data_string.as_deref()))
         .collect();
-    assert_eq!(offline, [(NORMAL, Some("one")), (NORMAL, Some("two"))]);
+    assert_eq!(offline, [(NORMAL, Some("1")), (NORMAL, Some("two"))]);
 
     scene.alice.client.call(with_peer(op::TYPING, &erin.id)).await;
     scene.alice.send(&direct(&erin.id, EDIT, mid, "uno")).await;

@@ -152,9 +152,11 @@ impl Judge<'_> {
         {
             return Err(Refusal::MissingDependency);
         }
+        let is_twin = same.is_some();
+        let is_erased = |entry: &&KnownEntry| !entry.kind.has_content() || self.erased.contains(&entry.seq);
+        // The twin of a replaced edit or reaction may be the latest again, so it brings its own content.
+        let same = same.filter(|entry| !(header.kind.is_extension() && is_erased(entry)));
         let twin_of = same.map(|entry| entry.seq);
-        let is_erased =
-            same.is_some_and(|entry| !entry.kind.has_content() || self.erased.contains(&entry.seq));
         let target = header.target.and_then(|event| {
             let seq = self.message_of(known, event)?;
             Some(Target { event, seq })
@@ -168,7 +170,7 @@ impl Judge<'_> {
         let mut allowed = self.apply_writes(&mut replica, submission, &writes, (kind, &header.audience));
         allowed.target = target;
         let mut entry = self.entry(submission, &allowed, Some(header.mid));
-        if header.kind.is_extension() && !is_erased {
+        if header.kind.is_extension() {
             // A twin counts under its own `mid` too, so that every data centre finds the same latest edit or reaction.
             let annotation = Entry {
                 seq: twin_of.unwrap_or(entry.seq),
@@ -183,7 +185,7 @@ impl Judge<'_> {
             true => submission.body.clone(),
             false => Bytes::new(),
         };
-        if twin_of.is_some() {
+        if is_twin {
             (entry.key, entry.client_id) = (twin_key(event), None);
         }
         self.record(replica, submission, header.clone(), twin_of.unwrap_or(entry.seq));

@@ -128,7 +128,7 @@ impl Judge<'_> {
         rows.find(|(place, _)| *place == seq).map(|(_, row)| row)
     }
 
-    /// Records `entry` in its target's annotations, if it is an edit or a reaction.
+    /// Records `entry` in its target's annotations, if it is an edit or a reaction. Storing it then erases the one that it replaces.
     pub(super) fn annotate(&mut self, target: Option<Target>, entry: &Entry) {
         let Some(Target { seq, .. }) = target.filter(|_| entry.kind.is_extension()) else {
             return;
@@ -136,16 +136,17 @@ impl Judge<'_> {
         let changed = self.changed_annotations.remove(&seq).flatten();
         let known = changed.or_else(|| self.stored_annotations(seq).cloned());
         let mut annotations = known.unwrap_or_default();
-        match entry.kind {
+        let replaced = match entry.kind {
             EntryKind::Edit | EntryKind::RoomEdit => annotations.edit(entry),
             _ => annotations.react(entry),
-        }
+        };
+        self.replaced.extend(replaced);
         self.changed_annotations.insert(seq, Some(annotations));
     }
 
-    /// Erases a message with its annotations, and returns the places of its edits.
+    /// Erases a message with its annotations, and returns the places of its edits and reactions.
     pub(super) fn erase(&mut self, seq: Seq) -> Vec<Seq> {
-        let edits = self.annotations_of(seq).map(Annotations::edit_places);
+        let edits = self.annotations_of(seq).map(Annotations::places);
         let edits = edits.unwrap_or_default();
         self.changed_annotations.remove(&seq);
         if self.stored_annotations(seq).is_some() {

@@ -259,6 +259,9 @@ impl Transaction {
         row.annotations
             .edits
             .retain(|_, seq| seq.0 <= head.unsigned_abs());
+        // The copy will store a later reaction at another place.
+        let reactions = &mut row.annotations.reactions;
+        reactions.retain(|_, reaction| reaction.seq.is_none_or(|seq| seq.0 <= head.unsigned_abs()));
         self.database.encode_annotation_row(&row)
     }
 

@@ -115,14 +115,14 @@ fn annotations_need_a_message_and_permission() {
 }
 
 #[test]
-fn erasing_a_message_erases_its_stored_and_new_edits() {
+fn erasing_a_message_erases_its_edits_and_reactions() {
     for erasure in [
         ("a", Operation::Revoke(Mid(1))),
         ("b", Operation::Burn(Mid(1))),
         ("a", Operation::Delete(Mid(1))),
     ] {
         let mut chat = Chat::new();
-        chat.commit(&[("a", EDIT)]);
+        chat.commit(&[("a", EDIT), ("b", REACT)]);
         let verdicts = chat.commit(&[("a", EDIT), erasure, ("b", REACT)]);
         let edit = stored(&verdicts[0]);
         assert_eq!((edit.kind, edit.body.len()), (EntryKind::Tombstone, 0));
@@ -134,7 +134,7 @@ fn erasing_a_message_erases_its_stored_and_new_edits() {
         };
         assert_eq!(
             (*erases, &erases_edits[..]),
-            (Some(Seq(1)), &[Seq(2), Seq(3)][..])
+            (Some(Seq(1)), &[Seq(2), Seq(3), Seq(4)][..])
         );
         assert_eq!(verdicts[2], Verdict::Refuse(Refusal::NoSuchMessage));
         assert_eq!(chat.written, [(Seq(1), None)]);

@@ -101,7 +101,8 @@ fn edit_sent_to_two_data_centers_counts_under_its_later_mid() {
     exchange(&mut east, &mut west);
     for site in [east, west] {
         assert_eq!(site.annotated(), Some((Some(Bytes::from(vec![2])), Vec::new())));
-        assert_eq!(site.annotations[&Seq(1)].edit_places().len(), 2);
+        let edits = site.kinds().into_iter().filter(|kind| *kind == EntryKind::Edit);
+        assert_eq!(edits.count(), 1, "the replaced ones are erased");
     }
 }
 
