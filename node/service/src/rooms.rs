@@ -9,7 +9,8 @@ use crate::service::Service;
 use futures::{StreamExt, TryStreamExt};
 use std::sync::Arc;
 use tim_core::conversation::{
-    Rank, Refusal, Relation, Room, RoomBody, RoomChange, RoomCreation, RoomOperation, RoomProfile, Standing,
+    MAX_PROFILE_BYTES, Rank, Refusal, Relation, Room, RoomBody, RoomChange, RoomCreation, RoomOperation,
+    RoomProfile, Standing,
 };
 use tim_core::id::{AccountId, ContentHash, RoomId};
 use tim_federation::RoomName;
@@ -18,8 +19,6 @@ use tim_node_runtime::session::Envelope;
 use tim_wire::structs::operation::BUSINESS;
 use tim_wire::{Tid, TimMessage};
 
-/// Maximum size of a room's encoded profile.
-const PROFILE_BYTES_MAX: usize = 64 << 10;
 /// Rooms of one query that are synchronised with the external user database concurrently.
 const ALIGNED_AT_ONCE: usize = 4;
 
@@ -48,9 +47,9 @@ impl Service {
             profile,
         }
         .to_body();
-        if body.len() > PROFILE_BYTES_MAX {
+        if body.len() > MAX_PROFILE_BYTES {
             return Err(Error::Invalid(format!(
-                "request.node: the room data would exceed {PROFILE_BYTES_MAX} bytes"
+                "request.node: the room data would exceed {MAX_PROFILE_BYTES} bytes"
             )));
         }
         list_room(&self.runtime.databases, &from.account, &room).await?;
@@ -81,9 +80,9 @@ impl Service {
     ) -> Result<Draft, Error> {
         self.accounts.refuse_room_changes(&from.account)?;
         let body = change.to_body();
-        if body.len() > PROFILE_BYTES_MAX {
+        if body.len() > MAX_PROFILE_BYTES {
             return Err(Error::Invalid(format!(
-                "nodes.roommap: the update exceeds {PROFILE_BYTES_MAX} bytes"
+                "nodes.roommap: the update exceeds {MAX_PROFILE_BYTES} bytes"
             )));
         }
         let sealed = (body, ContentHash::default());

@@ -27,6 +27,8 @@ pub use windows::{MAX_WINDOWS, Window, Windows};
 
 /// Most managers of a room, the founder not counted: each of them is told of every application.
 pub const MAX_MANAGERS: usize = 256;
+/// The largest encoded [`RoomProfile`].
+pub const MAX_PROFILE_BYTES: usize = 64 << 10;
 
 /// What a session asks of a room. The account that it concerns, if another than the caller, is [`Submission::peer`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -349,6 +351,7 @@ pub trait RoomBody: Serialize + for<'a> Deserialize<'a> {
 
 impl RoomBody for RoomCreation {}
 impl RoomBody for RoomChange {}
+impl RoomBody for RoomProfile {}
 
 /// The accounts whose rows a decision about a submission needs; none for one that does not concern a room.
 #[must_use]

@@ -167,8 +167,8 @@ fn of_conversation(refusal: Refusal) -> Explanation {
         ),
         Refusal::Malformed => rule(
             "malformed",
-            "the new founder or a manager is not a member, or there are too many managers",
-            "specify only members, and at most 256 managers",
+            "the new founder or a manager is not a member, there are too many managers, or the room's details would exceed 64 KiB",
+            "specify only members and at most 256 managers, or shorten the details",
         ),
         Refusal::NoSuchRoom => object(
             "no_such_room",

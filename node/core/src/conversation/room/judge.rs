@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{
-    Applied, MAX_MANAGERS, QuietRuns, Rank, Room, RoomBody, RoomChange, RoomConfiguration, RoomCreation,
-    RoomMember, RoomMove, RoomMute, RoomOperation, RoomSettings, Standing,
+    Applied, MAX_MANAGERS, MAX_PROFILE_BYTES, QuietRuns, Rank, Room, RoomBody, RoomChange, RoomConfiguration,
+    RoomCreation, RoomMember, RoomMove, RoomMute, RoomOperation, RoomSettings, Standing,
 };
 use crate::conversation::{EntryKind, Refusal, Relation, Submission};
 use crate::id::{AccountId, ContentHash, Seq};
@@ -470,6 +470,10 @@ impl Operation<'_> {
         let is_founder = self.by_manager()? == Rank::Founder;
         let mut room = self.room.clone();
         room.profile = room.profile.changed_by(&change.profile);
+        // A profile that is already too large can still shrink.
+        if room.profile.to_body().len() > MAX_PROFILE_BYTES.max(self.room.profile.to_body().len()) {
+            return Err(Refusal::Malformed);
+        }
         if let Some(mut managers) = change.managers {
             managers.retain(|manager| *manager != room.founder);
             managers.sort();
