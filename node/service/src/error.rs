@@ -82,6 +82,8 @@ pub enum Error {
     RateLimited { limit: Limit, wait_ms: u64 },
     #[error("{} is {}, and the account has just logged in; try again in {wait_ms} ms", .limit.key, .limit.value)]
     TooManyDevices { limit: Limit, wait_ms: u64 },
+    #[error("the account has too many rooms ({} is {}); it must leave some, or join this one itself", .0.key, .0.value)]
+    TooManyRooms(Limit),
     #[error("the push provider {0} is not configured; the op \"info\" lists those that are")]
     PushNotConfigured(&'static str),
     #[error("the push address is refused: {0}")]
@@ -135,6 +137,7 @@ impl Error {
             Self::Banned { .. } => &protocol::ACCOUNT_BLOCKED,
             Self::TooLarge { .. } => &storage::TOO_LARGE,
             Self::RateLimited { .. } => &protocol::TOO_FAST,
+            Self::TooManyRooms(_) => &protocol::REFUSED_BY_A_RULE,
             Self::TooManyDevices { .. } => &protocol::TOO_MANY_DEVICES,
             Self::Database(cause) | Self::Unavailable(cause, _) => cause,
             _ => self.explanation()?.cause,

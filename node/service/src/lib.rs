@@ -37,6 +37,7 @@ mod signal_queue;
 mod submit;
 pub mod tim;
 mod transient;
+mod unsolicited;
 pub mod webhooks;
 
 /// Boxes the future of an `async fn`, so that the crates that call it do not compile its body again.

@@ -4,6 +4,7 @@ use crate::accounts::named_devices;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
+use crate::unsolicited::PRESENCE_BYTES_MAX;
 use std::sync::Arc;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::presence::SessionEntry;
@@ -42,7 +43,10 @@ impl Service {
             self.check_pair(&from.account, account)?;
         }
         // Like a blocked sender's, an address's presence skips non-friends without an error.
-        if self.address_of(&from.account).is_some() {
+        // So does a large one.
+        if self.address_of(&from.account).is_some()
+            || presence.encode_payload(Encoding::Thrift).len() > PRESENCE_BYTES_MAX
+        {
             let friends = Box::pin(self.friends(&from.account)).await?;
             accounts.retain(|account| friends.contains(account));
             Box::pin(self.signal_presence(&from.account, &accounts, &presence)).await?;

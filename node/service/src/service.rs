@@ -8,6 +8,7 @@ use crate::online_news::OnlineNews;
 use crate::pending_events::PendingEvents;
 use crate::push::Push;
 use crate::signal_queue::Signals;
+use crate::unsolicited::RelationshipRates;
 use std::sync::Arc;
 use tim_node_network::Network;
 use tim_node_runtime::Runtime;
@@ -25,6 +26,7 @@ pub struct Service {
     pub(crate) audiences: Audiences,
     pub(crate) events: PendingEvents,
     pub(crate) signals: Signals,
+    pub(crate) relationship_rates: RelationshipRates,
 }
 
 impl Service {
@@ -40,6 +42,7 @@ impl Service {
             audiences: Audiences::default(),
             events: PendingEvents::default(),
             signals: Signals::default(),
+            relationship_rates: RelationshipRates::default(),
         }
     }
 }

@@ -50,6 +50,7 @@ impl Service {
         if principal.is_administered {
             Box::pin(self.accounts.require(&principal.account)).await?;
         }
+        self.limit_unsolicited(principal, &command).await?;
         let draft = match command {
             Command::SendDirect {
                 to,

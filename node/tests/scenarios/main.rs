@@ -93,6 +93,7 @@ mod hostility {
     mod common_mistakes;
     mod hostile;
     mod large_frames;
+    mod unsolicited;
 }
 
 mod operation {

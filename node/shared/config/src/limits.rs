@@ -57,6 +57,15 @@ pub struct Limits {
     /// Rate limit and burst size for registrations per client IP address, per minute. Excess requests fail with 5104.
     /// 0 disables the limit. Addresses are grouped as for `failed_logins_per_address_per_minute`.
     pub registrations_per_address_per_minute: u32,
+    /// Rate limit and burst size for one account's friend requests, blocks, joins and other changes towards one account or
+    /// room, per node and minute. Excess requests fail with 5104. 0 disables the limit.
+    pub relationship_changes_per_minute: u32,
+    /// Maximum rooms that an account is a member of. Creating, joining or being added to more fails with 4111. The admin
+    /// APIs can exceed it.
+    pub rooms_per_account_max: u32,
+    /// A non-friend cannot add an account to a new room (4111) once the account has had this many, including those it has
+    /// left. The account can still join by itself. 0 lets only friends add it.
+    pub rooms_from_non_friends_max: u32,
     /// Maximum size of a big-data frame (commands 95, 96, 97) reassembled from several messages, in bytes.
     pub big_data_bytes_max: u32,
     /// Maximum size of a frame sent to atim-style clients, in bytes; atim disconnects on larger frames. These clients
@@ -107,6 +116,9 @@ impl Default for Limits {
             node_requests_per_second: 0,
             failed_logins_per_address_per_minute: 600,
             registrations_per_address_per_minute: 600,
+            relationship_changes_per_minute: 100,
+            rooms_per_account_max: 10_000,
+            rooms_from_non_friends_max: 1_000,
             big_data_bytes_max: 8 << 20,
             atim_frame_bytes_max: 8 << 10,
             atim_field_bytes_max: 1 << 10,
@@ -166,6 +178,7 @@ impl Limits {
             ("limits.home_conversations_max", self.home_conversations_max, 16),
             ("limits.home_room_members_max", self.home_room_members_max, 1_024),
             ("limits.room_members_max", self.room_members_max, 2),
+            ("limits.rooms_per_account_max", self.rooms_per_account_max, 1),
             ("limits.virtual_rooms_max", self.virtual_rooms_max, 1),
             (
                 "limits.virtual_rooms_per_owner_max",
@@ -205,6 +218,10 @@ impl Limits {
             (
                 "limits.account_requests_per_second",
                 self.account_requests_per_second,
+            ),
+            (
+                "limits.relationship_changes_per_minute",
+                self.relationship_changes_per_minute,
             ),
             ("limits.node_requests_per_second", self.node_requests_per_second),
             (

@@ -1,0 +1,147 @@
+//! Limits on what an account can cause without the consent of those who receive it.
+
+use crate::command::Command;
+use crate::error::{Error, Limit};
+use crate::principal::Principal;
+use crate::service::Service;
+use parking_lot::Mutex;
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::conversation::RoomOperation;
+use tim_core::id::{AccountId, RoomId};
+use tim_core::rate::{Meter, Rate};
+use tim_node_runtime::clock;
+use tim_node_runtime::expiring::ExpiringCache;
+use tim_store::Listed;
+
+/// The longest text of a notice.
+const NOTICE_BYTES_MAX: usize = 1 << 10;
+/// The largest encoded presence that a non-friend receives.
+pub(crate) const PRESENCE_BYTES_MAX: usize = 8 << 10;
+/// The most pairs whose rate is tracked.
+const PAIRS_MAX: u64 = 100_000;
+/// A meter restarts after this time, which allows one more burst.
+const METER_LIFETIME: Duration = Duration::from_mins(10);
+
+/// The rates of relationship changes, by a hash of the sender and the account or room that it addresses.
+#[derive(Debug)]
+pub(crate) struct RelationshipRates {
+    hasher: RandomState,
+    meters: ExpiringCache<u64, Arc<Mutex<Meter>>>,
+}
+
+impl Default for RelationshipRates {
+    fn default() -> Self {
+        Self {
+            hasher: RandomState::new(),
+            meters: ExpiringCache::new(PAIRS_MAX, METER_LIFETIME),
+        }
+    }
+}
+
+impl Service {
+    /// Applies the limits on size, rate and count to a command that needs no friendship or membership. Administrators are
+    /// bound only by the size.
+    pub(crate) async fn limit_unsolicited(&self, from: &Principal, command: &Command) -> Result<(), Error> {
+        let (addressee, text) = match command {
+            Command::Roster { peer, text, .. }
+            | Command::Membership {
+                target: Some(peer),
+                text,
+                ..
+            } => (Some(peer.as_str()), text.as_str()),
+            Command::Membership { room, text, .. } => (Some(room.as_str()), text.as_str()),
+            Command::CreateRoom { .. } => (None, ""),
+            _ => return Ok(()),
+        };
+        if text.len() > NOTICE_BYTES_MAX {
+            let bytes = text.len();
+            return Err(Error::Invalid(format!(
+                "request.reqStr: {bytes} bytes; the text of a notice has at most {NOTICE_BYTES_MAX}"
+            )));
+        }
+        if from.is_administered {
+            return Ok(());
+        }
+        if let Some(addressee) = addressee {
+            self.count_relationship_change(&from.account, addressee)?;
+        }
+        let (owner, room) = match command {
+            Command::CreateRoom { .. } => (&from.account, None),
+            Command::Membership {
+                room,
+                operation: RoomOperation::Join | RoomOperation::Pull | RoomOperation::Ban,
+                target,
+                ..
+            } => (target.as_ref().unwrap_or(&from.account), Some(room)),
+            _ => return Ok(()),
+        };
+        // A ban lists the room too, but makes no member.
+        let joins = !matches!(
+            command,
+            Command::Membership {
+                operation: RoomOperation::Ban,
+                ..
+            }
+        );
+        Box::pin(self.limit_rooms((&from.account, owner), room, joins)).await
+    }
+
+    fn count_relationship_change(&self, sender: &AccountId, addressee: &str) -> Result<(), Error> {
+        let (key, value) = (
+            "limits.relationship_changes_per_minute",
+            self.runtime.config.limits.relationship_changes_per_minute,
+        );
+        let Some(rate) = Rate::per_minute(value) else {
+            return Ok(());
+        };
+        let RelationshipRates { hasher, meters } = &self.relationship_rates;
+        let meter = meters.get_with(hasher.hash_one((sender, addressee)), Arc::default);
+        let taken = meter.lock().take(&rate, clock::now());
+        taken.map_err(|too_fast| {
+            self.runtime.metrics.limit_reached(key);
+            Error::RateLimited {
+                limit: Limit { key, value },
+                wait_ms: too_fast.wait_ms,
+            }
+        })
+    }
+
+    /// Checks that `sender` may put one more room into the conversation list of `owner`.
+    async fn limit_rooms(
+        &self,
+        (sender, owner): (&AccountId, &AccountId),
+        room: Option<&RoomId>,
+        joins: bool,
+    ) -> Result<(), Error> {
+        let limits = &self.runtime.config.limits;
+        let listed = self.runtime.databases.listed(owner).await?;
+        // A list also holds the rooms that its owner has left, and every sync reads them.
+        let rooms = listed.iter().filter_map(|listed| match &listed.what {
+            Listed::Room(room) => Some(room),
+            Listed::Direct(_) => None,
+        });
+        let (count, is_new) = (
+            rooms.clone().count(),
+            rooms.clone().all(|listed| Some(listed) != room),
+        );
+        let (by_strangers, joined) = (limits.rooms_from_non_friends_max, limits.rooms_per_account_max);
+        let (key, value) = if is_new
+            && sender != owner
+            && count >= by_strangers as usize
+            && !self.are_friends(owner, sender).await?
+        {
+            ("limits.rooms_from_non_friends_max", by_strangers)
+        } else if joins
+            && count >= joined as usize
+            && self.joined_rooms(owner).await?.len() >= joined as usize
+        {
+            ("limits.rooms_per_account_max", joined)
+        } else {
+            return Ok(());
+        };
+        self.runtime.metrics.limit_reached(key);
+        Err(Error::TooManyRooms(Limit { key, value }))
+    }
+}

@@ -1,0 +1,106 @@
+//! The limits on rate and count of what a non-friend can cause. The reference model checks those on size.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::support::TestCluster;
+use crate::support::people::{OPEN, People};
+use std::time::Duration;
+use tim_wire::structs::business::{ADD_ROOM, BLOCK_ROOM, BLOCK_ROOM_MEMBER, LEAVE_ROOM, PULL_ROOM};
+use tim_wire::{Command, TimPresence};
+
+/// Alice and Bob are friends, and Eve is a stranger to both.
+async fn people(limits: &str) -> People {
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.extra = format!("[limits]\n{limits}\n");
+    cluster.run_all().await;
+    let (alice, bob) = cluster.friends("alice", "bob").await;
+    let mut people = People::online_at(cluster, &["eve"]).await;
+    for (name, id) in [("alice", alice), ("bob", bob)] {
+        people.ids.insert(name, id);
+        people.log_in(name).await;
+    }
+    people
+}
+
+/// Sends a room request that must fail with `code` and name the limit.
+async fn exceeds(
+    people: &mut People,
+    (who, rtype, room, other): (&str, i32, &str, Option<&str>),
+    (code, key): (i32, &str),
+) {
+    people.ask(who, rtype, room, other).await;
+    // A rejected command 41 gets two responses.
+    for _ in 0..2 {
+        let error = people.at(who).ack(Command::Business).await.error.unwrap();
+        assert_eq!(error.code, Some(code), "{error:?}");
+        assert!(error.info.unwrap().contains(key));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn relationship_changes_are_rate_limited_per_addressee() {
+    let mut people = people("relationship_changes_per_minute = 2").await;
+    let rooms = [people.room("alice", OPEN).await, people.room("alice", OPEN).await];
+    for _ in 0..2 {
+        people.done("eve", BLOCK_ROOM, &rooms[0], None).await;
+    }
+    exceeds(
+        &mut people,
+        ("eve", ADD_ROOM, &rooms[0], None),
+        (5104, "relationship_changes_per_minute"),
+    )
+    .await;
+    people.join("eve", &rooms[1]).await;
+    people.join("bob", &rooms[0]).await;
+    people.cluster.advance(Duration::from_secs(30)).await;
+    people.join("eve", &rooms[0]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn rooms_are_limited_per_account_and_from_non_friends() {
+    let mut people = people("rooms_per_account_max = 3\nrooms_from_non_friends_max = 1").await;
+    let of_eve = [people.room("eve", OPEN).await, people.room("eve", OPEN).await];
+    let of_alice = [people.room("alice", OPEN).await, people.room("alice", OPEN).await];
+    people.done("eve", PULL_ROOM, &of_eve[0], Some("bob")).await;
+    for rtype in [PULL_ROOM, BLOCK_ROOM_MEMBER] {
+        exceeds(
+            &mut people,
+            ("eve", rtype, &of_eve[1], Some("bob")),
+            (4111, "rooms_from_non_friends_max"),
+        )
+        .await;
+    }
+    people.done("alice", PULL_ROOM, &of_alice[0], Some("bob")).await;
+    people.join("bob", &of_eve[1]).await;
+    for request in [
+        ("bob", ADD_ROOM, &*of_alice[1], None),
+        ("alice", PULL_ROOM, &*of_alice[1], Some("bob")),
+    ] {
+        exceeds(&mut people, request, (4111, "rooms_per_account_max")).await;
+    }
+    people.done("bob", LEAVE_ROOM, &of_alice[0], None).await;
+    people.join("bob", &of_alice[1]).await;
+    people
+        .done("eve", BLOCK_ROOM_MEMBER, &of_eve[0], Some("bob"))
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_presence_reaches_only_friends() {
+    let mut people = people("").await;
+    let to_list = Some(vec![people.id("bob")]);
+    for (sender, bytes, arrives) in [("eve", 9_000, false), ("eve", 100, true), ("alice", 9_000, true)] {
+        let (to_list, status) = (to_list.clone(), Some("x".repeat(bytes)));
+        let presence = TimPresence {
+            to_list,
+            status,
+            ..TimPresence::default()
+        };
+        people.at(sender).send_struct(Command::Presence, &presence).await;
+        let is_silent = people
+            .at("bob")
+            .silent(Command::Presence, Duration::from_secs(1))
+            .await;
+        assert_eq!(!is_silent, arrives, "{bytes} bytes from {sender}");
+    }
+}
