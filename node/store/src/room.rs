@@ -20,7 +20,7 @@ use crate::statement::{Cell, Row};
 use crate::store::Database;
 
 /// What of a member's row nobody reads without the storage key. What follows it came later, and may be missing: the application
-/// that waits for its answer, the registers, and the mute with its register.
+/// that waits for its answer, the registers, the mute with its register, and the mute's lock.
 #[derive(Debug, Serialize, Deserialize)]
 struct Secret<'a> {
     account: &'a str,
@@ -38,7 +38,10 @@ impl Database {
     ) -> Result<Row, StoreError> {
         let sealed = match room.settings == RoomSettings::default() {
             true => self.encrypt(room_place(&[conversation]), room)?,
-            false => self.encrypt(room_place(&[conversation]), &(room, room.settings))?,
+            false => self.encrypt(
+                room_place(&[conversation]),
+                &(room, room.settings, room.settings.locks),
+            )?,
         };
         Ok(vec![
             Cell::Number(i64::from(slot.0)),
@@ -54,6 +57,7 @@ impl Database {
         let (mut fields, undecodable) = (Fields(&plain), |_| self.undecodable(&ROOM));
         let mut room: Room = fields.required().map_err(undecodable)?;
         room.settings = fields.added().map_err(undecodable)?;
+        room.settings.locks = fields.added().map_err(undecodable)?;
         Ok(room)
     }
 
@@ -78,7 +82,13 @@ impl Database {
         let sealed = match member.registers {
             _ if mute != Default::default() => self.encrypt(
                 member_place(&keys),
-                &(secret, member.applied, member.registers, mute),
+                &(
+                    secret,
+                    member.applied,
+                    member.registers,
+                    mute,
+                    member.is_mute_locked,
+                ),
             )?,
             Some(_) => self.encrypt(member_place(&keys), &(secret, member.applied, member.registers))?,
             None => self.encrypt(member_place(&keys), &(secret, member.applied))?,
@@ -127,6 +137,7 @@ impl Database {
             applied,
             registers,
             muted_until_ms,
+            is_mute_locked: fields.added().map_err(undecodable)?,
         })
     }
 

@@ -285,6 +285,8 @@ pub struct RoomMember {
     pub registers: Option<MemberRegisters>,
     /// When its mute ends, in Unix milliseconds; 0 for none. Leaving the room does not end it.
     pub muted_until_ms: i64,
+    /// Whether an administrator has set the mute, so that the room's leaders cannot change it.
+    pub is_mute_locked: bool,
 }
 
 impl RoomMember {
@@ -298,6 +300,7 @@ impl RoomMember {
             applied: None,
             registers: None,
             muted_until_ms: 0,
+            is_mute_locked: false,
         }
     }
 }

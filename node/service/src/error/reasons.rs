@@ -128,7 +128,8 @@ fn of_conversation(refusal: Refusal) -> Explanation {
             "not_allowed",
             "the account's role or the room's state does not allow this operation",
             "ask a manager or the founder; command 42 with ntype 5 lists them. A founder must \
-             transfer ownership before leaving, and can cancel a room only as its last member",
+             transfer ownership before leaving, and can cancel a room only as its last member. Only an administrator can undo an \
+             administrator's mute or setting",
         ),
         Refusal::AlreadyMember => rule(
             "already_member",

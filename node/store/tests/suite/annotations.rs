@@ -333,6 +333,7 @@ async fn stored_settings_and_mutes_win_against_older_replicated_ones() {
     let settings = RoomSettings {
         closed: false,
         history_hidden: true,
+        ..RoomSettings::default()
     };
     for site in [&east, &west] {
         assert_eq!(moderation(site, &room, &bob).await, (settings, 0));

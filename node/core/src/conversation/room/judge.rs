@@ -506,15 +506,19 @@ impl Operation<'_> {
     fn mute(&self, submission: &Submission) -> Result<Step, Refusal> {
         let mute = RoomMute::from_body(&submission.body).ok_or(Refusal::Malformed)?;
         self.not_cancelled()?;
-        if *self.sender != AccountId::system() {
+        let (mut row, by_administrator) = (self.row(self.target), *self.sender == AccountId::system());
+        if !by_administrator {
             self.above_target()?;
+            if row.is_mute_locked && row.muted_until_ms > self.found.now_ns / 1_000_000 {
+                return Err(Refusal::NotAllowed);
+            }
         }
-        let mut row = self.row(self.target);
         // The mute of an account that has left can still be changed.
         if !row.standing.is_member() && row.muted_until_ms == 0 {
             return Err(Refusal::NothingPending);
         }
         row.muted_until_ms = mute.until_ms.max(0);
+        row.is_mute_locked = by_administrator && mute.until_ms > 0;
         Ok(Step {
             member: Some(row),
             ..Step::of(EntryKind::Unannounced)
@@ -529,7 +533,10 @@ impl Operation<'_> {
         }
         Ok(Step {
             room: Some(Room {
-                settings: self.room.settings.changed_by(change),
+                settings: self
+                    .room
+                    .settings
+                    .changed_by(change, *self.sender == AccountId::system())?,
                 ..self.room.clone()
             }),
             ..Step::of(EntryKind::Unannounced)

@@ -13,6 +13,18 @@ pub struct RoomSettings {
     pub closed: bool,
     /// Members read only the entries that were stored while they were in the room.
     pub history_hidden: bool,
+    /// Older rows lack them, so the store appends them.
+    #[serde(skip)]
+    pub locks: SettingLocks,
+}
+
+/// The settings that an administrator has turned on, and that the room's leaders therefore cannot change.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettingLocks {
+    /// See [`RoomSettings::closed`].
+    pub closed: bool,
+    /// See [`RoomSettings::history_hidden`].
+    pub history_hidden: bool,
 }
 
 /// The body of [`RoomOperation::Configure`](super::RoomOperation::Configure). `None` keeps a setting.
@@ -35,11 +47,26 @@ impl RoomBody for RoomConfiguration {}
 impl RoomBody for RoomMute {}
 
 impl RoomSettings {
-    pub(super) fn changed_by(self, change: RoomConfiguration) -> Self {
-        Self {
-            closed: change.closed.unwrap_or(self.closed),
-            history_hidden: change.history_hidden.unwrap_or(self.history_hidden),
+    pub(super) fn changed_by(
+        mut self,
+        change: RoomConfiguration,
+        by_administrator: bool,
+    ) -> Result<Self, Refusal> {
+        for (given, value, is_locked) in [
+            (change.closed, &mut self.closed, &mut self.locks.closed),
+            (
+                change.history_hidden,
+                &mut self.history_hidden,
+                &mut self.locks.history_hidden,
+            ),
+        ] {
+            match given {
+                Some(_) if *is_locked && !by_administrator => return Err(Refusal::NotAllowed),
+                Some(given) => (*value, *is_locked) = (given, given && by_administrator),
+                None => {}
+            }
         }
+        Ok(self)
     }
 }
 

@@ -52,6 +52,7 @@ pub(super) async fn is_as_filled(fresh: &Fresh) {
     let settings = RoomSettings {
         closed: false,
         history_hidden: true,
+        ..RoomSettings::default()
     };
     for site in [&site, &peer] {
         assert_eq!(

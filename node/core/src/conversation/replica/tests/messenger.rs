@@ -134,6 +134,7 @@ fn baseline_carries_settings_and_mutes() {
     let settings = RoomSettings {
         closed: true,
         history_hidden: true,
+        ..RoomSettings::default()
     };
     assert_eq!(west.moderation(), (settings, 77));
 }
