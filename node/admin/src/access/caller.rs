@@ -46,6 +46,7 @@ impl Needs for Admin {
 pub(crate) struct Caller<N> {
     /// Whose token it is.
     name: String,
+    role: Role,
     /// The node, which is there once somebody may call.
     pub(crate) service: Arc<Service>,
     interface: Interface,
@@ -73,6 +74,7 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
         is_enough::<N>(&name, role).inspect_err(|problem| refused(Some(&name), problem))?;
         Ok(Self {
             name,
+            role,
             service,
             interface: Interface::Api,
             needs: PhantomData,
@@ -127,6 +129,7 @@ impl Caller<Admin> {
     pub(crate) fn console_user(name: &str, service: Arc<Service>, interface: Interface) -> Self {
         Self {
             name: name.to_owned(),
+            role: Role::Admin,
             service,
             interface,
             needs: PhantomData,
@@ -135,6 +138,28 @@ impl Caller<Admin> {
 }
 
 impl<N> Caller<N> {
+    /// Requires the `admin` role if a request would let an account read messages, or would write as an account.
+    pub(crate) fn require_admin_if(&self, applies: bool, purpose: &str) -> Result<(), Problem> {
+        if !applies || self.role >= Role::Admin {
+            return Ok(());
+        }
+        let (name, role) = (&self.name, self.role.as_str());
+        let observed = format!("token {name} has role {role}; admin is required to {purpose}");
+        Err(Problem::new(
+            StatusCode::FORBIDDEN,
+            &causes::ROLE_TOO_LOW,
+            observed,
+        ))
+    }
+
+    /// Only `admin` may write as an account.
+    pub(crate) fn check_notice_text(&self, text: Option<&str>) -> Result<(), Problem> {
+        self.require_admin_if(
+            text.is_some_and(|text| !text.is_empty()),
+            "send a text as an account",
+        )
+    }
+
     /// Does what changes nothing.
     pub(crate) async fn read<T>(
         &self,

@@ -27,7 +27,7 @@ pub(super) struct Mute {
 pub(super) struct RoomSettings {
     /// Whether the room rejects messages and new members. Its history stays readable.
     closed: Option<bool>,
-    /// Whether members can read only the messages sent during their membership.
+    /// Whether members can read only the messages sent during their membership. `false` needs the `admin` role.
     history_hidden: Option<bool>,
 }
 
@@ -116,6 +116,7 @@ pub(super) async fn configure(
     let service = Arc::clone(&caller.service);
     let room = rooms::room_id(&service, "room", &room)?;
     let concerned = Concerned::from(&room);
+    caller.require_admin_if(given.history_hidden == Some(false), "reveal a room's history")?;
     let change = RoomConfiguration {
         closed: given.closed,
         history_hidden: given.history_hidden,

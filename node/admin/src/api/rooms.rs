@@ -106,7 +106,7 @@ pub(super) struct RoomChange {
 pub(super) struct By {
     /// Account to act as: the founder (default), a manager or, in an open room, any member.
     by: Option<String>,
-    /// Short text to include in the notification.
+    /// Text to include in the notification, at most 1 KiB. It needs the `admin` role.
     text: Option<String>,
 }
 
@@ -214,7 +214,7 @@ pub(super) async fn find(caller: Caller<Read>, Path(room): Path<String>) -> Resu
     }))
 }
 
-/// Updates a room's details, managers or owner.
+/// Updates a room's details, managers or owner. `founder` and `managers` need the `admin` role.
 #[utoipa::path(patch, path = "/api/v1/rooms/{room}", tag = "rooms", security(("token" = ["operate"])),
     operation_id = "changeRoom", params(("room" = String, Path, description = "Room ID.")), request_body = RoomChange,
     responses((status = 204, description = "The room was updated."), OrProblem))]
@@ -223,6 +223,8 @@ pub(super) async fn change(
     Path(room): Path<String>,
     Body(given): Body<RoomChange>,
 ) -> Result<StatusCode, Problem> {
+    let changes_leaders = given.founder.is_some() || given.managers.is_some();
+    caller.require_admin_if(changes_leaders, "change a room's founder or managers")?;
     let id = rooms::room_id(&caller.service, "room", &room)?;
     let actor = rooms::acting(&caller.service, &id, given.by.as_deref()).await?;
     let concerned = Concerned::from(&actor.account).room(&room);
@@ -281,6 +283,8 @@ pub(super) async fn banned(
 }
 
 /// Adds an account to a room, with or without a join request, and lifts any ban on it.
+///
+/// A private room needs the `admin` role.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms", security(("token" = ["operate"])),
     operation_id = "pullIntoRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
     responses((status = 204, description = "The account is a member."), OrProblem))]
@@ -343,6 +347,8 @@ async fn ask(
         .map(|other| crate::operations::account("account", &other))
         .transpose()?;
     let actor = rooms::acting(&caller.service, &id, by.by.as_deref()).await?;
+    let reveals = action == RoomOperation::Pull && rooms::find(&caller.service, &id).await?.private;
+    caller.require_admin_if(reveals, "add a member to a private room")?;
     let other = other.map(|other| other.as_str().to_owned());
     let text = by.text;
     in_room(caller, (operation, action), actor, About { room, other, text }).await
@@ -355,6 +361,7 @@ pub(super) async fn in_room(
     actor: Principal,
     about: About,
 ) -> Result<StatusCode, Problem> {
+    caller.check_notice_text(about.text.as_deref())?;
     let concerned = about.concerned(&actor);
     let work = rooms::room(Arc::clone(&caller.service), actor, action, about);
     caller.change(operation, concerned, work).await?;

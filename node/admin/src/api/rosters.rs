@@ -20,7 +20,7 @@ use utoipa::{IntoParams, ToSchema};
 #[derive(Debug, Deserialize, IntoParams, ToSchema)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Words {
-    /// Short text to include in the notification.
+    /// Text to include in the notification, at most 1 KiB. It needs the `admin` role.
     text: Option<String>,
 }
 
@@ -117,6 +117,7 @@ async fn with_peer(
 ) -> Result<StatusCode, Problem> {
     let actor = rooms::actor("account", &account, None)?;
     operations::account("peer", &peer)?;
+    caller.check_notice_text(text.as_deref())?;
     let concerned = Concerned::from(&actor.account).account(&peer);
     let work = rooms::roster(Arc::clone(&caller.service), actor, action, (peer, text));
     caller.change(operation, concerned, work).await?;

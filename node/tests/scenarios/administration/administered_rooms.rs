@@ -43,7 +43,15 @@ impl People {
     }
 
     async fn does(&self, method: &str, path: &str, body: Value) -> (u16, Value) {
-        self.it.call(1, &self.it.operate, (method, path), body).await
+        // Texts, new members of private rooms and new leaders need the admin role.
+        let needs_admin =
+            path.contains("text=") || (method == "PUT" && path.contains("/members/")) || method == "PATCH";
+        let token = if needs_admin {
+            &self.it.admin
+        } else {
+            &self.it.operate
+        };
+        self.it.call(1, token, (method, path), body).await
     }
 
     async fn done(&self, method: &str, path: &str) {

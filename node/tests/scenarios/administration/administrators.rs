@@ -205,10 +205,7 @@ async fn the_log_tells_whom_a_call_concerned_and_who_was_refused() {
     let (_, made) = it.call(0, &it.operate, ("POST", "/rooms"), founded).await;
     let room = made["room"].as_str().unwrap().to_owned();
     let member = format!("/rooms/{room}/members/{bob}");
-    assert_eq!(
-        it.call(0, &it.operate, ("PUT", &member), Value::Null).await.0,
-        204
-    );
+    assert_eq!(it.call(0, &it.admin, ("PUT", &member), Value::Null).await.0, 204);
     let history = format!("/rooms/{room}/history");
     assert_eq!(it.call(0, &it.admin, ("GET", &history), Value::Null).await.0, 200);
     assert_eq!(it.call(0, &it.read, ("GET", &history), Value::Null).await.0, 403);
