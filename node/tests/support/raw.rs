@@ -73,6 +73,8 @@ impl Raw {
     }
 
     pub async fn connect_at(port: u16, path: &str) -> Self {
+        // A delivery that is still looking for sessions would reach this one live, and not among its offline messages.
+        super::virtual_time::settle();
         let url = format!("ws://127.0.0.1:{port}{path}");
         let (socket, _) = tokio_tungstenite::connect_async_with_config(url, None, true)
             .await

@@ -113,6 +113,13 @@ pub fn block_until_idle() {
         .expect("a thread never becomes idle");
 }
 
+/// [`block_until_idle`] in a test on virtual time.
+pub fn settle() {
+    if PROGRESS.with_borrow(Weak::strong_count) > 0 {
+        block_until_idle();
+    }
+}
+
 /// The virtual wall clock, ahead by this much. No two readings are equal.
 pub struct WallClock(pub Duration);
 
