@@ -12,6 +12,11 @@ pub(crate) const OPEN: RoomNumber = 1;
 /// Numbers a step. Any text that the step sends carries this number, and later steps refer to a message by it.
 pub(crate) type Marker = usize;
 
+/// Whether a message carries a file, which holds the message's first text.
+pub(crate) fn has_file(marker: Marker, within: Option<RoomNumber>) -> bool {
+    marker.is_multiple_of(3) && within.is_none()
+}
+
 pub(crate) type Step = (Marker, Action);
 
 /// Every user has both devices, on different nodes.
@@ -73,6 +78,23 @@ pub(crate) enum Action {
     Api(Role, Call),
 }
 
+impl Action {
+    /// Returns the message that it refers to.
+    pub(crate) fn target(self) -> Option<Marker> {
+        use Request::{Burn, Download, Edit, MarkRead, React, Revoke};
+        match self {
+            Self::As(
+                _,
+                _,
+                Edit(target) | React(target) | Revoke(target) | Burn(target) | MarkRead(target)
+                | Download(target),
+            )
+            | Self::Api(_, Call::DeleteMessage(target)) => Some(target),
+            _ => None,
+        }
+    }
+}
+
 /// A client's request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Request {
@@ -87,6 +109,7 @@ pub(crate) enum Request {
     Revoke(Marker),
     Burn(Marker),
     MarkRead(Marker),
+    Download(Marker),
     History(Chat),
     List,
     In(RoomNumber, RoomRequest),

@@ -4,11 +4,12 @@ use crate::action::{Action, Call, Chat, Device, Marker, Request, Role, RoomReque
 use crate::driver::{Driver, Received, markers};
 use crate::rules::Denial;
 use crate::state::Model;
-use crate::support::PATIENCE;
-use crate::support::administered::Administered;
-use crate::support::databases::Databases;
+use crate::subject::Subject;
+use crate::support::{PATIENCE, http};
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tim_core::conversation::ConversationState;
 use tim_core::id::{AccountId, ConversationId, RoomId, Seq};
 use tim_core::placement;
 use tim_store::EntriesAfter;
@@ -18,9 +19,11 @@ use tokio::time::{Instant, sleep};
 
 const DEVICES: [Device; 2] = [Device::Classic, Device::Modern];
 /// Virtual time passes only once the nodes are idle.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a frame may take, in virtual time.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long accounts and read positions may take to reach the other data centre, in virtual time.
+const REPLICATION_DELAY: Duration = Duration::from_secs(2);
 
 /// A difference between the model and the nodes.
 #[derive(Debug)]
@@ -29,7 +32,7 @@ pub(crate) struct Violation {
     pub(crate) detail: String,
 }
 
-type Checked = Result<(), Violation>;
+pub(crate) type Checked = Result<(), Violation>;
 
 macro_rules! check {
     ($holds:expr, $rule:literal, $($detail:tt)+) => {
@@ -38,17 +41,10 @@ macro_rules! check {
         }
     };
 }
+pub(crate) use check;
 
-pub(crate) async fn run(api: &Administered, databases: &Databases, history: &[Step]) -> Checked {
-    let mut checker = Checker {
-        driver: Driver::start(api).await,
-        databases,
-        model: Model::new(),
-    };
-    // A device that logs in for the first time skips what the others have confirmed.
-    for (user, device) in devices() {
-        checker.driver.connect(user, device).await;
-    }
+pub(crate) async fn run(subject: &Subject, history: &[Step]) -> Checked {
+    let mut checker = Checker::start(subject).await;
     // At the end, every user reads everything in every way.
     let reads = devices().flat_map(|(user, device)| {
         let reads = chats()
@@ -56,23 +52,18 @@ pub(crate) async fn run(api: &Administered, databases: &Databases, history: &[St
             .chain((device == Device::Modern).then_some(Request::List));
         reads.map(move |request| (0, Action::As(user, device, request)))
     });
-    for (marker, action) in history.iter().copied().chain(reads) {
-        checker
-            .step(marker, action)
-            .await
-            .map_err(|violation| Violation {
-                detail: format!("at {:?}: {}", (marker, action), violation.detail),
-                ..violation
-            })?;
-    }
-    checker.check_rows().await
+    checker.steps(history.iter().copied().chain(reads)).await?;
+    checker.check_paths().await?;
+    checker
+        .check_rows(|marker| checker.model.texts.contains_key(&marker))
+        .await
 }
 
 fn devices() -> impl Iterator<Item = (User, Device)> {
     (0..USERS).flat_map(|user| DEVICES.map(|device| (user, device)))
 }
 
-fn chats() -> impl Iterator<Item = Chat> {
+pub(crate) fn chats() -> impl Iterator<Item = Chat> {
     let direct = (0..USERS).flat_map(|one| (one..USERS).map(move |other| Chat::Direct(one, other)));
     direct.chain([Chat::Room(0), Chat::Room(1)])
 }
@@ -81,22 +72,80 @@ fn marker_of(message: &TimMessage) -> Option<Marker> {
     markers(&message.encode_payload(Encoding::Json)).pop()
 }
 
-struct Checker<'a> {
-    driver: Driver<'a>,
-    databases: &'a Databases,
-    model: Model,
+pub(crate) struct Checker<'a> {
+    pub(crate) driver: Driver<'a>,
+    pub(crate) model: Model,
 }
 
-impl Checker<'_> {
+impl<'a> Checker<'a> {
+    pub(crate) async fn start(subject: &'a Subject) -> Self {
+        let mut checker = Self {
+            driver: Driver::start(subject).await,
+            model: Model::new(),
+        };
+        checker.await_replication().await;
+        // A device that logs in for the first time skips what the others have confirmed.
+        for (user, device) in devices() {
+            checker.driver.connect(user, device).await;
+        }
+        checker.await_replication().await;
+        checker
+    }
+
+    pub(crate) async fn steps(&mut self, steps: impl Iterator<Item = Step>) -> Checked {
+        for (marker, action) in steps {
+            Box::pin(self.step(marker, action))
+                .await
+                .map_err(|violation| Violation {
+                    detail: format!("at {:?}: {}", (marker, action), violation.detail),
+                    ..violation
+                })?;
+        }
+        Ok(())
+    }
+
+    fn is_replicated(&self) -> bool {
+        self.driver.subject.deployment.is_some()
+    }
+
+    async fn await_replication(&self) {
+        if self.is_replicated() {
+            sleep(REPLICATION_DELAY).await;
+        }
+    }
+
+    /// Waits until both data centres hold the same events of a conversation.
+    pub(crate) async fn await_events(&self, chat: Chat) -> Checked {
+        // The side that has received the newest event has a superset of the other's.
+        let heads = async |site| {
+            let state = self.state(site, chat).await;
+            (state.head, state.last_timestamp_ns)
+        };
+        let deadline = Instant::now() + PATIENCE;
+        while self.is_replicated() && heads(0).await != heads(1).await {
+            check!(
+                Instant::now() < deadline,
+                "convergence",
+                "the events of {chat:?} differ"
+            );
+            sleep(2 * POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
     async fn step(&mut self, marker: Marker, action: Action) -> Checked {
         let (next, denial) = match self.model.after(marker, action) {
             Ok(next) => (next, None),
             Err(Denial::Skipped) => return Ok(()),
             Err(denial) => (self.model.clone(), Some(denial)),
         };
-        let unchanged = self
-            .chat_of(action)
-            .filter(|_| next == self.model && !renews_mute(action));
+        // A data centre stores an allowed request even then, because it may override a concurrent one.
+        let stores_nothing =
+            next == self.model && !renews_mute(action) && (denial.is_some() || !self.is_replicated());
+        let (chat, unchanged) = (
+            self.chat_of(action),
+            self.chat_of(action).filter(|_| stores_nothing),
+        );
         let head = self.head(unchanged).await;
         let before = std::mem::replace(&mut self.model, next);
         match action {
@@ -113,7 +162,25 @@ impl Checker<'_> {
             "an action without effect stores nothing",
             "an entry was stored"
         );
+        if let Some(chat) = chat {
+            self.await_events(chat).await?;
+            sleep(POLL_INTERVAL).await;
+        }
+        if let Action::As(_, _, Request::MarkRead(_)) = action {
+            self.await_replication().await;
+        }
         self.await_delivery(marker, action).await?;
+        for event in self.driver.subject.webhooks.take_events() {
+            let event = event.to_string();
+            let exists =
+                |marker: &Marker| before.texts.contains_key(marker) || self.model.texts.contains_key(marker);
+            let is_own = self.driver.accounts.iter().any(|account| event.contains(account));
+            check!(
+                !is_own || markers(event.as_bytes()).iter().all(exists),
+                "visibility to webhooks",
+                "{event}"
+            );
+        }
         self.driver.receive().await;
         let Received { markers, errors, .. } = std::mem::take(&mut self.driver.received);
         for (user, device, seen) in markers {
@@ -187,6 +254,13 @@ impl Checker<'_> {
                 (Request::List, Some(response)) => {
                     self.check_list(caller.0, response.conversations.unwrap_or_default())
                 }
+                (Request::Download(target), Some(response)) => {
+                    let path = response.attachment.unwrap().path;
+                    let found = self.download(caller.1, &path).await;
+                    check!(found == [target], "download", "the file holds {found:?}");
+                    self.driver.paths.push((caller.0, target, path));
+                    Ok(())
+                }
                 _ => Ok(()),
             };
         };
@@ -242,14 +316,50 @@ impl Checker<'_> {
             "visibility to a role",
             "texts {found:?} instead of {expected:?}"
         );
+        match call {
+            Call::DeleteAccount(_) => self.await_deletions().await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn await_deletions(&self) -> Checked {
+        self.await_replication().await;
         let deadline = Instant::now() + PATIENCE;
-        while matches!(call, Call::DeleteAccount(_)) && self.driver.is_deleting().await {
-            check!(
-                Instant::now() < deadline,
-                "a deletion completes",
-                "it is still running"
-            );
-            sleep(10 * POLL_INTERVAL).await;
+        for site in 0..2 {
+            while self.driver.subject.get(site, "/deletions").await.1["deletions"] != json!([]) {
+                check!(
+                    Instant::now() < deadline,
+                    "a deletion completes",
+                    "it is still running"
+                );
+                sleep(10 * POLL_INTERVAL).await;
+            }
+        }
+        self.await_replication().await;
+        Ok(())
+    }
+
+    async fn download(&self, device: Device, path: &str) -> Vec<Marker> {
+        let port = self.driver.subject.sites[device as usize].client_port;
+        markers(&http::request(port, "GET", path, &[]).await.unwrap().1)
+    }
+
+    /// A download path ends with its user's access to the message.
+    async fn check_paths(&self) -> Checked {
+        for (user, target, path) in &self.driver.paths {
+            let message = self
+                .model
+                .messages
+                .get(target)
+                .filter(|_| !self.model.deleted.contains(user));
+            let is_readable = message.is_some_and(|message| self.model.can_read(*user, message));
+            for device in DEVICES {
+                check!(
+                    is_readable || self.download(device, path).await.is_empty(),
+                    "visibility of files",
+                    "user {user} can still download {target}"
+                );
+            }
         }
         Ok(())
     }
@@ -356,11 +466,16 @@ impl Checker<'_> {
         Ok(())
     }
 
-    /// A text that was refused, erased or replaced is in no entry and no annotation.
-    async fn check_rows(&self) -> Checked {
-        for chat in chats() {
+    /// A text that was refused, erased or replaced is in no entry and no annotation. A room that has ended keeps its rows.
+    pub(crate) async fn check_rows(&self, exists: impl Fn(Marker) -> bool) -> Checked {
+        let sites = &self.driver.subject.sites[usize::from(!self.is_replicated())..];
+        for (site, chat) in sites.iter().flat_map(|site| {
+            chats()
+                .filter(|chat| !self.model.has_ended(*chat))
+                .map(move |chat| (site, chat))
+        }) {
             let conversation = self.conversation(chat);
-            let (database, epoch) = self.databases.at(&conversation.0);
+            let (database, epoch) = site.databases.at(&conversation.0);
             let query = EntriesAfter {
                 conversation,
                 epoch,
@@ -385,7 +500,7 @@ impl Checker<'_> {
                 .map(|reaction| reaction.body)
                 .chain(entries.into_iter().map(|entry| entry.body));
             let mut found = bodies.flat_map(|body| markers(&body));
-            let stale = found.find(|marker| !self.model.texts.contains_key(marker));
+            let stale = found.find(|marker| !exists(*marker));
             check!(stale.is_none(), "erasure", "text {stale:?} is stored in {chat:?}");
         }
         Ok(())
@@ -399,14 +514,18 @@ impl Checker<'_> {
         }
     }
 
-    async fn head(&self, chat: Option<Chat>) -> Option<Seq> {
-        let conversation = self.conversation(chat?);
-        let (database, epoch) = self.databases.at(&conversation.0);
+    async fn state(&self, site: usize, chat: Chat) -> ConversationState {
+        let conversation = self.conversation(chat);
+        let (database, epoch) = self.driver.subject.sites[site].databases.at(&conversation.0);
         let mut states = database
             .open_conversations(&[(conversation, epoch)])
             .await
             .unwrap();
-        Some(states.remove(0).unwrap().head)
+        states.remove(0).unwrap()
+    }
+
+    async fn head(&self, chat: Option<Chat>) -> Option<Seq> {
+        Some(self.state(0, chat?).await.head)
     }
 
     /// Returns the conversation that an action could write to.
@@ -418,15 +537,7 @@ impl Checker<'_> {
                 Request::AddFriend(peer, _) | Request::RemoveFriend(peer) | Request::Block(peer),
             )
             | Action::Api(_, Call::Greet(user, peer)) => Some(Chat::between(user, peer)),
-            Action::As(
-                _,
-                _,
-                Request::Edit(target)
-                | Request::React(target)
-                | Request::Revoke(target)
-                | Request::Burn(target),
-            )
-            | Action::Api(_, Call::DeleteMessage(target)) => Some(self.model.sent[&target].0),
+            _ if action.target().is_some() => action.target().map(|target| self.model.sent[&target].0),
             Action::As(_, _, Request::Send(chat, _)) => Some(chat),
             Action::As(_, _, Request::In(room, _)) => Some(Chat::Room(room)),
             Action::Api(_, call) => call.room().map(Chat::Room),

@@ -2,17 +2,18 @@
 
 use crate::action::{
     Call, Chat, Device, Marker, OPEN, PRIVATE, Request, Role, RoomNumber, RoomRequest, Setting, Text, USERS,
-    User,
+    User, has_file,
 };
 use crate::state::Model;
-use crate::support::administered::Administered;
+use crate::subject::Subject;
+use crate::support::http;
 use crate::support::messenger::{in_room, request, with_peer};
-use crate::support::raw::Raw;
+use crate::support::raw::{self, Raw};
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use tim_wire::extension::message::{EDIT, REACTION};
+use tim_wire::extension::message::{ATTACHMENT, EDIT, REACTION};
 use tim_wire::extension::{TimRequest, TimResponse};
 use tim_wire::structs::{business, message_kind, node_kind, operation};
 use tim_wire::{
@@ -44,7 +45,7 @@ pub(crate) struct Received {
 
 /// The accounts and rooms of one history.
 pub(crate) struct Driver<'a> {
-    api: &'a Administered,
+    pub(crate) subject: &'a Subject,
     names: Vec<String>,
     pub(crate) accounts: Vec<String>,
     pub(crate) rooms: Vec<String>,
@@ -52,22 +53,30 @@ pub(crate) struct Driver<'a> {
     /// The `mid` of each message, from its echo.
     pub(crate) mids: BTreeMap<Marker, i64>,
     pub(crate) received: Received,
+    /// The download paths that users have obtained, with their messages.
+    pub(crate) paths: Vec<(User, Marker, String)>,
 }
 
 impl<'a> Driver<'a> {
-    pub(crate) async fn start(api: &'a Administered) -> Self {
+    pub(crate) async fn start(subject: &'a Subject) -> Self {
         static NEXT: AtomicUsize = AtomicUsize::new(0);
         let name = |_| format!("user{}", NEXT.fetch_add(1, Ordering::Relaxed));
         let names: Vec<String> = (0..USERS).map(name).collect();
-        let accounts = futures::future::join_all(names.iter().map(|name| api.register(name))).await;
+        let accounts = futures::future::join_all(
+            names
+                .iter()
+                .map(|name| raw::register(subject.sites[0].client_port, name, "secret")),
+        )
+        .await;
         let mut rooms = Vec::new();
         for room in [PRIVATE, OPEN] {
             let body = json!({"founder": accounts[room], "topic": "topic", "private": room == PRIVATE});
-            let (_, made) = api.call(0, &api.admin, ("POST", "/rooms"), body).await;
+            let (_, made) = subject.call(0, Role::Admin, ("POST", "/rooms"), body).await;
             rooms.push(made["room"].as_str().unwrap().to_owned());
         }
         Self {
-            api,
+            subject,
+            paths: Vec::new(),
             names,
             accounts,
             rooms,
@@ -82,12 +91,14 @@ impl<'a> Driver<'a> {
         if self.online.contains_key(&(user, device)) {
             return;
         }
-        let (cluster, name) = (&self.api.cluster, &self.names[user]);
+        let (port, name) = (self.subject.sites[device as usize].client_port, &self.names[user]);
         let mut client = match device {
-            Device::Classic => cluster.login(0, name).await,
-            Device::Modern => {
-                Raw::messenger(cluster.nodes[1].client_port, name, Some("phone"), Encoding::Json).await
+            Device::Classic => {
+                let mut client = Raw::connect(port).await;
+                client.login(name, "secret").await;
+                client
             }
+            Device::Modern => Raw::messenger(port, name, Some("phone"), Encoding::Json).await,
         };
         for message in client.offline().await {
             self.note(user, device, &message.encode_payload(Encoding::Json));
@@ -150,8 +161,16 @@ impl<'a> Driver<'a> {
         (user, device): (User, Device),
         given: Request,
     ) -> Option<TimResponse> {
-        let frame = self.frame(model, marker, (user, device), given);
+        let mut frame = self.frame(model, marker, (user, device), given);
         let client = self.online.get_mut(&(user, device)).unwrap();
+        if let (Request::Send(_, within), Frame::Message(_, message)) = (given, &mut frame)
+            && has_file(marker, within)
+        {
+            let port = self.subject.sites[device as usize].client_port;
+            message.extend = upload(client, port, message)
+                .await
+                .map(|id| [(ATTACHMENT.to_owned(), id)].into());
+        }
         match frame {
             Frame::Extension(request) => {
                 let response = client.try_call(*request).await;
@@ -208,6 +227,10 @@ impl<'a> Driver<'a> {
             Request::MarkRead(target) => extension(TimRequest {
                 mid: Some(self.mids[&target]),
                 ..in_chat("read", model.sent[&target].0)
+            }),
+            Request::Download(target) => extension(TimRequest {
+                mid: Some(self.mids[&target]),
+                ..in_chat("download", model.sent[&target].0)
             }),
             Request::History(chat) if device == Device::Modern => extension(TimRequest {
                 limit: Some(100),
@@ -276,10 +299,7 @@ impl<'a> Driver<'a> {
     pub(crate) async fn call(&self, model: &Model, marker: Marker, role: Role, call: Call) -> (u16, Value) {
         let account = |user: User| &self.accounts[user];
         let room = |room: RoomNumber| format!("/rooms/{}", self.rooms[room]);
-        let history = |chat| match chat {
-            Chat::Direct(one, other) => format!("/accounts/{}/history/{}", account(one), account(other)),
-            Chat::Room(number) => room(number) + "/history",
-        };
+        let history = |chat| self.history_path(chat);
         let (method, path, body) = match call {
             Call::Greet(user, peer) => {
                 let path = format!(
@@ -312,17 +332,37 @@ impl<'a> Driver<'a> {
             Call::DeleteRoom(number) => ("DELETE", room(number) + "?removeMembers=true", Value::Null),
             Call::DeleteAccount(user) => ("DELETE", format!("/accounts/{}", account(user)), Value::Null),
         };
-        let token = [&self.api.read, &self.api.operate, &self.api.admin][role as usize];
-        self.api.call(marker, token, (method, &path), body).await
+        self.subject.call(marker % 2, role, (method, &path), body).await
     }
 
-    pub(crate) async fn is_deleting(&self) -> bool {
-        let (_, listed) = self
-            .api
-            .call(0, &self.api.read, ("GET", "/deletions"), Value::Null)
-            .await;
-        listed["deletions"] != json!([])
+    /// Returns the admin API's path of a conversation's history.
+    pub(crate) fn history_path(&self, chat: Chat) -> String {
+        match chat {
+            Chat::Direct(one, other) => format!(
+                "/accounts/{}/history/{}",
+                self.accounts[one], self.accounts[other]
+            ),
+            Chat::Room(room) => format!("/rooms/{}/history", self.rooms[room]),
+        }
     }
+}
+
+/// Uploads a message's text as a file, and returns its ID. Returns `None` if the sender may not write to the conversation.
+async fn upload(client: &mut Raw, port: u16, message: &TimMessage) -> Option<String> {
+    let content = message.data_string.clone()?;
+    let request = TimRequest {
+        peer: message.to_node().map(str::to_owned),
+        room: message.room_tid.as_ref().map(|room| room.node.clone()),
+        name: Some("file".to_owned()),
+        size: Some(content.len() as i64),
+        ..request("upload")
+    };
+    let attachment = client.try_call(request).await.attachment?;
+    let (status, _) = http::request(port, "PUT", &attachment.path, content.as_bytes())
+        .await
+        .unwrap();
+    assert_eq!(status, 201);
+    Some(attachment.id)
 }
 
 enum Frame {

@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 
-const STEPS: usize = 60;
+pub(crate) const STEPS: usize = 60;
 /// The share of refused actions that is kept. Uniform actions would mostly be refused, and the state would stay shallow.
 const REFUSALS_KEPT: f64 = 0.2;
 
@@ -96,13 +96,14 @@ impl Generator {
         match self.below(100) {
             0..8 => Request::AddFriend(other, self.text()),
             8..10 => Request::RemoveFriend(other),
-            10..12 => Request::Block(other),
-            12..30 => Request::Send(self.chat(user), None),
+            10..13 => Request::Block(other),
+            13..30 => Request::Send(self.chat(user), None),
             30..35 if other != user => Request::Send(Chat::between(user, other), Some(self.below(2))),
             30..46 => Request::Edit(self.message()),
             46..53 => Request::React(self.message()),
-            53..58 => Request::Revoke(self.message()),
-            58..62 => Request::Burn(self.message()),
+            53..57 => Request::Revoke(self.message()),
+            57..60 => Request::Burn(self.message()),
+            60..62 => Request::Download(self.message()),
             62..64 => Request::MarkRead(self.message()),
             64..67 => Request::History(self.chat(user)),
             67..70 => Request::List,
@@ -113,16 +114,19 @@ impl Generator {
     fn room_request(&mut self, other: User) -> RoomRequest {
         let (setting, on) = self.setting();
         match self.below(100) {
-            0..12 => RoomRequest::Join(self.text()),
-            12..38 => RoomRequest::Add(other, self.text()),
-            38..44 => RoomRequest::Reject(other),
-            44..52 => RoomRequest::Remove(other),
+            0..16 => RoomRequest::Join(self.text()),
+            16..36 => RoomRequest::Add(other, self.text()),
+            36..46 => {
+                let applicant = self.model.rooms[PRIVATE].applicants.first();
+                RoomRequest::Reject(applicant.copied().unwrap_or(other))
+            }
+            46..52 => RoomRequest::Remove(other),
             52..56 => RoomRequest::Ban(other),
             56..61 => RoomRequest::Leave,
-            61..63 => RoomRequest::BlockRoom,
-            63 => RoomRequest::Dissolve,
-            64..74 => RoomRequest::Mute(other, self.below(2) == 0),
-            74..83 => RoomRequest::Configure(setting, on),
+            61..66 => RoomRequest::BlockRoom,
+            66..69 => RoomRequest::Dissolve,
+            69..76 => RoomRequest::Mute(other, self.below(2) == 0),
+            76..83 => RoomRequest::Configure(setting, on),
             83..89 => RoomRequest::SetManager((self.below(4) > 0).then_some(other)),
             89..94 => RoomRequest::Transfer(other),
             _ => RoomRequest::Describe(self.below(2) == 0),

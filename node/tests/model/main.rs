@@ -1,44 +1,67 @@
 //! Checks real nodes against a reference model of permissions, visibility and derived state, with generated histories.
 //!
 //! [`rules`] and [`state`] are the model. `TIM_TEST_MODEL_SEEDS=FROM..TO` replaces the seeds of a test.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::print_stderr,
+    reason = "tests"
+)]
 
 mod action;
 mod checker;
 mod driver;
 mod generator;
+mod partition;
 mod permissions;
+mod regressions;
 mod rules;
 mod state;
+mod subject;
 #[path = "../support/mod.rs"]
 mod support;
 
 use action::Step;
 use checker::Violation;
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::ops::Range;
-use support::administered::Administered;
-use support::databases::Databases;
+use subject::{Subject, Topology};
 
 /// The most runs that one failure is shrunk with.
 const SHRINK_RUNS_MAX: usize = 80;
 
-/// Two nodes and two databases. Each history has new accounts and rooms.
-struct Subject {
-    api: Administered,
-    databases: Databases,
+/// How a history is run. Each run has new accounts and rooms.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Cluster,
+    DataCenters,
+    CutDataCenters,
 }
 
-impl Subject {
-    async fn start() -> Self {
-        let api = Administered::start(2, "[sessions]\nper_account_max = 10\n").await;
-        let databases = Databases::of(&api.cluster).await;
-        Self { api, databases }
+struct Runner {
+    subject: Subject,
+    mode: Mode,
+}
+
+impl Runner {
+    async fn start(mode: Mode) -> Self {
+        let topology = if mode == Mode::Cluster {
+            Topology::Cluster
+        } else {
+            Topology::DataCenters
+        };
+        Self {
+            subject: Box::pin(Subject::start(topology)).await,
+            mode,
+        }
     }
 
     async fn run(&self, history: &[Step]) -> Result<(), Violation> {
-        Box::pin(checker::run(&self.api, &self.databases, history)).await
+        match self.mode {
+            Mode::CutDataCenters => Box::pin(partition::run(&self.subject, history)).await,
+            _ => Box::pin(checker::run(&self.subject, history)).await,
+        }
     }
 
     /// Removes ever smaller runs of steps, as long as the same rule is violated.
@@ -64,37 +87,51 @@ impl Subject {
 }
 
 /// Runs all seeds. Reports every violation, and shrinks the first.
-async fn check_seeds(default: Range<u64>) {
+async fn check_seeds(mode: Mode, default: Range<u64>) {
     let chosen = std::env::var("TIM_TEST_MODEL_SEEDS").ok().map(|seeds| {
         let (from, to) = seeds.split_once("..").expect("TIM_TEST_MODEL_SEEDS is FROM..TO");
         from.parse().unwrap()..to.parse().unwrap()
     });
-    let subject = Subject::start().await;
-    let (mut report, mut first) = (String::new(), None);
+    let runner = Runner::start(mode).await;
+    let mut first = None;
     for seed in chosen.unwrap_or(default) {
-        if let Err(violation) = subject.run(&generator::history(seed)).await {
-            writeln!(report, "seed {seed}: {}: {}", violation.rule, violation.detail).unwrap();
+        if let Err(violation) = runner.run(&generator::history(seed)).await {
+            eprintln!("seed {seed}: {}: {}", violation.rule, violation.detail);
             first.get_or_insert((seed, violation));
         }
     }
     if let Some((seed, violation)) = first {
-        let (history, Violation { rule, detail }) = subject.shrink(generator::history(seed), violation).await;
-        panic!("{report}\nseed {seed}, shrunk: {rule}: {detail}\n{history:?}");
+        let (history, Violation { rule, detail }) = runner.shrink(generator::history(seed), violation).await;
+        panic!("seed {seed}, shrunk: {rule}: {detail}\n{history:?}");
     }
 }
 
-macro_rules! seeds {
-    ($($name:ident: $seeds:expr,)+) => {
-        $(#[tokio::test(start_paused = true)]
-        async fn $name() {
-            check_seeds($seeds).await;
-        })+
-    };
+#[tokio::test(start_paused = true)]
+async fn generated_histories_agree_with_the_model() {
+    check_seeds(Mode::Cluster, 0..40).await;
 }
 
-seeds! {
-    histories_from_0: 0..20,
-    histories_from_20: 20..40,
+#[tokio::test(start_paused = true)]
+async fn linked_data_centers_agree_with_the_model() {
+    check_seeds(Mode::DataCenters, 40..44).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn cut_data_centers_converge() {
+    check_seeds(Mode::CutDataCenters, 44..50).await;
+}
+
+/// Each batch has new nodes, so that their databases stay small.
+#[tokio::test(start_paused = true)]
+async fn full_ten_thousand_histories() {
+    for batch in 1..=100 {
+        let mode = match batch % 20 {
+            0 => Mode::DataCenters,
+            10 => Mode::CutDataCenters,
+            _ => Mode::Cluster,
+        };
+        check_seeds(mode, batch * 100..(batch + 1) * 100).await;
+    }
 }
 
 /// A generator that has stopped producing an allowed or a refused form of an action would check nothing about it.
@@ -111,7 +148,7 @@ fn default_seeds_cover_every_action_both_ways() {
             model = next.unwrap_or(model);
         }
     }
-    let actions = "AddFriend RemoveFriend Block Send Edit React Revoke Burn MarkRead History Join Add Reject Remove Ban Leave \
+    let actions = "AddFriend RemoveFriend Block Send Edit React Revoke Burn MarkRead Download History Join Add Reject Remove Ban Leave \
         BlockRoom Dissolve Mute Configure SetManager Transfer Describe Greet AddMember HandOver Silence Set ReadMessages \
         DeleteMessage DeleteRoom DeleteAccount";
     let wanted = actions

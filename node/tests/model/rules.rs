@@ -2,7 +2,7 @@
 
 use crate::action::{
     Action, Call, Chat, Marker, OPEN, PRIVATE, Request, Role, RoomNumber, RoomRequest, Setting, Text, USERS,
-    User,
+    User, has_file,
 };
 use crate::state::{Message, Model, Relation, Stored, Switch};
 use std::collections::BTreeSet;
@@ -45,15 +45,8 @@ impl Model {
         Ok(next)
     }
 
-    fn store(&mut self, marker: Marker, (chat, author): (Chat, User), recipients: BTreeSet<User>) {
-        self.texts.insert(
-            marker,
-            Stored {
-                chat,
-                author,
-                recipients,
-            },
-        );
+    fn store(&mut self, marker: Marker, author: User, recipients: BTreeSet<User>) {
+        self.texts.insert(marker, Stored { author, recipients });
     }
 
     fn request(&mut self, marker: Marker, user: User, request: Request) -> Ruling {
@@ -71,7 +64,7 @@ impl Model {
             Request::Send(chat, within) => {
                 self.may_write(user, chat, within)?;
                 let witnesses = self.participants(chat);
-                self.store(marker, (chat, user), witnesses.clone());
+                self.store(marker, user, witnesses.clone());
                 self.sent.insert(marker, (chat, within));
                 let message = Message {
                     chat,
@@ -94,6 +87,16 @@ impl Model {
                 let position = self.read.entry((user, chat)).or_default();
                 *position = target.max(*position);
             }
+            Request::Download(target) => {
+                let (_, within) = self.place_of(user, target)?;
+                require(
+                    has_file(target, within)
+                        && self
+                            .messages
+                            .get(&target)
+                            .is_some_and(|message| self.can_read(user, message)),
+                )?;
+            }
             Request::History(chat) => {
                 only_if(matches!(chat, Chat::Room(_)) || chat.peer_of(user).is_some())?;
                 require(self.participants(chat).contains(&user))?;
@@ -111,7 +114,7 @@ impl Model {
             text == Text::Short && peer != user && !self.deleted.contains(&peer) && !self.blocks(peer, user),
         )?;
         if std::mem::replace(&mut self.relations[user][peer], Relation::Added) != Relation::Added {
-            self.store(marker, (Chat::between(user, peer), user), [user, peer].into());
+            self.store(marker, user, [user, peer].into());
         }
         Ok(())
     }
@@ -164,7 +167,7 @@ impl Model {
             message.reactions.insert(user, marker)
         };
         self.texts.retain(|marker, _| Some(*marker) != replaced);
-        self.store(marker, (chat, user), recipients);
+        self.store(marker, user, recipients);
         self.messages.insert(target, message);
         Ok(())
     }
@@ -172,6 +175,7 @@ impl Model {
     /// An author can always revoke its message.
     fn may_erase(&self, user: User, request: Request, target: Marker) -> Ruling {
         let (chat, _) = self.place_of(user, target)?;
+        only_if(!self.has_ended(chat))?;
         let message = self.messages.get(&target).ok_or(Refused)?;
         let author = message.author;
         match (request, chat) {
@@ -216,7 +220,7 @@ impl Model {
             self.rooms[number].blockers.remove(&user);
             self.rooms[number].applicants.insert(user);
         }
-        self.store(marker, (Chat::Room(number), user), recipients);
+        self.store(marker, user, recipients);
         Ok(())
     }
 
@@ -229,7 +233,7 @@ impl Model {
         )?;
         require(target != user && !room.members.contains(&target) && !room.is(Setting::Closed))?;
         self.admit(marker, (target, number));
-        self.store(marker, (Chat::Room(number), user), [user, target].into());
+        self.store(marker, user, [user, target].into());
         Ok(())
     }
 
@@ -306,12 +310,11 @@ impl Model {
         Ok(())
     }
 
-    /// Nothing of a room that has ended can be read.
+    /// Only the notices of a room that has ended are still delivered.
     fn end_room(&mut self, number: RoomNumber) {
         (0..USERS).for_each(|user| self.rooms[number].part(user));
         self.rooms[number].has_ended = true;
         self.erase(|_, message| message.chat == Chat::Room(number));
-        self.texts.retain(|_, text| text.chat != Chat::Room(number));
     }
 
     fn delete_account(&mut self, user: User) -> Ruling {
@@ -358,7 +361,7 @@ impl Model {
             Call::ReadMessages(chat) => only_if(self.participants(chat).is_disjoint(&self.deleted))?,
             Call::DeleteMessage(target) => {
                 let (chat, _) = *self.sent.get(&target).ok_or(Skipped)?;
-                only_if(self.participants(chat).is_disjoint(&self.deleted))?;
+                only_if(!self.has_ended(chat) && self.participants(chat).is_disjoint(&self.deleted))?;
                 require(self.messages.contains_key(&target))?;
                 self.erase(|marker, _| marker == target);
             }

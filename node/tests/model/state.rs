@@ -85,7 +85,6 @@ impl Message {
 /// A text that has been accepted and neither erased nor replaced.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Stored {
-    pub(crate) chat: Chat,
     pub(crate) author: User,
     pub(crate) recipients: BTreeSet<User>,
 }
@@ -128,6 +127,10 @@ impl Model {
 
     pub(crate) fn blocks(&self, blocker: User, blocked: User) -> bool {
         self.relations[blocker][blocked] == Relation::Blocked
+    }
+
+    pub(crate) fn has_ended(&self, chat: Chat) -> bool {
+        matches!(chat, Chat::Room(room) if self.rooms[room].has_ended)
     }
 
     pub(crate) fn participants(&self, chat: Chat) -> BTreeSet<User> {

@@ -74,6 +74,13 @@ impl Receiver {
         told.iter().filter(|told| told.path == path).cloned().collect()
     }
 
+    /// Removes and returns the events that have arrived.
+    pub fn take_events(&self) -> Vec<Value> {
+        let events = self.events();
+        self.told.lock().unwrap().clear();
+        events
+    }
+
     /// All events that were accepted at `/hook`, in order.
     pub fn events(&self) -> Vec<Value> {
         let read = |told: &Told| serde_json::from_slice::<Value>(&told.body).unwrap()["events"].take();
