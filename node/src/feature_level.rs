@@ -8,11 +8,12 @@ use tim_cluster::control::ControlStatus;
 use tim_cluster::links::{CALL_TIMEOUT, Links};
 use tim_cluster::membership::Members;
 use tim_config::NodeConfig;
-use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::{Support, Upgrade};
+use tim_core::feature::{Feature, FeatureLevel};
 use tim_core::id::NodeName;
 use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
+use tim_node_runtime::datacenters::DataCenters;
 use tim_store::StoreError;
 use tokio::sync::watch;
 
@@ -28,6 +29,7 @@ pub(crate) struct LevelCoordinator {
     pub(crate) name: NodeName,
     pub(crate) support: Support,
     pub(crate) databases: Arc<Databases>,
+    pub(crate) data_centers: Option<Arc<DataCenters>>,
     pub(crate) links: Links,
     pub(crate) members: watch::Receiver<Arc<Members>>,
     pub(crate) control: watch::Receiver<Arc<ControlStatus>>,
@@ -52,17 +54,43 @@ impl LevelCoordinator {
                 continue;
             }
             let nodes = self.poll(active).await;
-            let obstacles = obstacles(&nodes, active);
+            let peers = self.peers(active);
+            let lagging = peers
+                .iter()
+                .filter(|(_, peer)| peer.is_none_or(|peer| peer.limit() <= active));
+            let lagging =
+                lagging.map(|(name, _)| format!("data centre {name} is unreachable, older or holds it"));
+            let obstacles = obstacles(&nodes, active)
+                .chain(lagging)
+                .collect::<Vec<_>>()
+                .join(", ");
             if active < FeatureLevel::SUPPORTED && !obstacles.is_empty() && obstacles != logged {
                 tracing::info!("feature level stays at {active}: {obstacles}");
             }
             logged = obstacles;
-            let nodes: Vec<_> = nodes.into_iter().map(|(_, support)| support).collect();
+            let nodes = nodes.into_iter().map(|(_, support)| support);
+            let nodes: Vec<_> = nodes
+                .chain(peers.into_iter().map(|(_, support)| support))
+                .collect();
             if let Err(error) = Box::pin(self.apply(&mut upgrade, active, &nodes)).await {
                 // The database's own probe reports an outage.
                 tracing::debug!(%error, "cannot record the feature level yet");
             }
         }
+    }
+
+    /// Returns what the other data centres agree to. They must read the events that this one writes.
+    fn peers(&self, active: FeatureLevel) -> Vec<(String, Option<Support>)> {
+        let Some(all) = self
+            .data_centers
+            .as_ref()
+            .filter(|_| active.enables(Feature::DataCenters))
+        else {
+            return Vec::new();
+        };
+        let support = |number| all.feature_level(number).map(|level| Support::reported(level, 0));
+        let peers = all.peers().into_iter();
+        peers.map(|peer| (peer.name, support(peer.number))).collect()
     }
 
     /// Queries every gossip member and every member of the control group, unless this node alone rules out a raise.
@@ -123,12 +151,11 @@ impl LevelCoordinator {
 }
 
 /// Describes the nodes that keep the level at `active`.
-fn obstacles(nodes: &[(NodeName, Option<Support>)], active: FeatureLevel) -> String {
-    let reasons = nodes.iter().filter_map(|(name, support)| match support {
+fn obstacles(nodes: &[(NodeName, Option<Support>)], active: FeatureLevel) -> impl Iterator<Item = String> {
+    nodes.iter().filter_map(move |(name, support)| match support {
         None => Some(format!("{name} is unreachable")),
         Some(support) if support.supported <= active => Some(format!("{name} runs an older version")),
         Some(support) if support.limit() <= active => Some(format!("{name} holds it")),
         Some(_) => None,
-    });
-    reasons.collect::<Vec<_>>().join(", ")
+    })
 }

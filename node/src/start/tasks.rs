@@ -204,6 +204,7 @@ fn run_leader_tasks(node: &Layers, links: Links, supervisor: &mut Supervisor) {
         name: node.name.clone(),
         support: feature_level::support(&node.config),
         databases: Arc::clone(&node.databases),
+        data_centers: node.data_centers.clone(),
         links,
         members: node.members.clone(),
         control: node.control.status(),

@@ -15,6 +15,7 @@ use peer::Peer;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_catalogue::Report;
+use tim_core::feature::FeatureLevel;
 use tim_core::id::{DataCenterNumber, DatabaseName};
 use tokio::sync::watch;
 use tonic::transport::Channel;
@@ -98,6 +99,14 @@ impl DataCenters {
     pub fn link(&self, peer: DataCenterNumber) -> Link {
         let peers = self.peers.borrow();
         peers.get(&peer).map(|peer| peer.link.clone()).unwrap_or_default()
+    }
+
+    /// The highest feature level that a peer agrees to; `None` while it is unreachable.
+    pub fn feature_level(&self, peer: DataCenterNumber) -> Option<FeatureLevel> {
+        match self.link(peer) {
+            Link::Up(connection) => Some(connection.feature_level),
+            Link::Connecting | Link::Down(_) => None,
+        }
     }
 
     /// A connection on which the peer accepts calls. It never reconnects, so ask again for each call or stream.

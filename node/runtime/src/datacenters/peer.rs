@@ -5,6 +5,7 @@ use crate::clock;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
+use tim_core::feature::FeatureLevel;
 use tim_core::id::{DataCenterNumber, DatabaseName};
 use tonic::transport::Channel;
 
@@ -41,6 +42,8 @@ pub struct Connection {
     pub deployment: Option<DeploymentId>,
     /// Whether this data centre may copy from the peer.
     pub serves_join: bool,
+    /// The highest feature level that the peer agrees to.
+    pub feature_level: FeatureLevel,
     /// The peer's clock minus this node's, accurate to half of `round_trip`.
     pub clock_offset_ms: i64,
     pub round_trip: Duration,
@@ -222,6 +225,7 @@ mod tests {
             phase: Phase::Active,
             deployment: None,
             serves_join: true,
+            feature_level: FeatureLevel::SUPPORTED,
             clock_offset_ms,
             round_trip: Duration::from_millis(round_trip_ms),
             channel: None,

@@ -62,6 +62,7 @@ mod tests {
             phase: Phase::Active,
             deployment,
             serves_join,
+            feature_level: tim_core::feature::FeatureLevel::SUPPORTED,
             clock_offset_ms: 0,
             round_trip: std::time::Duration::ZERO,
             channel: None,

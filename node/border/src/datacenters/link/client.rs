@@ -15,6 +15,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
+use tim_core::feature::{Feature, FeatureLevel};
 use tim_node_runtime::datacenters::{Connection, Link, Member, Phase};
 use tim_node_runtime::{clock, random};
 use tim_proto::border::v1::HeartbeatRequest;
@@ -117,6 +118,7 @@ impl BorderLink {
             phase: server.phase,
             deployment: server.deployment,
             serves_join: reply.serves_join,
+            feature_level: FeatureLevel::clamped(reply.feature_level).max(Feature::DataCenters.level()),
             clock_offset_ms: reply.unix_ms.saturating_sub(midpoint_ms),
             round_trip,
             channel: accepts_calls.then(|| channel.clone()),

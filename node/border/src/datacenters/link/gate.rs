@@ -6,6 +6,8 @@ use futures::future::{Either, Ready, ready};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use tim_core::feature::FeatureLevel;
+use tim_core::feature::upgrade::Support;
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::clock;
 use tim_node_runtime::datacenters::{DataCenters, Phase, Topology};
@@ -42,9 +44,11 @@ impl Link for BorderLink {
         let verified = handshake::verify(&topology, &own, caller);
         *session.0.lock() = verified.as_ref().ok().copied();
         let number = verified.map_err(|report| status(&report))?.number;
+        let hold = self.border.runtime.config.upgrade.hold_feature_level;
         Ok(Response::new(HeartbeatReply {
             server: Some(own),
             unix_ms: clock::wall_ms(),
+            feature_level: Support::reported(FeatureLevel::SUPPORTED, hold).limit().into(),
             serves_join: topology.phase == Phase::Active && topology.joinable.contains(&number),
         }))
     }
