@@ -26,6 +26,8 @@ pub enum Feature {
     Federation,
     /// A home's response that a request changed nothing and was not stored.
     UnchangedRequests,
+    /// Separate registers for a room's founder and managers, read positions per origin, and the sweep of registers.
+    Convergence,
 }
 
 impl Feature {
@@ -39,7 +41,7 @@ impl Feature {
             | Self::Messenger
             | Self::Privacy
             | Self::Federation => FeatureLevel(2),
-            Self::UnchangedRequests => FeatureLevel(3),
+            Self::UnchangedRequests | Self::Convergence => FeatureLevel(3),
         }
     }
 }

@@ -330,6 +330,7 @@ impl Locked<'_> {
             reports_unchanged: database.features().enables(Feature::UnchangedRequests),
             replication: own.map(|data_center| Replication {
                 data_center,
+                level: database.features().level(),
                 events: at(&loaded.events, place),
             }),
         };

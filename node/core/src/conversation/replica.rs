@@ -19,14 +19,18 @@ mod clock;
 mod cursor;
 mod event;
 mod floor;
+mod profile;
+mod ranks;
 mod registers;
 mod scrub;
 #[cfg(test)]
 mod tests;
+mod writes;
 
 use serde::{Deserialize, Serialize};
 
 use super::ConversationState;
+use crate::feature::FeatureLevel;
 use crate::id::{AccountId, DataCenterNumber, Seq};
 
 pub use baseline::Baseline;
@@ -34,7 +38,10 @@ pub use cursor::{CursorPosition, CursorWalk};
 pub use event::{EventHeader, EventRecord, EventRef, MAX_DEPENDENCIES, MalformedEvent, Replicated};
 pub use floor::Floor;
 pub(super) use registers::Shared;
-pub use registers::{Creation, Leaders, MemberRegisters, Part, Register, Registers, SettingRegisters, Write};
+pub use registers::{
+    Creation, FieldRegisters, Leaders, MemberRegisters, Part, Register, Registers, SettingRegisters, Write,
+};
+pub(super) use writes::RoomRequest;
 
 /// The replication state of one conversation. It is stored with postcard, so fields are only added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,6 +116,8 @@ pub struct KnownEvent {
 pub struct Replication<'a> {
     /// This data centre.
     pub data_center: DataCenterNumber,
+    /// The cluster's feature level.
+    pub level: FeatureLevel,
     /// The stored events with the `mid`s that the submissions look up.
     pub events: &'a [KnownEvent],
 }

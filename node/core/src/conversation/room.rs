@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::conversation::{MemberRegisters, Operation, Relation, Submission, Write};
+use crate::conversation::{MemberRegisters, Operation, Relation, Submission};
 use crate::id::{AccountId, ContentHash, Mid, RoomId, Seq};
 
 pub(crate) use judge::{Found, Step, judge};
@@ -371,10 +371,7 @@ pub fn concerned(submission: &Submission) -> Vec<AccountId> {
         .iter()
         .flat_map(|replicated| replicated.writes())
     {
-        accounts.extend(write.member().cloned());
-        if let Write::Leaders(leaders) = write {
-            accounts.extend(leaders.accounts().cloned());
-        }
+        accounts.extend(write.member().into_iter().chain(write.leaders()).cloned());
     }
     // It is in no room.
     accounts.retain(|account| !account.is_reserved());

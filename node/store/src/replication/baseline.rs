@@ -130,8 +130,13 @@ impl Transaction {
         keys.row().number(0).number(i64::from(slot.0)).bytes(&key);
         let room = self.rooms_by(keys, |_| key).await?.pop().map(|(_, room)| room);
         let is_room = room.is_some();
-        let first = stored.replica.baseline(room.as_ref());
-        let mut parts = vec![first.into_submission(*id, is_room, MessageKey(rand::random()))];
+        let submit = |part: Baseline| part.into_submission(*id, is_room, MessageKey(rand::random()));
+        let mut parts: Vec<_> = stored
+            .replica
+            .baseline(room.as_ref())
+            .into_iter()
+            .map(submit)
+            .collect();
         let is_encrypted = self.only_row(&KEY_EPOCH, (slot, key)).await?.is_some();
         if is_encrypted {
             let operation = match is_room {

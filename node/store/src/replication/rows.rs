@@ -66,6 +66,7 @@ impl Database {
             replica.registers.settings,
             replica.is_signed,
             replica.unsolicited,
+            &replica.registers.fields,
         );
         Ok(vec![
             Cell::Number(i64::from(placement::slot(&id.0).0)),
@@ -88,6 +89,7 @@ impl Database {
         replica.registers.settings = fields.added().map_err(undecodable)?;
         replica.is_signed = fields.added().map_err(undecodable)?;
         replica.unsolicited = fields.added().map_err(undecodable)?;
+        replica.registers.fields = fields.added().map_err(undecodable)?;
         Ok(StoredReplica {
             conversation,
             replica,

@@ -94,13 +94,7 @@ fn accounts_of(submission: &Submission) -> impl Iterator<Item = AccountId> {
         .replicated
         .iter()
         .flat_map(|replicated| replicated.writes());
-    let written = writes.flat_map(|write| {
-        let leaders = match write {
-            Write::Leaders(leaders) => Some(leaders.accounts()),
-            _ => None,
-        };
-        write.member().into_iter().chain(leaders.into_iter().flatten())
-    });
+    let written = writes.flat_map(|write| write.member().into_iter().chain(write.leaders()));
     [&submission.sender, &submission.peer]
         .into_iter()
         .chain(audience)

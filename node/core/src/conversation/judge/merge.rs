@@ -5,13 +5,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{Allowed, Judge, Target, find};
-use crate::conversation::replica::Shared;
+use crate::conversation::replica::{RoomRequest, Shared};
 use crate::conversation::room::Step;
 use crate::conversation::{
     Applied, Baseline, Entry, EntryKind, EventHeader, EventRecord, EventRef, KeyOperation, KnownEntry,
     KnownEvent, Operation, Refusal, Registers, Relation, Replica, Replicated, Room, RoomMember, RoomMove,
     RoomOperation, Side, Standing, Submission, Verdict, Write,
 };
+use crate::feature::Feature;
 use crate::id::{AccountId, DataCenterNumber, MessageKey, Mid, Seq};
 
 impl Judge<'_> {
@@ -39,10 +40,10 @@ impl Judge<'_> {
             };
             // The room's rules have checked that every new leader is a member.
             let before = replica.registers.clone();
-            let stamped = writes.iter().map(|write| (event, write));
+            let stamped: Vec<_> = writes.iter().map(|write| (event, write)).collect();
             replica
                 .registers
-                .apply(stamped, &mut shared, |account| !before.is_absent(account));
+                .apply(&stamped, &mut shared, |account| !before.is_absent(account));
             if let (Some(member), Some(merged)) = (member, shared.member) {
                 member.registers = merged.registers;
             }
@@ -87,17 +88,24 @@ impl Judge<'_> {
         let before = self.state.room.as_deref();
         match (submission.operation, &allowed.step) {
             (Operation::AddFriend | Operation::RemoveFriend | Operation::BlockAccount, _) => {
-                registers.writes_for_relations(allowed.relations)
+                registers.writes_for_relations(submission, allowed.relations, allowed.refusal.is_some())
             }
-            (Operation::Room(RoomOperation::Restate), _) => {
-                before.map(Registers::restate).unwrap_or_default()
-            }
-            (_, Some(step)) if step.room.is_some() || step.member.is_some() => {
-                let member = step.member.as_ref();
-                let member = member.map(|after| (self.row(&after.account), after));
-                let member = member.as_ref().map(|(row, after)| (row, *after));
-                let after = step.room.as_ref().or(before);
-                after.map_or_else(Vec::new, |after| registers.writes_for_room(before, after, member))
+            (Operation::Room(operation), Some(step))
+                if step.room.is_some() || step.member.is_some() || operation == RoomOperation::Restate =>
+            {
+                let Some(after) = step.room.as_ref().or(before) else {
+                    return Vec::new();
+                };
+                let row = step.member.as_ref().map(|after| self.row(&after.account));
+                // Other clusters may run any version, and their rooms have no managers.
+                let own = self.replication.filter(|_| submission.federated.is_none());
+                registers.writes_for_room(RoomRequest {
+                    submission,
+                    before,
+                    after,
+                    member: row.as_ref().zip(step.member.as_ref()),
+                    has_rank_writes: own.is_some_and(|own| own.level.enables(Feature::Convergence)),
+                })
             }
             _ => Vec::new(),
         }
@@ -227,6 +235,8 @@ impl Judge<'_> {
         replica.adopt_floor(baseline, |head| self.has(head));
         let member = allowed.step.as_ref().and_then(|step| step.member.as_ref());
         let is_same = member.is_none_or(|row| row.registers == self.row(&row.account).registers);
+        let room = allowed.step.as_ref().and_then(|step| step.room.as_ref());
+        let is_same = is_same && room.is_none_or(|room| Some(room) == self.state.room.as_deref());
         let brings_keys = match submission.operation.on_keys() {
             Some(KeyOperation::Encrypt) => self.state.key_epoch == 0,
             Some(_) => submission.event().is_none(),
@@ -275,9 +285,7 @@ impl Judge<'_> {
             note_parties(replica, submission);
         }
         let is_member = |account: &AccountId| self.row(account).standing.is_member();
-        replica
-            .registers
-            .apply(writes.iter().copied(), &mut shared, is_member);
+        replica.registers.apply(writes, &mut shared, is_member);
         let standing = before.map(|row| row.standing).unwrap_or_default();
         let step = is_room.then(|| self.room_step(shared, standing, submission, (kind, audience)));
         Allowed {

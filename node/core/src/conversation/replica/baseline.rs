@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::event::MAX_WRITES;
 use super::{EventRef, Floor, Replica, Replicated, Write};
 use crate::conversation::{Operation, Room, RoomMember, RoomOperation, Submission};
 use crate::id::{AccountId, ContentHash, ConversationId, DeviceClass, MessageKey};
@@ -77,20 +78,32 @@ impl Submission {
 }
 
 impl Replica {
-    /// Returns the first part of a baseline: the conversation's own registers. Send [`Self::member_baseline`] for each row of
-    /// a room after it, and [`Self::floor_baseline`] last.
+    /// Returns the first parts of a baseline: the conversation's own registers. Send [`Self::member_baseline`] for each row of
+    /// a room after them, and [`Self::floor_baseline`] last.
     #[must_use]
-    pub fn baseline(&self, room: Option<&Room>) -> Baseline {
+    pub fn baseline(&self, room: Option<&Room>) -> Vec<Baseline> {
         match room {
-            Some(room) => Baseline {
-                writes: self.registers.of_room(room),
-                ..Baseline::default()
-            },
-            None => Baseline {
+            Some(_) => self.register_parts(room),
+            None => vec![Baseline {
                 parties: self.parties.clone(),
                 ..self.deleted_writes(self.registers.of_friendship())
-            },
+            }],
         }
+    }
+
+    /// Returns all of the conversation's own registers as parts of a baseline.
+    #[must_use]
+    pub fn register_parts(&self, room: Option<&Room>) -> Vec<Baseline> {
+        let writes = match room {
+            Some(room) => self.registers.of_room(room),
+            None => self.registers.of_friendship().collect(),
+        };
+        let part = |writes: &[(EventRef, Write)]| Baseline {
+            writes: writes.to_vec(),
+            parties: self.parties.clone(),
+            ..Baseline::default()
+        };
+        writes.chunks(MAX_WRITES).map(part).collect()
     }
 
     /// Returns the part of a baseline for one member's row, unless the remaining events write all of its registers.

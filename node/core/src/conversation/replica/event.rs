@@ -14,7 +14,7 @@ use crate::id::{AccountId, ContentHash, ConversationId, DeviceClass, MessageKey,
 
 /// The most dependencies of one event. A conversation normally has at most one head per data centre.
 pub const MAX_DEPENDENCIES: usize = 64;
-const MAX_WRITES: usize = 16;
+pub(super) const MAX_WRITES: usize = 16;
 const FORMAT: u8 = 1;
 
 /// The identity of an event. The order is that of history, and decides which write to a register wins.

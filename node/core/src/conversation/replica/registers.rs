@@ -5,13 +5,15 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::EventRef;
+use super::profile::{self, ProfileStamps};
+use super::ranks::Ranks;
 use crate::conversation::{
     ConversationState, MAX_MANAGERS, QuietRuns, Relation, Relations, Room, RoomMember, RoomProfile,
     RoomSettings, Side, Standing,
 };
 use crate::id::{AccountId, RoomId, Seq};
 
-const SIDES: [Side; 2] = [Side::Smaller, Side::Larger];
+pub(super) const SIDES: [Side; 2] = [Side::Smaller, Side::Larger];
 
 /// A value and the event that wrote it. A value that is older than replication has the default stamp.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,15 +24,23 @@ pub struct Register<T> {
     pub stamp: EventRef,
 }
 
+/// Returns whether a write replaces a register's value. A retry after lost commits can repeat a stamp with another value; the
+/// higher value then wins.
+pub(super) fn wins<T: Ord>(write: (EventRef, &T), register: (EventRef, &T)) -> bool {
+    write.0 != EventRef::default() && write > register
+}
+
 impl<T> Register<T> {
     fn initial(value: T) -> Self {
         let stamp = EventRef::default();
         Self { value, stamp }
     }
+}
 
+impl<T: Ord> Register<T> {
     /// Keeps the later write. Returns whether that is the new one.
-    fn set(&mut self, stamp: EventRef, value: T) -> bool {
-        let wins = stamp > self.stamp;
+    pub(super) fn set(&mut self, stamp: EventRef, value: T) -> bool {
+        let wins = wins((stamp, &value), (self.stamp, &self.value));
         if wins {
             *self = Self { value, stamp };
         }
@@ -38,8 +48,17 @@ impl<T> Register<T> {
     }
 }
 
+impl Register<()> {
+    /// [`Self::set`] for a value that is stored elsewhere.
+    fn set_in<T: Ord>(&mut self, own: &mut T, stamp: EventRef, value: T) {
+        if wins((stamp, &value), (self.stamp, own)) {
+            (*own, self.stamp) = (value, stamp);
+        }
+    }
+}
+
 /// An account's participation in a room, apart from bans and blocks.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Part {
     /// It is not in the room.
     #[default]
@@ -109,7 +128,7 @@ pub enum Write {
     Creation(Creation),
     /// The room's founder and managers.
     Leaders(Leaders),
-    /// The room's profile.
+    /// Fields of the room's profile: those that are set in the event's last such write, with the values of its first.
     Profile(Box<RoomProfile>),
     /// Whether the room has ended.
     Cancelled(bool),
@@ -119,6 +138,12 @@ pub enum Write {
     HistoryHidden(bool),
     /// See [`RoomMember::muted_until_ms`].
     Muted(AccountId, i64),
+    /// The room's founder. This write and the next two need [`Feature::Convergence`](crate::feature::Feature::Convergence).
+    Founder(AccountId),
+    /// The room's managers. It replaces every earlier [`Self::Manager`].
+    Managers(Vec<AccountId>),
+    /// Whether one account is a manager.
+    Manager(AccountId, bool),
 }
 
 impl Write {
@@ -134,10 +159,22 @@ impl Write {
         }
     }
 
+    /// Returns the accounts whose rank it sets.
+    pub fn leaders(&self) -> impl Iterator<Item = &AccountId> {
+        let (one, others): (_, &[AccountId]) = match self {
+            Self::Leaders(leaders) => (Some(&leaders.founder), &leaders.managers),
+            Self::Founder(account) | Self::Manager(account, _) => (Some(account), &[]),
+            Self::Managers(managers) => (None, managers),
+            _ => (None, &[]),
+        };
+        one.into_iter().chain(others)
+    }
+
     pub(super) fn is_valid_in(&self, is_room: bool) -> bool {
         match self {
             Self::Added(..) | Self::Blocked(..) => !is_room,
             Self::Leaders(leaders) => is_room && leaders.managers.len() <= MAX_MANAGERS,
+            Self::Managers(managers) => is_room && managers.len() <= MAX_MANAGERS,
             _ => is_room,
         }
     }
@@ -155,11 +192,11 @@ pub struct MemberRegisters {
 }
 
 impl MemberRegisters {
-    fn of(member: &RoomMember) -> Self {
+    pub(super) fn of(member: &RoomMember) -> Self {
         member.registers.unwrap_or_else(|| Self::initial(member))
     }
 
-    fn initial(member: &RoomMember) -> Self {
+    pub(super) fn initial(member: &RoomMember) -> Self {
         let standing = member.standing;
         let part = match standing {
             Standing::MEMBER => Part::Member,
@@ -213,6 +250,16 @@ pub struct Registers {
     /// Older rows lack them, so the store appends them to the encoded replica.
     #[serde(skip)]
     pub settings: SettingRegisters,
+    /// The store appends them too.
+    #[serde(skip)]
+    pub fields: FieldRegisters,
+}
+
+/// The registers within a room's profile and leaders. Each part is `None` while one write accounts for its whole value.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FieldRegisters {
+    profile: Option<Box<ProfileStamps>>,
+    ranks: Option<Box<Ranks>>,
 }
 
 /// The stamps of a room's [`RoomSettings`].
@@ -242,6 +289,7 @@ impl Registers {
             leaders: Register::initial(Leaders::of(state.room.as_deref())),
             absent: ended.and_then(Room::founder).into_iter().cloned().collect(),
             settings: SettingRegisters::default(),
+            fields: FieldRegisters::default(),
         }
     }
 
@@ -292,87 +340,49 @@ impl Registers {
     /// Returns the room's registers.
     pub(super) fn of_room(&self, room: &Room) -> Vec<(EventRef, Write)> {
         let (stamps, settings) = (self.settings, room.settings);
-        vec![
+        let mut writes = vec![
             (self.creation.stamp, Write::Creation(creation(room))),
-            (self.profile.stamp, Write::Profile(Box::new(room.profile.clone()))),
             (self.cancelled.stamp, Write::Cancelled(self.cancelled.value)),
-            (self.leaders.stamp, Write::Leaders(self.leaders.value.clone())),
             (stamps.closed.stamp, Write::Closed(settings.closed)),
             (
                 stamps.history_hidden.stamp,
                 Write::HistoryHidden(settings.history_hidden),
             ),
-        ]
-    }
-
-    /// Returns the writes that make the registers yield `relations`.
-    pub(in crate::conversation) fn writes_for_relations(&self, relations: Relations) -> Vec<Write> {
-        let mut writes = Vec::new();
-        for side in SIDES {
-            let relation = relations.get(side);
-            let (added, blocked) = (relation == Relation::Added, relation == Relation::Blocked);
-            if self.added[side as usize].value != added {
-                writes.push(Write::Added(side, added));
-            }
-            if self.blocked[side as usize].value != blocked {
-                writes.push(Write::Blocked(side, blocked));
-            }
+        ];
+        writes.extend(profile::stamped(
+            &room.profile,
+            self.profile_stamps(room),
+            self.profile.stamp,
+        ));
+        match &self.fields.ranks {
+            Some(ranks) => writes.extend(ranks.stamped()),
+            None => writes.push((self.leaders.stamp, Write::Leaders(self.leaders.value.clone()))),
         }
         writes
     }
 
-    /// Returns the writes that turn the room `before` into `after`, and the first row of `member` into the second.
-    pub(in crate::conversation) fn writes_for_room(
-        &self,
-        before: Option<&Room>,
-        after: &Room,
-        member: Option<(&RoomMember, &RoomMember)>,
-    ) -> Vec<Write> {
-        let mut writes = Vec::new();
-        if before.is_none() {
-            writes.push(Write::Creation(creation(after)));
-        }
-        if before.is_none_or(|before| before.profile != after.profile) {
-            writes.push(Write::Profile(Box::new(after.profile.clone())));
-        }
-        if before.is_some_and(|before| before.cancelled != after.cancelled) {
-            writes.push(Write::Cancelled(after.cancelled));
-        }
-        let settings = before.map(|before| before.settings).unwrap_or_default();
-        if settings.closed != after.settings.closed {
-            writes.push(Write::Closed(after.settings.closed));
-        }
-        if settings.history_hidden != after.settings.history_hidden {
-            writes.push(Write::HistoryHidden(after.settings.history_hidden));
-        }
-        // The register may still list former leaders. They must not regain their rank by joining, or when a stand-in leaves.
-        let leaders = Leaders::of(Some(after));
-        let moves = |(row, _): (&RoomMember, _)| self.is_absent(&row.account) || row.account == after.founder;
-        if leaders != self.leaders.value && (leaders != Leaders::of(before) || member.is_some_and(moves)) {
-            writes.push(Write::Leaders(leaders));
-        }
-        if let Some((row, changed)) = member {
-            let old = MemberRegisters::of(row).stamped(&row.account);
-            let new = MemberRegisters::initial(changed).stamped(&row.account);
-            let pairs = old.into_iter().zip(new);
-            writes.extend(pairs.filter_map(|((_, old), (_, new))| (old != new).then_some(new)));
-        }
-        writes
+    fn profile_stamps(&self, room: &Room) -> ProfileStamps {
+        let stamps = self.fields.profile.as_deref().copied();
+        stamps.unwrap_or_else(|| profile::uniform_stamps(&room.profile, self.profile.stamp))
     }
 
-    /// Returns the writes that assert a room's leaders and whether it has ended, changed or not.
-    pub(in crate::conversation) fn restate(room: &Room) -> Vec<Write> {
-        vec![
-            Write::Leaders(Leaders::of(Some(room))),
-            Write::Cancelled(room.cancelled),
-        ]
+    pub(super) fn ranks(&self) -> Ranks {
+        let ranks = self.fields.ranks.as_deref().cloned();
+        ranks.unwrap_or_else(|| Ranks::of(&self.leaders))
+    }
+
+    pub(super) fn change_ranks(&mut self, change: impl FnOnce(&mut Ranks)) {
+        let mut ranks = self.ranks();
+        change(&mut ranks);
+        self.leaders = ranks.leaders();
+        self.fields.ranks = (ranks != Ranks::of(&self.leaders)).then(|| Box::new(ranks));
     }
 
     /// Applies writes, and updates the member's standing and the room's attributes and leaders from the result.
-    /// `is_member` answers for the accounts in a [`Write::Leaders`], as of before the writes.
-    pub(in crate::conversation) fn apply<'a>(
+    /// `is_member` answers for the [`Write::leaders`], as of before the writes.
+    pub(in crate::conversation) fn apply(
         &mut self,
-        writes: impl Iterator<Item = (EventRef, &'a Write)>,
+        writes: &[(EventRef, &Write)],
         shared: &mut Shared,
         is_member: impl Fn(&AccountId) -> bool,
     ) {
@@ -381,7 +391,7 @@ impl Registers {
             .as_ref()
             .map(MemberRegisters::of)
             .unwrap_or_default();
-        for (stamp, write) in writes {
+        for &(stamp, write) in writes {
             match write {
                 Write::Added(side, value) => _ = self.added[*side as usize].set(stamp, *value),
                 Write::Blocked(side, value) => _ = self.blocked[*side as usize].set(stamp, *value),
@@ -389,12 +399,15 @@ impl Registers {
                 Write::Banned(_, value) => _ = member.banned.set(stamp, *value),
                 Write::BlocksRoom(_, value) => _ = member.blocked.set(stamp, *value),
                 Write::Muted(_, until_ms) => _ = member.muted.set(stamp, *until_ms),
-                Write::Leaders(leaders) => {
-                    if self.leaders.set(stamp, leaders.clone()) {
-                        let is_absent = |one: &&AccountId| !one.is_reserved() && !is_member(one);
-                        self.absent = leaders.accounts().filter(is_absent).cloned().collect();
-                    }
+                Write::Leaders(_) | Write::Founder(_) | Write::Managers(_) | Write::Manager(..) => {
+                    self.change_ranks(|ranks| ranks.apply(stamp, write));
+                    let is_absent = |one: &&AccountId| match write.leaders().any(|named| named == *one) {
+                        true => !one.is_reserved() && !is_member(one),
+                        false => self.absent.contains(*one),
+                    };
+                    self.absent = self.leaders.value.accounts().filter(is_absent).cloned().collect();
                 }
+                Write::Profile(_) => self.apply_profile(stamp, writes, shared.room.as_mut()),
                 Write::Cancelled(value) => _ = self.cancelled.set(stamp, *value),
                 _ => self.apply_attribute(stamp, write, &mut shared.room),
             }
@@ -418,27 +431,47 @@ impl Registers {
         }
     }
 
+    /// Applies the profile writes that have one stamp.
+    fn apply_profile(&mut self, stamp: EventRef, writes: &[(EventRef, &Write)], room: Option<&mut Room>) {
+        let mut profiles = writes.iter().filter_map(|(own, write)| match write {
+            Write::Profile(profile) if *own == stamp => Some(&**profile),
+            _ => None,
+        });
+        let (Some(room), Some(values)) = (room, profiles.next()) else {
+            return;
+        };
+        let (mut stamps, mask) = (self.profile_stamps(room), profiles.next_back().unwrap_or(values));
+        profile::apply((&mut room.profile, &mut stamps), stamp, (values, mask));
+        self.profile.set(stamp, ());
+        let is_uniform = stamps == profile::uniform_stamps(&room.profile, self.profile.stamp);
+        self.fields.profile = (!is_uniform).then(|| Box::new(stamps));
+    }
+
     fn apply_attribute(&mut self, stamp: EventRef, write: &Write, room: &mut Option<Room>) {
         match (write, room) {
-            (Write::Creation(made), room) if self.creation.set(stamp, ()) => {
+            (Write::Creation(made), room) if stamp != EventRef::default() => {
                 let room = room.get_or_insert_with(|| empty_room(made));
-                (room.private, room.created_ns) = (made.private, made.created_ns);
+                let mut own = (room.private, room.created_ns);
+                self.creation
+                    .set_in(&mut own, stamp, (made.private, made.created_ns));
+                (room.private, room.created_ns) = own;
             }
-            (Write::Profile(profile), Some(room)) if self.profile.set(stamp, ()) => {
-                room.profile = RoomProfile::clone(profile);
+            (Write::Closed(value), Some(room)) => {
+                self.settings
+                    .closed
+                    .set_in(&mut room.settings.closed, stamp, *value);
             }
-            (Write::Closed(value), Some(room)) if self.settings.closed.set(stamp, ()) => {
-                room.settings.closed = *value
-            }
-            (Write::HistoryHidden(value), Some(room)) if self.settings.history_hidden.set(stamp, ()) => {
-                room.settings.history_hidden = *value;
+            (Write::HistoryHidden(value), Some(room)) => {
+                self.settings
+                    .history_hidden
+                    .set_in(&mut room.settings.history_hidden, stamp, *value);
             }
             _ => {}
         }
     }
 }
 
-fn creation(room: &Room) -> Creation {
+pub(super) fn creation(room: &Room) -> Creation {
     Creation {
         id: room.id.clone(),
         private: room.private,

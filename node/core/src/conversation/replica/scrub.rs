@@ -24,7 +24,7 @@ impl Replica {
             self.parties = None;
             return false;
         };
-        registers.leaders.value.remove_account(account);
+        registers.change_ranks(|ranks| ranks.remove_account(account));
         registers.absent.remove(account);
         registers.leaders.value.founder == AccountId::vacant()
             || registers.effective_leaders() != Leaders::of(Some(room))
@@ -128,6 +128,15 @@ impl Write {
                 leaders.remove_account(account);
                 true
             }
+            Self::Founder(founder) if founder == account => {
+                *founder = AccountId::vacant();
+                true
+            }
+            Self::Managers(managers) => {
+                managers.retain(|manager| manager != account);
+                true
+            }
+            Self::Manager(manager, _) => manager != account,
             _ => self.member() != Some(account),
         }
     }

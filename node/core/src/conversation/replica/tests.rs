@@ -1,5 +1,6 @@
 //! Rules of the replication model that the simulator does not show.
 
+mod changes;
 mod messenger;
 
 use std::collections::BTreeMap;
@@ -24,6 +25,10 @@ const NOW_NS: i64 = 1_798_243_200_000_000_000;
 #[derive(Clone, Default)]
 struct Site {
     number: u8,
+    /// It runs at the feature level of version 0.2.0.
+    is_at_level_2: bool,
+    /// How far its clock has been set ahead.
+    clock_ns: i64,
     state: ConversationState,
     entries: Vec<(Entry, ContentHash)>,
     records: Vec<EventRecord>,
@@ -88,6 +93,11 @@ impl Site {
             members: &self.members,
             replication: Some(Replication {
                 data_center: DataCenterNumber(self.number),
+                level: if self.is_at_level_2 {
+                    FeatureLevel(2)
+                } else {
+                    FeatureLevel::SUPPORTED
+                },
                 events: &events,
             }),
             ..Found::default()
@@ -107,7 +117,7 @@ impl Site {
             events,
             annotations,
             ..
-        } = decide(&self.state, found, &batch, NOW_NS)
+        } = decide(&self.state, found, &batch, NOW_NS + self.clock_ns)
         else {
             panic!("conflict");
         };
@@ -211,8 +221,8 @@ fn room() -> Site {
 }
 
 /// Returns two data centres: `a` has handed the room to `b` in the first, and `b` has left in the second.
-fn handover_and_leave() -> (Site, Site) {
-    let (mut east, mut west) = (room(), room().numbered(2));
+fn handover_and_leave(mut east: Site) -> (Site, Site) {
+    let mut west = east.numbered(2);
     let change = RoomChange {
         founder: Some(account("b")),
         ..RoomChange::default()
@@ -412,7 +422,7 @@ fn a_message_that_is_concurrent_with_a_block_is_delivered() {
 
 #[test]
 fn a_room_without_a_leader_goes_to_the_next_member_who_writes() {
-    let (mut east, mut west) = handover_and_leave();
+    let (mut east, mut west) = handover_and_leave(room());
     east.submit(in_room(6, "a", RoomOperation::Leave));
     exchange(&mut east, &mut west);
     west.submit(in_room(7, "c", RoomOperation::Message));
@@ -422,7 +432,7 @@ fn a_room_without_a_leader_goes_to_the_next_member_who_writes() {
 
 #[test]
 fn a_stand_in_who_ends_the_room_stays_its_founder() {
-    let (mut east, mut west) = handover_and_leave();
+    let (mut east, mut west) = handover_and_leave(room());
     exchange(&mut east, &mut west);
     east.submit(in_room(6, "c", RoomOperation::Leave));
     east.submit(in_room(7, "a", RoomOperation::Cancel));
@@ -448,7 +458,10 @@ fn a_system_message_to_a_deleted_account_loses_its_body() {
 /// These bytes are stored and cross the link, so a change needs a new format version.
 #[test]
 fn encodings_are_pinned() {
-    let (mut site, west) = handover_and_leave();
+    let (mut site, west) = handover_and_leave(Site {
+        is_at_level_2: true,
+        ..room()
+    });
     site.commit(west.events());
     site.submit(submission(6, "a", "c", Operation::Room(RoomOperation::Ban)));
     let mut replica = Replica::clone(site.state.replica.as_ref().unwrap());

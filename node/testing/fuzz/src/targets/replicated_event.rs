@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tim_core::conversation::{
     ConversationBatch, ConversationState, Found, Replication, SentMessages, Submission, decide,
 };
+use tim_core::feature::FeatureLevel;
 use tim_core::id::{DataCenterNumber, Epoch, Version};
 
 pub(super) fn check(input: &[u8]) {
@@ -24,6 +25,7 @@ pub(super) fn check(input: &[u8]) {
     };
     let replication = Replication {
         data_center: DataCenterNumber(1),
+        level: FeatureLevel::SUPPORTED,
         events: &[],
     };
     let found = Found {

@@ -8,6 +8,7 @@ use tim_core::conversation::{
     EventRecord, EventRef, Found, KnownEntry, KnownEvent, Rank, Relation, Relations, Replica, Replication,
     RoomMember, SentMessages, Side, Standing, Submission, Verdict, Write, concerned, decide, next_key_epoch,
 };
+use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, ContentHash, ConversationId, DataCenterNumber, Epoch, Mid, Seq};
 
 use super::checker::Witness;
@@ -71,6 +72,7 @@ impl Log {
             members: &members,
             replication: context.data_center.map(|data_center| Replication {
                 data_center,
+                level: FeatureLevel::SUPPORTED,
                 events: &events,
             }),
             ..Found::default()
@@ -244,7 +246,7 @@ impl Log {
         let Some(replica) = self.replica().filter(|replica| !replica.floor.is_empty()) else {
             return Vec::new();
         };
-        let mut parts = vec![replica.baseline(self.state.room.as_deref())];
+        let mut parts = replica.baseline(self.state.room.as_deref());
         parts.extend(
             self.members
                 .values()

@@ -25,7 +25,7 @@ fn mute(number: u8, until_ms: i64) -> Submission {
     }
 }
 
-fn configure(number: u8, closed: Option<bool>, history_hidden: Option<bool>) -> Submission {
+pub(super) fn configure(number: u8, closed: Option<bool>, history_hidden: Option<bool>) -> Submission {
     let change = RoomConfiguration {
         closed,
         history_hidden,
@@ -66,7 +66,7 @@ impl Site {
     }
 
     /// Merges another data centre's events as they cross the link.
-    fn receive(&mut self, from: &Self, batch: usize) {
+    pub(super) fn receive(&mut self, from: &Self, batch: usize) {
         let decode = |event: &Submission| Submission::decode_replicated(&event.encode_replicated().unwrap());
         for events in from.events().chunks(batch) {
             self.commit(events.iter().map(|event| decode(event).unwrap()).collect());
@@ -123,7 +123,7 @@ fn baseline_carries_settings_and_mutes() {
     let mut replica = Replica::clone(east.state.replica.as_ref().unwrap());
     replica.floor.raise(last);
     let parts = [
-        replica.baseline(east.state.room.as_deref()),
+        replica.baseline(east.state.room.as_deref()).remove(0),
         replica.member_baseline(east.members.last().unwrap()).unwrap(),
     ];
     let parts = parts.into_iter().zip(1..);
