@@ -64,7 +64,7 @@ pub use relation::{Relation, Relations, Side};
 pub use replica::{
     Baseline, Creation, CursorPosition, CursorWalk, EventHeader, EventRecord, EventRef, Floor, KnownEvent,
     Leaders, MalformedEvent, MemberRegisters, Part, Registers, Replica, Replicated, Replication,
-    SettingRegisters, Unsolicited, Write,
+    SettingRegisters, Unsolicited, VersionVector, Write,
 };
 pub use room::{
     Applied, MAX_MANAGERS, MAX_PROFILE_BYTES, MAX_QUIET_RUNS, MAX_WINDOWS, QuietRun, QuietRuns, Rank, Room,

@@ -7,7 +7,7 @@
 mod scan;
 mod token;
 
-pub use scan::{MAX_UNREAD, Scan};
+pub use scan::{LoggedEvent, MAX_UNREAD, Scan};
 pub use token::{BadToken, Changes, MAX_CONVERSATIONS, Token};
 
 use crate::conversation::{Relation, Relations, Side, Standing};
@@ -60,8 +60,16 @@ pub struct Item {
     pub fingerprint: u32,
     /// Pinned items come first.
     pub pinned: bool,
-    /// Later items come first.
+    /// Later items come first. A summary has only an upper bound: the time of the newest entry, which may be invisible.
     pub timestamp_ns: i64,
+}
+
+impl Item {
+    /// Returns the value by which the list is sorted.
+    #[must_use]
+    pub fn order(&self) -> impl Ord + Copy + use<> {
+        (std::cmp::Reverse((self.pinned, self.timestamp_ns)), self.key)
+    }
 }
 
 impl Summary {

@@ -1,6 +1,7 @@
 //! The queries of the conversation list: a summary of every conversation, and details for those on one page.
 
 mod details;
+mod events;
 mod recent;
 
 pub use details::{InboxDetails, InboxQuery, Preview};

@@ -2,6 +2,7 @@
 //!
 //! The rows are independent of the log. Changing one does not lock its conversation, and a message writes none of them.
 
+mod position;
 mod receipts;
 mod write;
 
@@ -12,6 +13,7 @@ use tim_core::id::{AccountId, ConversationId, Epoch};
 use tim_core::placement;
 
 use crate::admit::{Admitted, Wanted};
+use crate::contents::Fields;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -76,10 +78,12 @@ impl Database {
         conversation: &RowKey,
         account: &RowKey,
         sealed: Vec<u8>,
-    ) -> Result<(AccountId, MemberState), StoreError> {
-        let (id, state): (MemberStateId, MemberState) =
-            self.decrypt(place(&MEMBER_STATE, &[conversation, account]), sealed)?;
-        Ok((id.account, state))
+    ) -> Result<(MemberStateId, MemberState), StoreError> {
+        let plain = self.open_sealed(place(&MEMBER_STATE, &[conversation, account]), sealed)?;
+        let mut fields = Fields(&plain);
+        let id = fields.required().ok();
+        id.zip(MemberState::decode(fields.0))
+            .ok_or_else(|| self.undecodable(&MEMBER_STATE))
     }
 
     /// Decodes the `sealed` column at `column`, given the keys of its conversation and account.
@@ -90,7 +94,7 @@ impl Database {
         column: usize,
     ) -> Result<(MemberStateId, MemberState), StoreError> {
         let sealed = row.try_get_by_index(column).map_err(|error| self.error(error))?;
-        self.decrypt(place(&MEMBER_STATE, &[conversation, account]), sealed)
+        self.member_state(conversation, account, sealed)
     }
 
     fn wanted_state(&self, id: &MemberStateId, epoch: Epoch) -> Wanted<2> {

@@ -162,6 +162,7 @@ impl Role {
     fn share(self, state: MemberState) -> Option<MemberState> {
         let read_position = MemberState {
             read: state.read,
+            seen: state.seen,
             ..MemberState::default()
         };
         match self {

@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::VersionVector;
 use crate::id::Mid;
 
 /// A last-writer-wins flag.
@@ -23,8 +24,8 @@ impl Flag {
     }
 }
 
-/// The state. It is stored with postcard, so fields are only added at the end.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The state. It is stored and sent as [`Self::encode`] writes it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MemberState {
     /// The newest message that the account has read. It never goes back.
     pub read: Mid,
@@ -32,6 +33,8 @@ pub struct MemberState {
     pub pinned: Flag,
     /// Whether its notifications are off.
     pub muted: Flag,
+    /// The events up to `read` that had arrived where the account read it. The others stay unread, although they sort before it.
+    pub seen: VersionVector,
 }
 
 /// A change that an account requests. `None` keeps the value.
@@ -46,28 +49,58 @@ pub struct MemberStateChange {
 }
 
 impl MemberState {
-    /// Returns the state after a local change.
+    /// Returns whether the read position covers a message.
     #[must_use]
-    pub fn changed_by(self, change: MemberStateChange, now_ms: i64) -> Self {
+    pub fn has_read(&self, mid: Mid) -> bool {
+        mid <= self.read && (mid.as_seq().is_some() || self.seen.contains(mid))
+    }
+
+    /// Returns the state after a local change. `arrived` are the conversation's events here.
+    #[must_use]
+    pub fn changed_by(self, change: MemberStateChange, arrived: VersionVector, now_ms: i64) -> Self {
         let set = |flag: Flag, value: Option<bool>| value.map_or(flag, |value| flag.with(value, now_ms));
+        let read = change.read.unwrap_or_default();
         Self {
-            read: self.read.max(change.read.unwrap_or_default()),
+            read: self.read.max(read),
             pinned: set(self.pinned, change.pinned),
             muted: set(self.muted, change.muted),
+            seen: self.seen.merge(arrived.limited_to(read)),
         }
     }
 
-    /// Encodes the state for the link between data centres.
+    /// Returns the fields in their encoded order. Version 0.2.0 has only the first part, which stands for everything up to `read`.
+    #[must_use]
+    pub fn fields(self) -> ((Mid, Flag, Flag), Option<VersionVector>) {
+        let seen = Some(self.seen).filter(|seen| *seen != VersionVector::up_to(self.read));
+        ((self.read, self.pinned, self.muted), seen)
+    }
+
+    /// Encodes the state.
     #[must_use]
     pub fn encode(self) -> Vec<u8> {
+        let encoded = match self.fields() {
+            (first, None) => postcard::to_stdvec(&first),
+            fields => postcard::to_stdvec(&fields),
+        };
         // Integers and flags always serialise.
-        postcard::to_extend(&self, Vec::new()).unwrap_or_default()
+        encoded.unwrap_or_default()
     }
 
     /// Decodes the result of [`Self::encode`]. Returns `None` if it is malformed.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        postcard::from_bytes(bytes).ok()
+        let ((read, pinned, muted), rest) = postcard::take_from_bytes(bytes).ok()?;
+        let seen: Option<VersionVector> = match rest {
+            [] => None,
+            _ => postcard::from_bytes(rest).ok()?,
+        };
+        let seen = seen.map_or(VersionVector::up_to(read), |seen| seen.limited_to(read));
+        Some(Self {
+            read,
+            pinned,
+            muted,
+            seen,
+        })
     }
 
     /// Combines the states of two data centres. The order does not matter.
@@ -77,6 +110,7 @@ impl MemberState {
             read: self.read.max(other.read),
             pinned: self.pinned.max(other.pinned),
             muted: self.muted.max(other.muted),
+            seen: self.seen.merge(other.seen),
         }
     }
 }
@@ -95,8 +129,9 @@ mod tests {
     }
 
     fn any_state() -> impl Strategy<Value = MemberState> {
-        let apply =
-            |state: MemberState, (change, now_ms): (MemberStateChange, i64)| state.changed_by(change, now_ms);
+        let apply = |state: MemberState, (change, now_ms): (MemberStateChange, i64)| {
+            state.changed_by(change, VersionVector::default(), now_ms)
+        };
         prop::collection::vec(any_change(), 0..4)
             .prop_map(move |changes| changes.into_iter().fold(MemberState::default(), apply))
     }
@@ -113,7 +148,7 @@ mod tests {
 
         #[test]
         fn change_wins_against_its_predecessor_at_any_time(before in any_state(), (change, now_ms) in any_change()) {
-            let merged = before.merge(before.changed_by(change, now_ms));
+            let merged = before.merge(before.changed_by(change, VersionVector::default(), now_ms));
             prop_assert_eq!(merged.read, before.read.max(change.read.unwrap_or_default()));
             prop_assert_eq!(merged.pinned.is_set, change.pinned.unwrap_or(before.pinned.is_set));
             prop_assert_eq!(merged.muted.is_set, change.muted.unwrap_or(before.muted.is_set));

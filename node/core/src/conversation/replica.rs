@@ -25,6 +25,7 @@ mod registers;
 mod scrub;
 #[cfg(test)]
 mod tests;
+mod version_vector;
 mod writes;
 
 use serde::{Deserialize, Serialize};
@@ -41,6 +42,7 @@ pub(super) use registers::Shared;
 pub use registers::{
     Creation, FieldRegisters, Leaders, MemberRegisters, Part, Register, Registers, SettingRegisters, Write,
 };
+pub use version_vector::VersionVector;
 pub(super) use writes::RoomRequest;
 
 /// The replication state of one conversation. It is stored with postcard, so fields are only added at the end.
@@ -62,6 +64,9 @@ pub struct Replica {
     /// The store appends it too.
     #[serde(skip)]
     pub unsolicited: Unsolicited,
+    /// The events that have arrived. The store appends it too.
+    #[serde(skip)]
+    pub arrived: VersionVector,
 }
 
 /// What other clusters have added to a direct conversation of non-friends since its local user last acted in it.
@@ -85,6 +90,7 @@ impl Replica {
             parties: None,
             is_signed: false,
             unsolicited: Unsolicited::default(),
+            arrived: VersionVector::default(),
         }
     }
 
@@ -99,6 +105,7 @@ impl Replica {
         self.heads.retain(|head| !deps.contains(head));
         let place = self.heads.partition_point(|head| *head < event);
         self.heads.insert(place, event);
+        self.arrived.add(event.mid);
     }
 }
 

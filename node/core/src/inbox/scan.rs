@@ -2,66 +2,103 @@
 //!
 //! No counter is stored, because that would take a write per member for every message.
 
-use crate::conversation::{Entry, QuietRuns, Window, Windows};
+use std::collections::BTreeSet;
+
+use crate::conversation::{Entry, EventRef, MemberState, QuietRuns, Window, Windows};
 use crate::id::{AccountId, Mid, Seq};
 
 /// Unread counts stop here.
 pub const MAX_UNREAD: u32 = 100;
 
 /// A scan of one conversation. The caller reads each [`Self::range`] and passes its messages to [`Self::visit`], newest first.
+/// A replicated conversation's events come before that, through [`Self::visit_event`].
 #[derive(Debug, Clone)]
 pub struct Scan {
     viewer: AccountId,
-    read: Mid,
+    state: MemberState,
     /// The newest position that has not been read yet.
     until: Seq,
     /// Nothing up to here is visible.
     floor: Seq,
+    /// Nothing up to here is unread.
+    joined: Seq,
     visible: Vec<Window>,
     quiet: QuietRuns,
     unread: u32,
-    has_preview: bool,
+    /// Whether `unread` is final.
+    is_counted: bool,
+    /// Whether an unread message sorts before the read position.
+    has_late_message: bool,
+    /// The ancestors of the viewer's messages that are to be visited next. `None` until one of those messages is found.
+    answered: Option<BTreeSet<EventRef>>,
+    /// The highest `mid` among the visited messages.
+    preview: Option<Mid>,
     is_finished: bool,
+}
+
+/// An event in the local log.
+#[derive(Debug, Clone)]
+pub struct LoggedEvent {
+    /// Its identity.
+    pub event: EventRef,
+    /// Its dependencies.
+    pub deps: Vec<EventRef>,
+    /// The log's heads after it.
+    pub heads: Vec<EventRef>,
+    /// Its place in the log.
+    pub seq: Seq,
 }
 
 impl Scan {
     /// Starts at `head`. Retention has removed the entries up to `trimmed`.
     #[must_use]
-    pub fn new(viewer: AccountId, read: Mid, trimmed: Seq, head: Seq) -> Self {
+    pub fn new(viewer: AccountId, state: MemberState, trimmed: Seq, head: Seq) -> Self {
         let everything = Window {
             after: Seq(0),
             until: None,
         };
         Self {
             viewer,
-            read,
+            state,
             until: head,
             floor: trimmed,
+            joined: Seq(0),
             visible: vec![everything],
             quiet: QuietRuns::default(),
             unread: 0,
-            has_preview: false,
+            is_counted: false,
+            has_late_message: false,
+            answered: None,
+            preview: None,
             is_finished: false,
         }
     }
 
-    /// Skips a room's runs of joins and leaves and, if the room hides its history, everything outside `windows`.
+    /// Skips a room's runs of joins and leaves and, if the room hides its history, everything outside `windows`. Only messages
+    /// since the viewer's last join can be unread.
     #[must_use]
-    pub fn in_room(mut self, quiet: QuietRuns, windows: Option<&Windows>) -> Self {
+    pub fn in_room(mut self, quiet: QuietRuns, windows: &Windows, hides_history: bool) -> Self {
         self.quiet = quiet;
-        if let Some(windows) = windows {
+        self.joined = windows.as_slice().last().map_or(Seq(0), |window| window.after);
+        if hides_history {
             self.floor = self.floor.max(windows.floor());
             self.visible = windows.as_slice().to_vec();
         }
         self
     }
 
+    /// Returns the last position that is certainly not visible.
+    #[must_use]
+    pub fn floor(&self) -> Seq {
+        self.floor
+    }
+
     /// Returns the next `(after, until]` of at most `width` positions, or `None` if no older entry matters.
     #[must_use]
     pub fn range(&self, width: u64) -> Option<(Seq, Seq)> {
-        let floor = match self.has_preview {
-            true => self.floor.max(Seq(self.read.0)),
-            false => self.floor,
+        let floor = match self.preview {
+            Some(_) => self.floor.max(self.joined).max(Seq(self.state.read.0)),
+            None => self.floor,
         };
         let within = |window: &Window| {
             let until = self
@@ -82,18 +119,86 @@ impl Scan {
         self.until = until;
     }
 
+    fn shows(&self, entry: &Entry) -> bool {
+        let shows =
+            |window: &Window| window.after < entry.seq && window.until.is_none_or(|until| entry.seq <= until);
+        entry.kind.is_message() && self.visible.iter().any(shows)
+    }
+
     /// Counts the next entry. Returns whether it is the preview.
     pub fn visit(&mut self, entry: &Entry) -> bool {
         self.is_finished |= entry.seq <= self.floor;
-        let shows =
-            |window: &Window| window.after < entry.seq && window.until.is_none_or(|until| entry.seq <= until);
-        if self.is_finished || !entry.kind.is_message() || !self.visible.iter().any(shows) {
+        if self.is_finished || !self.shows(entry) {
             return false;
         }
-        let is_unread = entry.sender != self.viewer && entry.mid() > self.read;
-        self.unread += u32::from(is_unread);
-        self.is_finished = !is_unread || self.unread == MAX_UNREAD;
-        !std::mem::replace(&mut self.has_preview, true)
+        let is_answered = entry.sender == self.viewer || self.answered.is_some();
+        self.is_counted |= is_answered || entry.seq <= self.joined || self.state.has_read(entry.mid());
+        self.unread += u32::from(!self.is_counted);
+        self.is_finished = self.is_counted || self.unread == MAX_UNREAD;
+        self.offer(entry)
+    }
+
+    fn offer(&mut self, entry: &Entry) -> bool {
+        let is_preview = Some(entry.mid()) > self.preview;
+        self.preview = self.preview.max(Some(entry.mid()));
+        is_preview
+    }
+
+    /// Counts the next older event of the local log, with its message if history lists one under it. Returns whether that is the
+    /// preview so far. Events without a message may be left out unless [`Self::follows_ancestors`].
+    ///
+    /// A viewer's message marks only its ancestors as read, because the viewer had not received the concurrent messages.
+    pub fn visit_event(&mut self, logged: &LoggedEvent, message: Option<&Entry>) -> bool {
+        let (event, message) = (logged.event, message.filter(|entry| self.shows(entry)));
+        let is_answered = self
+            .answered
+            .as_mut()
+            .is_some_and(|answered| answered.remove(&event))
+            || message.is_some_and(|entry| entry.sender == self.viewer);
+        if is_answered {
+            self.answered.get_or_insert_default().extend(&logged.deps);
+        }
+        let is_read = |one: &EventRef| {
+            let is_ancestor = self
+                .answered
+                .as_ref()
+                .is_some_and(|answered| answered.contains(one));
+            is_ancestor || (is_answered && *one == event) || self.state.has_read(one.mid)
+        };
+        if message.is_some_and(|entry| entry.seq > self.joined) && !is_read(&event) {
+            self.unread += 1;
+            self.has_late_message |= event.mid <= self.state.read;
+        }
+        self.is_counted =
+            self.unread == MAX_UNREAD || logged.seq <= self.joined || logged.heads.iter().all(is_read);
+        let is_preview = message.is_some_and(|entry| self.offer(entry));
+        self.is_finished = self.is_counted && logged.heads.iter().all(|head| Some(head.mid) <= self.preview);
+        is_preview
+    }
+
+    /// Returns whether [`Self::visit_event`] needs every event.
+    #[must_use]
+    pub fn follows_ancestors(&self) -> bool {
+        self.answered
+            .as_ref()
+            .is_some_and(|answered| !answered.is_empty())
+    }
+
+    /// Returns whether the unread count is final. The preview may not be: call [`Self::seek_preview`].
+    #[must_use]
+    pub fn is_counted(&self) -> bool {
+        self.is_counted
+    }
+
+    /// Ends the count. Unless the scan is finished, the next visible message passed to [`Self::visit`] is the preview.
+    pub fn seek_preview(&mut self) {
+        (self.is_counted, self.preview) = (true, None);
+    }
+
+    /// Returns whether an unread message sorts before the read position.
+    #[must_use]
+    pub fn has_late_message(&self) -> bool {
+        self.has_late_message
     }
 
     /// Returns whether a visited entry has settled the result.
@@ -102,7 +207,7 @@ impl Scan {
         self.is_finished
     }
 
-    /// Returns the number of messages from others after both the read position and the viewer's last message.
+    /// Returns the number of messages from others since the viewer's join that it has neither read nor answered.
     #[must_use]
     pub fn unread(&self) -> u32 {
         self.unread
@@ -164,24 +269,26 @@ mod tests {
         #[test]
         fn scan_agrees_with_reading_the_whole_log(
             contents in prop::collection::vec(content(), 0..60),
-            edges in prop::option::of(prop::collection::btree_set(0..60_u64, 0..6)),
+            edges in prop::collection::btree_set(0..60_u64, 0..6), hides_history: bool,
             read in 0..60_u64, trimmed in 0..20_u64, width in 1..20_u64,
         ) {
             let log: Vec<Entry> = (1..).zip(contents).map(|(seq, content)| entry(seq, content)).collect();
             let mut quiet = QuietRuns::default();
             log.iter().filter(|entry| entry.kind.is_quiet_in_room()).for_each(|entry| quiet.add(entry.seq));
             let mut windows = Windows::default();
-            for (index, edge) in edges.iter().flatten().enumerate() {
+            for (index, edge) in edges.iter().enumerate() {
                 if index % 2 == 0 { windows.open(Seq(*edge)) } else { windows.close(Seq(*edge)) }
             }
-            let is_inside = |seq: u64| edges.as_ref().is_none_or(|edges| edges.range(..seq).count() % 2 == 1);
+            let is_inside = |seq: u64| !hides_history || edges.range(..seq).count() % 2 == 1;
+            let joined = edges.iter().step_by(2).max().copied().unwrap_or(0);
             let is_visible = |entry: &&Entry| entry.kind.is_message() && entry.seq.0 > trimmed && is_inside(entry.seq.0);
             let messages = || log.iter().rev().filter(is_visible);
-            let unread = messages().take_while(|entry| entry.sender != account("me") && entry.seq.0 > read);
+            let unread = messages().take_while(|entry| entry.sender != account("me") && entry.seq.0 > read.max(joined));
             let expected = (messages().next().map(|entry| entry.seq), unread.count() as u32);
 
-            let scan = Scan::new(account("me"), Mid(read), Seq(trimmed), Seq(log.len() as u64));
-            let scan = scan.in_room(quiet, edges.as_ref().map(|_| &windows));
+            let state = MemberState { read: Mid(read), ..MemberState::default() };
+            let scan = Scan::new(account("me"), state, Seq(trimmed), Seq(log.len() as u64));
+            let scan = scan.in_room(quiet, &windows, hides_history);
             prop_assert_eq!(run(scan, &log, width), expected);
         }
     }
@@ -191,7 +298,7 @@ mod tests {
         let log: Vec<Entry> = (1..=150)
             .map(|seq| entry(seq, (EntryKind::Message, "other")))
             .collect();
-        let scan = Scan::new(account("me"), Mid(0), Seq(0), Seq(150));
+        let scan = Scan::new(account("me"), MemberState::default(), Seq(0), Seq(150));
         assert_eq!(run(scan, &log, 16), (Some(Seq(150)), MAX_UNREAD));
     }
 }

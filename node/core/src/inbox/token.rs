@@ -3,7 +3,6 @@
 //! `[version] [key: 6 bytes, fingerprint: 4 bytes]* [checksum: 4 bytes]`, sorted by key. It is not a credential: a forged token
 //! only changes which of the account's own conversations are returned.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -83,10 +82,7 @@ impl Token {
     /// Compares the token with the whole list, and drops the removed conversations from it.
     pub fn reconcile(&mut self, items: &[Item]) -> Changes {
         let mut pending: Vec<usize> = (0..items.len()).collect();
-        pending.sort_unstable_by_key(|index| {
-            let item = &items[*index];
-            (Reverse((item.pinned, item.timestamp_ns)), item.key)
-        });
+        pending.sort_unstable_by_key(|index| items[*index].order());
         pending.truncate(MAX_CONVERSATIONS);
         let mut removed = std::mem::take(&mut self.0);
         pending.retain(|index| {

@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
 use page::Page;
-use std::collections::HashSet;
+use std::collections::{HashSet, VecDeque};
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::inbox::{Changes, Contact, Item, Relationship, Summary};
 use tim_store::{InboxDetails, InboxQuery, Listed, ListedConversation};
@@ -16,8 +16,9 @@ use tim_wire::extension::TimResponse;
 
 /// Maximum conversations in a page.
 pub const PAGE_MAX: u32 = 100;
-/// Maximum reads of details per page. A further read replaces conversations that turned out to be empty.
-const READS_MAX: usize = 4;
+/// A page reads details at most this often, each time for so many conversations more than it still needs. A further read replaces
+/// conversations that turned out to be empty, or older than their newest entry.
+const SPARE_PER_READ: [usize; 4] = [0, 8, 32, 100];
 /// Maximum reads of edits per read of details.
 const EDIT_READS_MAX: usize = 4;
 /// Bytes per read of edits.
@@ -68,27 +69,31 @@ impl Service {
         let Changes { removed, pending } = page.token.reconcile(&items);
         page.removed = removed;
         let limit = limit.clamp(1, PAGE_MAX) as usize;
-        let mut pending = &pending[..];
-        for _ in 0..READS_MAX {
-            let wanted = &pending[..pending.len().min(limit - page.conversations.len())];
-            if wanted.is_empty() {
+        let (mut pending, mut loaded) = (&pending[..], VecDeque::new());
+        for (round, spare) in (1..).zip(SPARE_PER_READ) {
+            let needed = limit - page.conversations.len();
+            if needed == 0 || pending.is_empty() {
                 break;
             }
+            let wanted = &pending[..pending.len().min(needed + spare)];
             let queries: Vec<InboxQuery> = wanted.iter().map(|index| candidates[*index].query()).collect();
             let details = Box::pin(self.inbox_details(account, &queries)).await?;
-            let mut added = 0;
+            let is_last = round == SPARE_PER_READ.len() || details.len() < wanted.len();
+            pending = &pending[details.len()..];
             for (index, details) in wanted.iter().zip(details) {
-                if !page.add(&items[*index], view::conversation(&candidates[*index], details)) {
-                    break;
-                }
-                added += 1;
+                let (mut item, conversation) =
+                    (items[*index], view::conversation(&candidates[*index], details));
+                item.timestamp_ns = conversation
+                    .as_ref()
+                    .map_or(item.timestamp_ns, |listed| listed.timestamp);
+                loaded.push_back((item, conversation));
             }
-            pending = &pending[added..];
-            if added < wanted.len() {
+            let next = pending.first().filter(|_| !is_last).map(|index| &items[*index]);
+            if !page.add_in_order(&mut loaded, next, limit) || is_last {
                 break;
             }
         }
-        page.finish(account, !pending.is_empty())
+        page.finish(account, !(pending.is_empty() && loaded.is_empty()))
     }
 
     /// Checks that the account exists if an administrator acts for it.

@@ -6,7 +6,7 @@ use crate::principal::Principal;
 use crate::service::Service;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use tim_core::conversation::{MemberState, MemberStateChange};
+use tim_core::conversation::MemberStateChange;
 use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
 use tim_core::inbox::shares_receipts;
 use tim_store::{MemberStateId, MemberStateOutcome};
@@ -31,8 +31,8 @@ impl Service {
             read: Some(mid),
             ..MemberStateChange::default()
         };
-        if let Some(state) = self.change_member_state(principal, chat, change).await? {
-            self.notify_read(&principal.account, chat, state.read);
+        if let (_, Some(position)) = self.change_member_state(principal, chat, change).await? {
+            self.notify_read(&principal.account, chat, position);
         }
         Ok(())
     }
@@ -56,7 +56,7 @@ impl Service {
             pinned,
             muted,
         };
-        if self.change_member_state(principal, chat, change).await?.is_some() {
+        if let (true, _) = self.change_member_state(principal, chat, change).await? {
             self.notify_own_change(&principal.account, chat);
         }
         Ok(())
@@ -114,13 +114,13 @@ impl Service {
         })
     }
 
-    /// Returns the new state if it differs.
+    /// Returns whether the state has changed, and the read position to report.
     async fn change_member_state(
         &self,
         principal: &Principal,
         chat: &Chat,
         change: MemberStateChange,
-    ) -> Result<Option<MemberState>, Error> {
+    ) -> Result<(bool, Option<Mid>), Error> {
         self.require_administered(principal).await?;
         self.readable(&principal.account, chat).await?;
         let id = MemberStateId {
@@ -128,7 +128,11 @@ impl Service {
             account: principal.account.clone(),
         };
         let problem = match self.runtime.databases.change_member_state(id, change).await? {
-            MemberStateOutcome::Applied { before, after } => return Ok((before != after).then_some(after)),
+            MemberStateOutcome::Applied {
+                before,
+                after,
+                receipt,
+            } => return Ok((before != after, receipt)),
             MemberStateOutcome::NoConversation => {
                 "peer: no conversation with this account; send a message or a friend request first"
             }

@@ -34,6 +34,8 @@ pub struct InboxQuery {
 pub struct Preview<P> {
     /// The entry's position.
     pub seq: Seq,
+    /// Its timestamp in Unix nanoseconds.
+    pub timestamp_ns: i64,
     /// Its content, without any edit.
     pub content: P,
 }
@@ -41,8 +43,10 @@ pub struct Preview<P> {
 /// What the list shows of a conversation beyond its summary.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InboxDetails<P> {
-    /// The account's read position and preferences.
+    /// The account's preferences.
     pub own: MemberState,
+    /// The account's read position.
+    pub own_read: Mid,
     /// The peer's read position.
     pub peer_read: Mid,
     /// The room and the account's row, if it is a member.
@@ -51,6 +55,8 @@ pub struct InboxDetails<P> {
     pub unread: u32,
     /// The preview, if there is one.
     pub preview: Option<Preview<P>>,
+    /// The time of the preview. Without one, that of the account's join or of the conversation's first entry.
+    pub timestamp_ns: i64,
 }
 
 /// A query that its fence has admitted.
@@ -118,33 +124,73 @@ impl Transaction {
             .collect();
         let states = self.inbox_member_states(account, &targets).await?;
         let memberships = self.inbox_memberships(account, &targets).await?;
+        let replicated = targets
+            .iter()
+            .enumerate()
+            .filter(|(_, target)| target.query.summary.is_replicated);
+        let replicated: Vec<_> = replicated
+            .map(|(index, target)| (index, target.slot, target.key))
+            .collect();
+        let replicas = self.replicas_of(&replicated).await?;
         let mut recents = Vec::with_capacity(targets.len());
-        for ((target, [own, _]), membership) in targets.iter().zip(&states).zip(&memberships) {
+        for (index, target) in targets.iter().enumerate() {
             let Summary { trimmed, head, .. } = target.query.summary;
-            let mut scan = Scan::new(account.clone(), own.read, trimmed, head);
-            if let Some((room, member)) = membership {
-                scan = scan.in_room(
-                    room.quiet.clone(),
-                    room.settings.history_hidden.then_some(&member.windows),
-                );
+            let mut scan = Scan::new(account.clone(), states[index][0], trimmed, head);
+            if let Some((room, member)) = &memberships[index] {
+                scan = scan.in_room(room.quiet.clone(), &member.windows, room.settings.history_hidden);
             }
-            recents.push(Recent::new(target, scan, reduce));
+            let base = replicas.get(&index).map_or(Seq(0), |replica| replica.base);
+            recents.push(Recent::new(target, scan, base, reduce));
         }
         self.scan_recent(&mut recents).await?;
+        let timestamps = self.inbox_timestamps(&recents, &memberships).await?;
         let mut details: Vec<_> = admitted
             .into_iter()
             .map(|admitted| admitted.map(|()| None))
             .collect();
-        for ((recent, [own, peer]), membership) in recents.into_iter().zip(states).zip(memberships) {
+        for (index, (recent, membership)) in recents.into_iter().zip(memberships).enumerate() {
+            let ([own, peer], key, replica) = (&states[index], &recent.target.key, replicas.get(&index));
+            let if_late = replica.filter(|_| recent.scan.has_late_message());
             details[recent.target.index] = Ok(Some(InboxDetails {
-                own,
-                peer_read: peer.read,
+                own: *own,
+                own_read: self.read_position(key, own, if_late).await?,
+                peer_read: self.read_position(key, peer, replica).await?,
                 membership,
                 unread: recent.scan.unread(),
                 preview: recent.preview,
+                timestamp_ns: timestamps[index],
             }));
         }
         Ok(details)
+    }
+
+    /// Returns each [`InboxDetails::timestamp_ns`].
+    async fn inbox_timestamps<P: Send + Sync>(
+        &self,
+        recents: &[Recent<'_, P>],
+        memberships: &[Option<(Room, RoomMember)>],
+    ) -> Result<Vec<i64>, StoreError> {
+        let (mut timestamps, mut beginnings) = (Vec::new(), Vec::new());
+        for (index, (recent, membership)) in recents.iter().zip(memberships).enumerate() {
+            let summary = &recent.target.query.summary;
+            timestamps.push(
+                recent
+                    .preview
+                    .as_ref()
+                    .map_or(summary.timestamp_ns, |preview| preview.timestamp_ns),
+            );
+            if recent.preview.is_none() {
+                let window = membership
+                    .as_ref()
+                    .and_then(|(_, member)| member.windows.as_slice().last());
+                let joined = window.map_or(Seq(0), |window| window.after);
+                beginnings.push((index, joined.max(summary.trimmed).next()));
+            }
+        }
+        for (index, timestamp_ns) in self.timestamps_at(recents, &beginnings).await? {
+            timestamps[index] = timestamp_ns;
+        }
+        Ok(timestamps)
     }
 
     /// Returns the account's state and the peer's for each target.

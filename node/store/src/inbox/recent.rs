@@ -1,12 +1,12 @@
 //! Reads the newest messages of a page's conversations, for their previews and unread counts.
 //!
 //! Most scans end within a few batched lookups by primary key. A scan continues alone, with the queries of history, if it meets a
-//! large message or a long run of other entries, or if the conversation is replicated and therefore ordered by `mid`.
+//! large message or a long run of other entries, or if the conversation is replicated.
 
 use sea_orm::QueryResult;
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{Mid, Seq};
-use tim_core::inbox::{MAX_UNREAD, Scan};
+use tim_core::inbox::{LoggedEvent, MAX_UNREAD, Scan};
 
 use super::details::{Preview, Target};
 use crate::error::StoreError;
@@ -23,13 +23,13 @@ const POSITIONS_PER_STATEMENT: u64 = 512;
 /// An open friend request is looked for among this many newest entries.
 const REQUEST_WIDTH: u64 = 4;
 /// Pages of a scan that continues alone.
-const PAGES_MAX: u32 = 16;
+pub(super) const PAGES_MAX: u32 = 16;
 /// Positions per such page.
 const PAGE_WIDTH: u64 = 1_000;
 /// Bytes per such page, unless its only message is larger.
 const PAGE_BYTES: usize = 1 << 20;
 /// A scan stops after this many bytes, and so does a call after the scan that exceeds them.
-const BYTES_MAX: usize = 16 << 20;
+pub(super) const BYTES_MAX: usize = 16 << 20;
 
 /// The scan of one conversation.
 pub(super) struct Recent<'a, P> {
@@ -40,10 +40,17 @@ pub(super) struct Recent<'a, P> {
     is_batched: bool,
     /// A friend request that was too large for the batch.
     large_request: Option<Seq>,
+    /// The last entry that is older than replication.
+    base: Seq,
 }
 
 impl<'a, P> Recent<'a, P> {
-    pub(super) fn new(target: &'a Target<'a>, scan: Scan, reduce: fn(&Entry) -> Option<P>) -> Self {
+    pub(super) fn new(
+        target: &'a Target<'a>,
+        scan: Scan,
+        base: Seq,
+        reduce: fn(&Entry) -> Option<P>,
+    ) -> Self {
         Self {
             target,
             scan,
@@ -51,6 +58,7 @@ impl<'a, P> Recent<'a, P> {
             reduce,
             is_batched: !target.query.summary.is_replicated,
             large_request: None,
+            base,
         }
     }
 
@@ -60,11 +68,27 @@ impl<'a, P> Recent<'a, P> {
         }
     }
 
+    pub(super) fn visit_event(&mut self, event: &LoggedEvent, message: Option<&Entry>) {
+        if self.scan.visit_event(event, message)
+            && let Some(entry) = message
+        {
+            self.offer(entry);
+        }
+    }
+
     /// Makes an entry the preview, unless that is a later one.
     fn offer(&mut self, entry: &Entry) {
-        let seq = entry.seq;
-        if self.preview.as_ref().is_none_or(|preview| preview.seq < seq) {
-            self.preview = (self.reduce)(entry).map(|content| Preview { seq, content });
+        let (seq, timestamp_ns) = (entry.seq, entry.timestamp_ns);
+        if self
+            .preview
+            .as_ref()
+            .is_none_or(|preview| preview.timestamp_ns < timestamp_ns)
+        {
+            self.preview = (self.reduce)(entry).map(|content| Preview {
+                seq,
+                timestamp_ns,
+                content,
+            });
         }
     }
 }
@@ -108,7 +132,7 @@ impl Transaction {
             }
         }
         let mut found = self
-            .look_up(recents, &ranges, [EntryKind::FriendRequest; 2])
+            .look_up(recents, &ranges, &[EntryKind::FriendRequest])
             .await?;
         found.dedup_by_key(|found| found.index);
         for Found { index, seq, row } in found {
@@ -119,6 +143,24 @@ impl Transaction {
             }
         }
         Ok(())
+    }
+
+    /// Returns the timestamps of single entries, each with the index of its conversation. Large entries are left out.
+    pub(super) async fn timestamps_at<P: Send + Sync>(
+        &self,
+        recents: &[Recent<'_, P>],
+        places: &[(usize, Seq)],
+    ) -> Result<Vec<(usize, i64)>, StoreError> {
+        let ranges: Vec<Range> = places
+            .iter()
+            .map(|(index, seq)| (*index, (before(*seq), *seq)))
+            .collect();
+        let found = self.look_up(recents, &ranges, &[]).await?.into_iter();
+        let times =
+            found.filter_map(|found| Some(found.row?.try_get_by_index(4).map(|time| (found.index, time))));
+        times
+            .collect::<Result<_, _>>()
+            .map_err(|error| self.database.error(error))
     }
 
     async fn batched_round<P: Send + Sync>(
@@ -135,7 +177,7 @@ impl Transaction {
         }
         for ranges in ranges.chunks((POSITIONS_PER_STATEMENT / width) as usize) {
             let kinds = [EntryKind::Message, EntryKind::RoomMessage];
-            for Found { index, seq, row } in self.look_up(recents, ranges, kinds).await? {
+            for Found { index, seq, row } in self.look_up(recents, ranges, &kinds).await? {
                 let recent = &mut recents[index];
                 match row {
                     _ if !recent.is_batched || recent.scan.is_finished() => {}
@@ -150,13 +192,13 @@ impl Transaction {
         Ok(())
     }
 
-    /// Returns the entries of some kinds, each range newest first. Every position is its own key row, because MariaDB would
+    /// Returns the entries of some kinds, or of all if `kinds` is empty, each range newest first. Every position is its own key row, because MariaDB would
     /// read the whole conversation to join a range.
     async fn look_up<P: Send + Sync>(
         &self,
         recents: &[Recent<'_, P>],
         ranges: &[Range],
-        kinds: [EntryKind; 2],
+        kinds: &[EntryKind],
     ) -> Result<Vec<Found>, StoreError> {
         let (mut keys, mut positions) = (KeyRows::new(), Vec::new());
         for (index, (after, until)) in ranges {
@@ -175,12 +217,16 @@ impl Transaction {
             KeyColumn::Number("seq"),
         ];
         let query = Query::over(keys, summary("SELECT", MESSAGE.name), || {
-            let [one, other] = kinds.map(EntryKind::to_code);
+            let codes: Vec<_> = kinds.iter().map(|kind| kind.to_code().to_string()).collect();
+            let of_kinds = match kinds {
+                [] => String::new(),
+                _ => format!(" AND m.kind IN ({})", codes.join(", ")),
+            };
             format!(
                 "SELECT k.place, m.seq, m.message, m.kind, m.timestamp_ns, \
                  CASE WHEN LENGTH(m.sealed) <= {SMALL_BYTES} THEN m.sealed END, LENGTH(m.sealed) \
                  FROM {keys} {join} tim_message m ON m.slot = k.slot AND m.conversation = k.conversation \
-                 AND m.lane = {LANE} AND m.seq = k.seq AND m.kind IN ({one}, {other})",
+                 AND m.lane = {LANE} AND m.seq = k.seq{of_kinds}",
                 keys = key_rows(self.engine(), &columns),
                 join = join(self.engine()),
             )
@@ -214,7 +260,16 @@ impl Transaction {
             page.entries.iter().for_each(|entry| recent.offer(entry));
             bytes += page.bytes;
         }
-        let mut events_up_to = query.summary.is_replicated.then_some(Mid::MAX);
+        let mut events_up_to = None;
+        if query.summary.is_replicated {
+            let (read, is_complete) = self.count_events(recent).await?;
+            bytes += read;
+            recent.scan.resume_at(recent.base);
+            if !is_complete {
+                recent.scan.seek_preview();
+                events_up_to = Some(Mid::MAX);
+            }
+        }
         for round in 1..=PAGES_MAX {
             if recent.scan.is_finished() || bytes >= BYTES_MAX {
                 break;
@@ -225,12 +280,6 @@ impl Transaction {
                     let page = self.event_page(&query.conversation, up_to, allowance).await?;
                     page.entries.iter().for_each(|entry| recent.visit(entry));
                     events_up_to = continued(&page, allowance).map(|last| Mid(last.mid().0 - 1));
-                    if events_up_to.is_none() && !recent.scan.is_finished() {
-                        let stored = self.replica_of(recent.target.slot, &recent.target.key).await?;
-                        recent
-                            .scan
-                            .resume_at(stored.map_or(Seq(0), |stored| stored.replica.base));
-                    }
                     page.bytes
                 }
                 (None, Some((after, until))) => {

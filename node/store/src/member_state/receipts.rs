@@ -2,7 +2,9 @@
 
 use tim_core::conversation::Standing;
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid};
+use tim_core::placement;
 
+use super::position::gap;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::read;
@@ -15,6 +17,9 @@ pub const MAX_RECEIPTS: u32 = 1_000;
 
 /// The fewest rows per query, so that a small page does not need many queries to skip former members.
 const ROWS_MIN: usize = 64;
+
+/// A page ends after this many read positions that needed queries of their own.
+const LOOKUPS_MAX: usize = 64;
 
 /// A page of read positions, in an arbitrary but stable order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -68,6 +73,11 @@ impl Transaction {
         // The empty key precedes all others.
         let mut after = after.map_or_else(Vec::new, |account| keys.account(account).to_vec());
         let mut page = ReceiptPage::default();
+        let replica = match self.database.own_origin() {
+            Some(_) => self.replica_of(placement::slot(&id.0), &conversation).await?,
+            None => None,
+        };
+        let (replica, mut lookups) = (replica.as_ref().map(|stored| &stored.replica), 0);
         loop {
             let mut values = self.conversation_key(id);
             values.extend([after.clone().into(), (n_rows as i64).into()]);
@@ -84,11 +94,14 @@ impl Transaction {
                 {
                     continue;
                 }
-                if page.receipts.len() == limit {
+                if page.receipts.len() == limit || (lookups >= LOOKUPS_MAX && !page.receipts.is_empty()) {
                     page.more = true;
                     return Ok(page);
                 }
-                page.receipts.push((id.account, state.read));
+                lookups += usize::from(replica.is_some_and(|replica| gap(&state, replica).is_some()));
+                let position = self.read_position(&conversation, &state, replica).await?;
+                page.receipts
+                    .extend((position > Mid(0)).then_some((id.account, position)));
             }
             if rows.len() < n_rows {
                 return Ok(page);

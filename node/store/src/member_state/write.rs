@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, HashMap};
 
 use sea_orm::{DbErr, QueryResult};
-use tim_core::conversation::{MemberState, MemberStateChange};
+use tim_core::conversation::{MemberState, MemberStateChange, Replica, VersionVector};
+use tim_core::feature::Feature;
 use tim_core::id::{DataCenterNumber, Epoch, Mid, Seq};
 
 use super::MemberStateId;
@@ -22,6 +23,7 @@ use crate::transaction::{Transaction, summary};
 
 /// The result of changing a member state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant, reason = "the other variants are rare")]
 pub enum MemberStateOutcome {
     /// The change is durable. If the two states are equal, nothing was written.
     Applied {
@@ -29,6 +31,8 @@ pub enum MemberStateOutcome {
         before: MemberState,
         /// The state after it.
         after: MemberState,
+        /// The read position to report, if the change has marked further messages as read.
+        receipt: Option<Mid>,
     },
     /// The conversation has never had an entry. Nothing was written.
     NoConversation,
@@ -72,7 +76,12 @@ enum Update {
 }
 
 impl Update {
-    fn apply(self, before: MemberState, newest: Option<Newest>) -> MemberStateOutcome {
+    fn apply(
+        self,
+        before: MemberState,
+        newest: Option<Newest>,
+        arrived: VersionVector,
+    ) -> MemberStateOutcome {
         let after = match (self, newest) {
             // It may arrive before the events that it refers to.
             (Self::Foreign(state), _) => before.merge(state),
@@ -84,10 +93,15 @@ impl Update {
                 {
                     return MemberStateOutcome::BeyondNewest;
                 }
-                before.changed_by(change, now_ms)
+                before.changed_by(change, arrived, now_ms)
             }
         };
-        MemberStateOutcome::Applied { before, after }
+        let receipt = ((before.read, before.seen) != (after.read, after.seen)).then_some(after.read);
+        MemberStateOutcome::Applied {
+            before,
+            after,
+            receipt,
+        }
     }
 }
 
@@ -136,6 +150,17 @@ impl Database {
             .await
     }
 
+    /// Returns the events that a local read position covers if it is late enough.
+    fn arrived(&self, replica: Option<&Replica>) -> VersionVector {
+        let replica = replica.filter(|_| self.features().enables(Feature::Convergence));
+        let mut arrived = replica.map_or(VersionVector::up_to(Mid::MAX), |replica| replica.arrived);
+        // This origin's next event will be later than any read position.
+        if let Some(own) = self.own_origin() {
+            arrived.add(Mid::MAX.latest_of(own));
+        }
+        arrived
+    }
+
     async fn update_member_states(
         &self,
         items: &[Item<'_>],
@@ -175,22 +200,45 @@ impl Transaction {
             let (_, state) = self.database.member_state_at(&keys, row, 1)?;
             held.insert(keys, (state, row.try_get_by_index(2).map_err(error)?));
         }
+        let replicas = self.replicas_for(items, &admitted).await?;
         let mut changed = BTreeMap::new();
         let mut outcomes = Vec::with_capacity(items.len());
         for (index, (item, admitted)) in items.iter().zip(admitted).enumerate() {
             let (state, version) = held.entry(item.wanted.keys).or_default();
-            let outcome = admitted.map(|()| item.update.apply(*state, newest.get(&index).copied()));
-            if let Ok(MemberStateOutcome::Applied { before, after }) = outcome
+            let replica = replicas.get(&index);
+            let arrived = self.database.arrived(replica);
+            let mut outcome =
+                admitted.map(|()| item.update.apply(*state, newest.get(&index).copied(), arrived));
+            if let Ok(MemberStateOutcome::Applied {
+                before,
+                after,
+                receipt,
+            }) = &mut outcome
                 && before != after
             {
-                *state = after;
-                changed.insert(item.wanted.keys, (item, (after, *version)));
+                *state = *after;
+                changed.insert(item.wanted.keys, (item, (*after, *version)));
+                if receipt.is_some() {
+                    let position = self.read_position(&item.wanted.keys[0], after, replica).await?;
+                    *receipt = Some(position).filter(|position| *position > Mid(0));
+                }
             }
             outcomes.push(outcome);
         }
         self.write_member_states(changed.into_values().collect(), informed)
             .await?;
         Ok(outcomes)
+    }
+
+    async fn replicas_for(
+        &self,
+        items: &[Item<'_>],
+        admitted: &[Admitted<()>],
+    ) -> Result<HashMap<usize, Replica>, StoreError> {
+        let replicates = self.database.own_origin().is_some();
+        let indexes = (0..items.len()).filter(|index| replicates && admitted[*index].is_ok());
+        let wanted = indexes.map(|index| (index, items[index].wanted.slot, items[index].wanted.keys[0]));
+        self.replicas_of(&wanted.collect::<Vec<_>>()).await
     }
 
     /// Returns the queries that lock the states in key order, and that read the conversations of local changes.
@@ -228,9 +276,11 @@ impl Transaction {
         for (item, (state, version)) in changed {
             let [conversation, account] = &item.wanted.keys;
             let keys = [conversation, account];
-            let sealed = self
-                .database
-                .encrypt(place(&MEMBER_STATE, &keys), &(item.id, state))?;
+            let place = place(&MEMBER_STATE, &keys);
+            let sealed = match state.fields() {
+                (first, None) => self.database.encrypt(place, &(item.id, first))?,
+                fields => self.database.encrypt(place, &(item.id, fields))?,
+            };
             let rows = if version == 0 { &mut new } else { &mut existing };
             rows.push(vec![
                 Cell::Number(i64::from(item.wanted.slot.0)),

@@ -1,7 +1,9 @@
 //! Replicas and events in their stored form.
 
+use std::collections::HashMap;
+
 use sea_orm::QueryResult;
-use tim_core::conversation::{EventRecord, EventRef, KnownEvent, Replica};
+use tim_core::conversation::{EventRecord, EventRef, KnownEvent, Replica, VersionVector};
 use tim_core::id::{ConversationId, MessageKey, Mid, Seq, Slot};
 use tim_core::placement;
 
@@ -67,6 +69,7 @@ impl Database {
             replica.is_signed,
             replica.unsolicited,
             &replica.registers.fields,
+            Some(replica.arrived),
         );
         Ok(vec![
             Cell::Number(i64::from(placement::slot(&id.0).0)),
@@ -90,6 +93,9 @@ impl Database {
         replica.is_signed = fields.added().map_err(undecodable)?;
         replica.unsolicited = fields.added().map_err(undecodable)?;
         replica.registers.fields = fields.added().map_err(undecodable)?;
+        let arrived: Option<VersionVector> = fields.added().map_err(undecodable)?;
+        let newest = replica.heads.last().map(|head| head.mid).unwrap_or_default();
+        replica.arrived = arrived.unwrap_or(VersionVector::up_to(newest));
         Ok(StoredReplica {
             conversation,
             replica,
@@ -234,6 +240,26 @@ impl Transaction {
             .first()
             .map(|row| self.database.replica_at(conversation, row, 1));
         stored.transpose()
+    }
+
+    /// Reads the replicas of conversations, by the index that comes with each.
+    pub(crate) async fn replicas_of(
+        &self,
+        wanted: &[(usize, Slot, RowKey)],
+    ) -> Result<HashMap<usize, Replica>, StoreError> {
+        let mut keys = KeyRows::new();
+        for (position, (_, slot, key)) in wanted.iter().enumerate() {
+            keys.row()
+                .number(position as i64)
+                .number(i64::from(slot.0))
+                .bytes(key);
+        }
+        let mut replicas = HashMap::new();
+        for row in self.rows_found(self.replica_query(keys)).await? {
+            let (index, _, key) = &wanted[self.database.index_of(&row)?];
+            replicas.insert(*index, self.database.replica_at(key, &row, 1)?.replica);
+        }
+        Ok(replicas)
     }
 
     /// Changes a conversation's replica, if it has one. The caller holds the conversation's lock.

@@ -66,6 +66,12 @@ impl Database {
         self.inner.shared.federation.get().cloned()
     }
 
+    /// Returns the origin of this cluster's events, if it has data centres or federates.
+    pub(crate) fn own_origin(&self) -> Option<tim_core::id::DataCenterNumber> {
+        let federated = self.federation().map(|identity| identity.cluster().number());
+        federated.or_else(|| self.topology().map(|topology| topology.own))
+    }
+
     /// Returns whether federation is configured.
     #[must_use]
     pub fn is_federated(&self) -> bool {

@@ -1,16 +1,23 @@
 //! The queries of the conversation list.
 
+use std::collections::BTreeSet;
+
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use tim_core::conversation::{MemberStateChange, Operation, Submission};
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Epoch, Mid};
 use tim_core::inbox::Summary;
 use tim_store::{Database, InboxDetails, InboxQuery, MemberStateId};
 
+use crate::member_state::ship_states;
 use crate::replication::site::Site;
 use crate::support::{EPOCH, Engine, Fresh, Pair, on_every_engine, submission};
 
 on_every_engine!(
     previews_and_unread_counts_follow_the_log,
-    replicated_conversation_is_scanned_by_mid
+    replicated_conversation_is_scanned_by_mid,
+    concurrent_messages_are_unread_until_the_reader_has_them
 );
 
 async fn summary(database: &Database, pair: &Pair) -> Summary {
@@ -124,7 +131,7 @@ async fn previews_and_unread_counts_follow_the_log(engine: Engine) {
     assert_eq!(page.iter().map(shown).collect::<Vec<_>>(), expected);
     let positions = page[1]
         .as_ref()
-        .map(|details| (details.own.read, details.peer_read));
+        .map(|details| (details.own_read, details.peer_read));
     assert_eq!(positions, Some((Mid(12), Mid(7))));
 
     let others = [(Pair::new("unknown", "me").id, EPOCH), (many.id, Epoch(0))];
@@ -147,6 +154,99 @@ async fn replicated_conversation_is_scanned_by_mid(engine: Engine) {
     assert_eq!(shown(&details(&east.database, &[&pair]).await[0]), ("east", 7));
     change(&east.database, &pair, &pair.other, earlier.mid()).await;
     assert_eq!(shown(&details(&east.database, &[&pair]).await[0]), ("east", 5));
+}
+
+/// What one data centre knows in the model.
+#[derive(Debug, Clone, Default)]
+struct Known {
+    /// Each message, and whether it is the reader's.
+    messages: BTreeSet<(Mid, bool)>,
+    /// The messages that the reader had when it sent one of those.
+    answered: BTreeSet<Mid>,
+    /// The messages that the reader had when it marked them as read.
+    read: BTreeSet<Mid>,
+}
+
+impl Known {
+    fn mids(&self) -> Vec<Mid> {
+        self.messages.iter().map(|(mid, _)| *mid).collect()
+    }
+
+    async fn check(&self, site: &Site, pair: &Pair) {
+        let is_unread = |(mid, is_own): &&(Mid, bool)| {
+            !is_own && !self.answered.contains(mid) && !self.read.contains(mid)
+        };
+        let unread = self.messages.iter().filter(is_unread).count() as u32;
+        let found = details(&site.database, &[pair]).await.remove(0).unwrap();
+        let newest = self.mids().pop().map(Mid::timestamp_ns);
+        assert_eq!(
+            (found.unread, found.preview.map(|one| one.timestamp_ns)),
+            (unread, newest),
+            "{self:?}"
+        );
+        let receipts = site
+            .database
+            .receipts(EPOCH, &pair.id, None, 2)
+            .await
+            .unwrap()
+            .receipts;
+        let receipt = receipts.first().map(|(_, mid)| *mid).unwrap_or_default();
+        let (mut covered, mut read) = (self.mids(), self.mids());
+        covered.retain(|mid| *mid <= receipt);
+        read.truncate(read.iter().take_while(|mid| self.read.contains(mid)).count());
+        assert_eq!(covered, read, "{self:?}");
+    }
+}
+
+/// Two data centres take random messages and read positions, and exchange them at random.
+async fn concurrent_messages_are_unread_until_the_reader_has_them(engine: Engine) {
+    let fresh = [Fresh::new(engine).await, Fresh::new(Engine::Sqlite).await];
+    let (east, west) = (Site::open(&fresh[0], 1).await, Site::open(&fresh[1], 2).await);
+    let pairs = [0, 1, 2, 3, 4, 5].map(|seed| Pair::new(&format!("peer{seed}"), "me"));
+    for pair in &pairs {
+        pair.befriend(&east.database).await;
+        pair.befriend(&west.database).await;
+    }
+    let sites = [east.replicating(&[2]), west.replicating(&[1])];
+    for site in &sites {
+        site.store.features().raise(Feature::Convergence.level());
+    }
+    for (seed, pair) in (0..).zip(&pairs) {
+        let (mut random, mut known) = (StdRng::seed_from_u64(seed), [Known::default(), Known::default()]);
+        for _ in 0..30 {
+            let at = random.random_range(0..2);
+            let (site, mids) = (&sites[at], known[at].mids());
+            let own = |operation| submission(pair, &pair.other, &pair.one, operation, b"own");
+            match random.random_range(0..10) {
+                0..3 => {
+                    _ = known[at]
+                        .messages
+                        .insert((site.send(pair.message(b"text")).await.mid(), false))
+                }
+                3 => _ = site.send(own(Operation::Application)).await,
+                4 => {
+                    known[at].answered.extend(mids);
+                    known[at]
+                        .messages
+                        .insert((site.send(own(Operation::Message)).await.mid(), true));
+                }
+                5..8 if !mids.is_empty() => {
+                    let last = mids.len() - 1 - random.random_range(0..mids.len().min(2));
+                    change(&site.database, pair, &pair.other, mids[last]).await;
+                    known[at].read.extend(&mids[..=last]);
+                }
+                _ => {
+                    let other = known[1 - at].clone();
+                    sites[1 - at].ship(site).await;
+                    ship_states(&sites[1 - at], site).await;
+                    known[at].messages.extend(other.messages);
+                    known[at].answered.extend(other.answered);
+                    known[at].read.extend(other.read);
+                }
+            }
+            known[at].check(site, pair).await;
+        }
+    }
 }
 
 #[tokio::test]

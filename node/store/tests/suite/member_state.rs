@@ -100,7 +100,7 @@ async fn batch_of_changes_is_validated_and_applied_in_order(engine: Engine) {
     let outcomes = change(&site, changes).await;
     let [
         Applied { .. },
-        Applied { before, after },
+        Applied { before, after, .. },
         BeyondNewest,
         BeyondNewest,
         Applied { after: last, .. },

@@ -149,6 +149,54 @@ async fn list_follows_contacts_messages_and_rooms() {
     block_hides_receipts(&site, &mut alice, &mut bob).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn invisible_entries_do_not_reorder_the_list() {
+    let site = Administered::start_on(TestCluster::prepare(1, &["d0"]), "").await;
+    let mut alice = User::new(&site, "alice", Encoding::Json).await;
+    let bob = site.register("bob").await;
+    let mut rooms = Vec::new();
+    for number in 0..12 {
+        let room = open_room(&mut alice).await;
+        if number % 3 != 0 {
+            alice.send(to_room(&room, operation::NORMAL, "text")).await;
+        }
+        rooms.insert(0, room);
+    }
+    let (before, _) = alice.sync().await;
+    for room in &rooms {
+        administer(
+            &site,
+            "PUT",
+            &format!("/accounts/{bob}/rooms/{room}"),
+            Value::Null,
+        )
+        .await;
+    }
+    let place = |one: &TimConversation| (one.room.clone().unwrap(), one.timestamp);
+    assert_eq!(before.iter().map(|one| place(one).0).collect::<Vec<_>>(), rooms);
+    for limit in [1, 5, 100] {
+        let (mut after, mut more) = (Vec::new(), true);
+        alice.token = None;
+        while more {
+            let page = alice.page(limit).await;
+            more = page.more == Some(true);
+            after.extend(page.conversations.iter().flatten().map(place));
+        }
+        assert_eq!(after, before.iter().map(place).collect::<Vec<_>>(), "{limit}");
+    }
+}
+
+async fn open_room(founder: &mut User) -> String {
+    let create = TimReq {
+        rtype: Some(business::NEW_ROOM),
+        node: Some("topic".to_owned()),
+        req_int: Some(crate::support::people::OPEN),
+        ..TimReq::default()
+    };
+    founder.session.send_struct(Command::Business, &create).await;
+    founder.session.ack(Command::Business).await.n.unwrap()
+}
+
 async fn friend_requests(site: &Administered, alice: &mut User, bob: &mut User) {
     assert_eq!(alice.sync().await, (vec![], vec![]));
     let roster = |from: &User, to: &User| format!("/accounts/{}/roster/{}", from.id, to.id);
@@ -235,21 +283,14 @@ async fn read_positions(alice: &mut User, bob: &mut User) {
 
 /// Returns a room whose only member is alice.
 async fn rooms(site: &Administered, alice: &mut User, bob: &mut User) -> String {
-    let create = TimReq {
-        rtype: Some(business::NEW_ROOM),
-        node: Some("topic".to_owned()),
-        req_int: Some(crate::support::people::OPEN),
-        ..TimReq::default()
-    };
-    alice.session.send_struct(Command::Business, &create).await;
-    let room = alice.session.ack(Command::Business).await.n.unwrap();
+    let room = open_room(alice).await;
     let earlier = alice.send(to_room(&room, operation::NORMAL, "earlier")).await;
     let membership = format!("/accounts/{}/rooms/{room}", bob.id);
     administer(site, "PUT", &membership, Value::Null).await;
     let joined = bob.change().await;
     assert_eq!(
         (joined.room.as_ref(), shown(&joined)),
-        (Some(&room), (Some("earlier"), 1))
+        (Some(&room), (Some("earlier"), 0))
     );
     assert_eq!(
         (joined.topic.as_deref(), joined.members, joined.moderator),

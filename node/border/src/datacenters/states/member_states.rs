@@ -69,7 +69,7 @@ async fn notify(border: &Border, outcomes: Vec<(&MemberStateId, MemberStateOutco
     let preferences = |state: MemberState| (state.pinned.is_set, state.muted.is_set);
     let mut changed: BTreeMap<&AccountId, Vec<ConversationId>> = BTreeMap::new();
     for (id, outcome) in outcomes {
-        if let MemberStateOutcome::Applied { before, after } = outcome
+        if let MemberStateOutcome::Applied { before, after, .. } = outcome
             && preferences(before) != preferences(after)
         {
             changed.entry(&id.account).or_default().push(id.conversation);

@@ -138,11 +138,16 @@ impl Server {
             .merge_member_states(peer.number(), &accepted)
             .await?;
         for (((id, _), chat), outcome) in accepted.iter().zip(chats).zip(outcomes) {
-            let MemberStateOutcome::Applied { before, after } = outcome else {
+            let MemberStateOutcome::Applied {
+                before,
+                after,
+                receipt,
+            } = outcome
+            else {
                 continue;
             };
-            if before.read != after.read {
-                self.0.service.notify_read(&id.account, &chat, after.read);
+            if let Some(position) = receipt {
+                self.0.service.notify_read(&id.account, &chat, position);
             }
             if (before.pinned, before.muted) != (after.pinned, after.muted) {
                 self.0.service.notify_own_change(&id.account, &chat);

@@ -36,6 +36,13 @@ impl Mid {
         DataCenterNumber(self.0.to_le_bytes()[0])
     }
 
+    /// Returns the highest `mid` of an origin that is not above this event's.
+    #[must_use]
+    pub fn latest_of(self, origin: DataCenterNumber) -> Self {
+        let origin = u64::from(origin.0);
+        Self(self.0.saturating_sub(origin) & !0xff | origin)
+    }
+
     /// Returns the event's timestamp in Unix nanoseconds. Timestamps sort like `mid`s.
     #[must_use]
     pub fn timestamp_ns(self) -> i64 {

@@ -3,6 +3,7 @@
 use crate::error::Error;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use std::collections::VecDeque;
 use tim_core::id::AccountId;
 use tim_core::inbox::{BadToken, Item, Key, Token};
 use tim_wire::extension::{TimConversation, TimResponse};
@@ -48,8 +49,29 @@ impl Page {
         })
     }
 
+    /// Adds those of `loaded` that sort before `next`, the first item whose details have not been read, until the page has `limit`
+    /// conversations. Returns `false` if one does not fit.
+    pub(super) fn add_in_order(
+        &mut self,
+        loaded: &mut VecDeque<(Item, Option<TimConversation>)>,
+        next: Option<&Item>,
+        limit: usize,
+    ) -> bool {
+        loaded.make_contiguous().sort_by_key(|(item, _)| item.order());
+        while let Some((item, conversation)) = loaded.front()
+            && self.conversations.len() < limit
+            && next.is_none_or(|next| item.order() < next.order())
+        {
+            if !self.add(item, conversation.clone()) {
+                return false;
+            }
+            loaded.pop_front();
+        }
+        true
+    }
+
     /// Adds a conversation, or with `None` one that is not listed in its present state. Returns `false` if it does not fit.
-    pub(super) fn add(&mut self, item: &Item, conversation: Option<TimConversation>) -> bool {
+    fn add(&mut self, item: &Item, conversation: Option<TimConversation>) -> bool {
         let conversation = conversation.map(|conversation| TimConversation {
             key: BASE64.encode(item.key.0),
             ..conversation

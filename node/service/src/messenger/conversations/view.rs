@@ -43,10 +43,10 @@ pub(super) fn conversation(
 ) -> Option<TimConversation> {
     let position = |mid: Mid| Some(mid.0.cast_signed()).filter(|mid| *mid > 0);
     let common = TimConversation {
-        timestamp: candidate.summary.timestamp_ns,
+        timestamp: details.timestamp_ns,
         preview: details.preview.map(|preview| preview.content),
         unread: details.unread.cast_signed(),
-        read_mid: position(details.own.read),
+        read_mid: position(details.own_read),
         pinned: details.own.pinned.is_set,
         muted: details.own.muted.is_set,
         encrypted: candidate.summary.is_encrypted.then_some(true),

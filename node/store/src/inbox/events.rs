@@ -1,0 +1,120 @@
+//! Reads the newest events of a replicated conversation in the order of the local log, for its unread count.
+
+use sea_orm::{QueryResult, Value};
+use tim_core::conversation::{Entry, EntryKind};
+use tim_core::id::Seq;
+use tim_core::inbox::{LoggedEvent, MAX_UNREAD};
+
+use super::details::Target;
+use super::recent::{BYTES_MAX, PAGES_MAX, Recent};
+use crate::error::StoreError;
+use crate::page::SMALL_BYTES;
+use crate::read::{self, ENTRY_COLUMN_COUNT};
+use crate::replication::rows::{KNOWN_COLUMNS, RECORD_COLUMNS, signed};
+use crate::schema::{EVENT, LANE};
+use crate::statement::join;
+use crate::transaction::{Transaction, summary};
+
+// The columns after those of the entry.
+const LENGTH: usize = ENTRY_COLUMN_COUNT;
+const KNOWN: usize = LENGTH + 1;
+const RECORD: usize = KNOWN + 3;
+const SEQ: usize = RECORD + 2;
+const IS_MESSAGE: usize = SEQ + 1;
+
+impl Transaction {
+    /// Visits events until the count is final or a limit is reached. Returns the bytes read, and whether it has visited them all.
+    pub(super) async fn count_events<P: Send + Sync>(
+        &self,
+        recent: &mut Recent<'_, P>,
+    ) -> Result<(usize, bool), StoreError> {
+        let (mut until, mut bytes) = (recent.target.query.summary.head, 0);
+        self.order_by_index().await?;
+        for round in 1..=PAGES_MAX {
+            let limit = 4_u32.saturating_pow(round).min(MAX_UNREAD);
+            let needs_all = recent.scan.follows_ancestors();
+            let rows = self
+                .newest_events(recent.target, (recent.scan.floor(), until), needs_all, limit)
+                .await?;
+            let mut is_last = rows.len() < limit as usize;
+            for row in &rows {
+                let (event, message) = self.logged_event(recent.target, row).await?;
+                bytes += message.as_ref().map_or(0, |entry| entry.body.len());
+                recent.visit_event(&event, message.as_ref());
+                until = Seq(event.seq.0.saturating_sub(1));
+                if recent.scan.is_counted() || bytes >= BYTES_MAX {
+                    return Ok((bytes, false));
+                }
+                if recent.scan.follows_ancestors() && !needs_all {
+                    is_last = false;
+                    break;
+                }
+            }
+            if is_last {
+                return Ok((bytes, true));
+            }
+        }
+        Ok((bytes, false))
+    }
+
+    async fn newest_events(
+        &self,
+        target: &Target<'_>,
+        (after, until): (Seq, Seq),
+        needs_all: bool,
+        limit: u32,
+    ) -> Result<Vec<QueryResult>, StoreError> {
+        let [direct, in_room] = [EntryKind::Message, EntryKind::RoomMessage].map(EntryKind::to_code);
+        let is_message = format!("e.listed = 1 AND m.kind IN ({direct}, {in_room})");
+        let text = format!(
+            "SELECT m.seq, m.message, m.kind, m.timestamp_ns, \
+             CASE WHEN LENGTH(m.sealed) <= {SMALL_BYTES} THEN m.sealed END, LENGTH(m.sealed), \
+             {KNOWN_COLUMNS}, {RECORD_COLUMNS}, e.seq, CASE WHEN {is_message} THEN e.seq END \
+             FROM tim_event e {join} tim_message m ON m.slot = e.slot AND m.conversation = e.conversation \
+             AND m.lane = {LANE} AND m.seq = e.content \
+             WHERE e.slot = ? AND e.conversation = ? AND e.seq > ? AND e.seq <= ? AND {filter} \
+             ORDER BY e.seq DESC LIMIT ?",
+            join = join(self.engine()),
+            filter = if needs_all { "1 = 1" } else { &is_message },
+        );
+        let mut values = self.conversation_key(&target.query.conversation);
+        values.extend([signed(after.0), signed(until.0), limit.into()].map(Value::from));
+        self.rows(summary("SELECT", EVENT.name), &text, values).await
+    }
+
+    async fn logged_event(
+        &self,
+        target: &Target<'_>,
+        row: &QueryResult,
+    ) -> Result<(LoggedEvent, Option<Entry>), StoreError> {
+        let error = |error| self.database.error(error);
+        let known = self.database.known_event(row, KNOWN)?;
+        // A damaged record makes the count less exact, and must not fail the list.
+        let record = self.database.event_record(&target.key, row, RECORD);
+        let (deps, heads) = record.map_or_else(
+            |_| (Vec::new(), vec![known.event]),
+            |record| (record.header.deps, record.heads),
+        );
+        let logged = LoggedEvent {
+            event: known.event,
+            deps,
+            heads,
+            seq: Seq(read::number(row, SEQ).map_err(error)?),
+        };
+        let entry = match row.try_get_by_index::<Option<i64>>(IS_MESSAGE).map_err(error)? {
+            None => None,
+            Some(_) if self.length(row, LENGTH)? <= SMALL_BYTES as i64 => {
+                Some(self.database.entry(&target.key, row, 0)?)
+            }
+            Some(_) => self.entry_at(&target.query.conversation, known.content).await?,
+        };
+        // The entry of a twin has the identity of the event that arrived first.
+        let message = entry.map(|entry| Entry {
+            mid: Some(known.event.mid),
+            key: known.event.id,
+            timestamp_ns: known.event.mid.timestamp_ns(),
+            ..entry
+        });
+        Ok((logged, message))
+    }
+}

@@ -1,0 +1,58 @@
+//! The read position that clients see: the newest message up to which an account has read every message.
+
+use sea_orm::Value;
+use tim_core::conversation::{MemberState, Replica};
+use tim_core::id::Mid;
+
+use crate::error::StoreError;
+use crate::keys::RowKey;
+use crate::read;
+use crate::replication::rows::signed;
+use crate::schema::EVENT;
+use crate::transaction::{Transaction, summary};
+
+/// Returns where to look for a message that sorts before the read position and had not reached the reader, if there can be one.
+pub(super) fn gap(state: &MemberState, replica: &Replica) -> Option<Mid> {
+    state.seen.first_gap(&replica.arrived.limited_to(state.read))
+}
+
+impl Transaction {
+    /// Returns [`MemberState::read`], or an earlier position if a message before it arrived later. Queries only if there is a
+    /// [`gap`].
+    pub(crate) async fn read_position(
+        &self,
+        conversation: &RowKey,
+        state: &MemberState,
+        replica: Option<&Replica>,
+    ) -> Result<Mid, StoreError> {
+        let Some((replica, after)) = replica.and_then(|replica| Some((replica, gap(state, replica)?))) else {
+            return Ok(state.read);
+        };
+        let (mut text, mut values) = ("AND mid > ? AND mid <= ?".to_owned(), vec![after, state.read]);
+        for limit in state.seen.origins() {
+            text.push_str(" AND ((mid & 255) <> ? OR mid > ?)");
+            values.extend([Mid(limit.origin().0.into()), limit]);
+        }
+        text.push_str(" ORDER BY mid");
+        let Some(unread) = self.first_message(conversation, &text, values).await? else {
+            return Ok(state.read);
+        };
+        let before = self.first_message(conversation, "AND mid < ? ORDER BY mid DESC", vec![unread]);
+        Ok(before.await?.unwrap_or(replica.base.into()))
+    }
+
+    async fn first_message(
+        &self,
+        conversation: &RowKey,
+        clauses: &str,
+        numbers: Vec<Mid>,
+    ) -> Result<Option<Mid>, StoreError> {
+        let text =
+            format!("SELECT mid FROM tim_event WHERE conversation = ? AND listed = 1 {clauses} LIMIT 1");
+        let mut values = vec![Value::from(conversation.to_vec())];
+        values.extend(numbers.into_iter().map(|number| Value::from(signed(number.0))));
+        let rows = self.rows(summary("SELECT", EVENT.name), &text, values).await?;
+        let mid = rows.first().map(|row| read::number(row, 0).map(Mid)).transpose();
+        mid.map_err(|error| self.database.error(error))
+    }
+}
