@@ -129,6 +129,8 @@ pub(crate) async fn environment(node: Arc<Layers>) {
     loop {
         interval.tick().await;
         let now = tokio::time::Instant::now();
+        // The hour after which it follows a jump must also pass on an idle node.
+        node.databases.event_clock.now_ns();
         if let Some(jump) = jumps.look(clock::wall_ns(), clock::monotonic_ns()) {
             let direction = if jump > 0 { "forward" } else { "back" };
             let seconds = jump.unsigned_abs() / 1_000_000_000;

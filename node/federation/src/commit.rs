@@ -8,7 +8,7 @@ use tim_core::conversation::{
     ConversationBatch, ConversationState, Decision, EventRef, Found, Judge, Proposal, Refusal, RoomMember,
     Submission, Unsolicited, Verdict, decide_with,
 };
-use tim_core::id::{MessageKey, Seq};
+use tim_core::id::{MessageKey, Mid, Seq};
 
 use crate::event::Class;
 use crate::submission::{Federated, Received};
@@ -101,7 +101,10 @@ impl Identity {
             identity: self,
             network,
             rules: Rules::new(network, |_, _| true),
-            now_ns,
+            // Either clock may be behind, and must not defer what the other one allows.
+            now_ns: now_ns
+                .max(found.replication.map_or(0, |own| own.now_ns))
+                .max(Mid::FIRST_EVENT.timestamp_ns()),
             logged,
             additions: Additions::default(),
         };

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::sync::OnceLock;
 use std::time::Duration;
+use tim_core::border::clock::{EventClock, Reading};
 use tim_core::time::Moment;
 use tim_environment::clock::{monotonic, unix_time};
 use tokio::time::Instant;
@@ -50,6 +51,37 @@ fn test_offset_ns() -> i64 {
 /// Wall clock, milliseconds since 1970.
 pub fn wall_ms() -> i64 {
     wall_ns() / 1_000_000
+}
+
+/// The node's [`EventClock`].
+#[derive(Debug)]
+pub struct SharedEventClock(parking_lot::Mutex<EventClock>);
+
+impl Default for SharedEventClock {
+    fn default() -> Self {
+        Self(EventClock::new(reading()).into())
+    }
+}
+
+impl SharedEventClock {
+    /// Returns the time for an event, in Unix nanoseconds.
+    pub fn now_ns(&self) -> i64 {
+        self.0.lock().now_ns(reading())
+    }
+
+    /// Takes a peer's wall clock into account. A peer that reports none sends 0, which is ignored.
+    pub fn observe(&self, peer_ms: i64) {
+        self.0
+            .lock()
+            .observe(reading(), peer_ms.saturating_mul(1_000_000));
+    }
+}
+
+fn reading() -> Reading {
+    Reading {
+        wall_ns: wall_ns(),
+        monotonic_ns: monotonic_ns(),
+    }
 }
 
 /// Compares the clocks from time to time.

@@ -37,6 +37,15 @@ use load::{Loaded, Target, at};
 /// others.
 const FAILURES_TOGETHER: u32 = 2;
 
+/// The time of a group commit, in Unix nanoseconds.
+#[derive(Debug, Clone, Copy)]
+pub struct AppendTime {
+    /// The wall clock.
+    pub wall_ns: i64,
+    /// See [`tim_core::border::clock`].
+    pub event_ns: i64,
+}
+
 /// A conversation's batch with what is the same in every attempt: its keys, and the sealed bodies.
 struct Prepared<'a> {
     batch: &'a ConversationBatch,
@@ -81,6 +90,22 @@ impl Database {
         batches: &[ConversationBatch],
         now_ns: i64,
     ) -> Result<Vec<ConversationOutcome>, StoreError> {
+        let now = AppendTime {
+            wall_ns: now_ns,
+            event_ns: now_ns,
+        };
+        self.append_at(batches, now).await
+    }
+
+    /// [`Self::append`] with a separate time for events.
+    ///
+    /// # Errors
+    /// As for [`Self::append`].
+    pub async fn append_at(
+        &self,
+        batches: &[ConversationBatch],
+        now: AppendTime,
+    ) -> Result<Vec<ConversationOutcome>, StoreError> {
         let span = tracing::info_span!(
             "tim.home commit",
             tim.database.name = self.name().as_str(),
@@ -93,9 +118,9 @@ impl Database {
             let all: Vec<&ConversationBatch> = batches.iter().collect();
             match prepared {
                 // The second would be judged by a state that the first is about to change.
-                Ok(_) if has_twice(batches) => self.append_one_by_one(&all, now_ns).await,
-                Ok(prepared) => self.append_together(&prepared, now_ns).await,
-                Err(_) if batches.len() > 1 => self.append_one_by_one(&all, now_ns).await,
+                Ok(_) if has_twice(batches) => self.append_one_by_one(&all, now).await,
+                Ok(prepared) => self.append_together(&prepared, now).await,
+                Err(_) if batches.len() > 1 => self.append_one_by_one(&all, now).await,
                 Err(error) => Err(error),
             }
         }
@@ -106,19 +131,19 @@ impl Database {
     async fn append_together(
         &self,
         prepared: &[Prepared<'_>],
-        now_ns: i64,
+        now: AppendTime,
     ) -> Result<Vec<ConversationOutcome>, StoreError> {
         let mut backoff = Backoff::new(self.engine());
         let mut failures = 0;
         loop {
-            let error = match self.append_attempt(prepared, now_ns).await {
+            let error = match self.append_attempt(prepared, now).await {
                 Ok(outcomes) => return Ok(outcomes),
                 Err(error) => error,
             };
             failures += 1;
             if prepared.len() > 1 && self.may_be_one_conversation(&error, failures) {
                 let batches: Vec<_> = prepared.iter().map(|one| one.batch).collect();
-                return self.append_one_by_one(&batches, now_ns).await;
+                return self.append_one_by_one(&batches, now).await;
             }
             backoff.next(self, error).await?;
         }
@@ -137,14 +162,14 @@ impl Database {
     async fn append_one_by_one(
         &self,
         batches: &[&ConversationBatch],
-        now_ns: i64,
+        now: AppendTime,
     ) -> Result<Vec<ConversationOutcome>, StoreError> {
         let mut outcomes = Vec::with_capacity(batches.len());
         let (mut any_succeeded, mut database_error) = (false, None);
         for batch in batches {
             let appended = async {
                 let prepared = self.prepare_batch(batch)?;
-                Box::pin(self.append_together(std::slice::from_ref(&prepared), now_ns)).await
+                Box::pin(self.append_together(std::slice::from_ref(&prepared), now)).await
             };
             match appended.await {
                 Ok(outcome) => {
@@ -174,10 +199,10 @@ impl Database {
     async fn append_attempt(
         &self,
         prepared: &[Prepared<'_>],
-        now_ns: i64,
+        now: AppendTime,
     ) -> Result<Vec<ConversationOutcome>, StoreError> {
         let mut transaction = self.begin(Access::Write).await?;
-        let outcomes = transaction.append(prepared, now_ns).await?;
+        let outcomes = transaction.append(prepared, now).await?;
         if outcomes.changed {
             transaction.commit().await?;
         } else {
@@ -235,7 +260,7 @@ struct Outcomes {
 }
 
 impl Transaction {
-    async fn append(&mut self, prepared: &[Prepared<'_>], now_ns: i64) -> Result<Outcomes, StoreError> {
+    async fn append(&mut self, prepared: &[Prepared<'_>], now: AppendTime) -> Result<Outcomes, StoreError> {
         let topology = self.database.topology();
         let mut loaded = self.load(prepared, topology.is_some()).await?;
         let mut targets = self.targets_of(prepared, &loaded).await?;
@@ -260,7 +285,7 @@ impl Transaction {
             };
             let logged = (one.is_signed || loaded.signed.contains(&place))
                 .then(|| logged.remove(&place).unwrap_or_default());
-            outcomes.push(locked.decide(&self.database, (one, logged), now_ns, &mut writes)?);
+            outcomes.push(locked.decide(&self.database, (one, logged), now, &mut writes)?);
         }
         let changed = !writes.is_empty();
         let annotations = std::mem::take(&mut writes.annotations);
@@ -268,7 +293,7 @@ impl Transaction {
         for (one, outcome) in prepared.iter().zip(&outcomes) {
             let mut submissions = one.batch.submissions.iter();
             if submissions.any(|submission| submission.operation.on_keys().is_some()) {
-                Box::pin(self.write_key_material(one.batch, outcome, now_ns)).await?;
+                Box::pin(self.write_key_material(one.batch, outcome, now.wall_ns)).await?;
             }
         }
         if has_signed {
@@ -294,7 +319,7 @@ impl Locked<'_> {
         &self,
         database: &Database,
         (one, logged): (&Prepared<'_>, Option<Logged>),
-        now_ns: i64,
+        now: AppendTime,
         writes: &mut write::Writes,
     ) -> Result<ConversationOutcome, StoreError> {
         let (loaded, place) = (self.loaded, self.place);
@@ -331,24 +356,25 @@ impl Locked<'_> {
             replication: own.map(|data_center| Replication {
                 data_center,
                 level: database.features().level(),
+                now_ns: now.event_ns,
                 events: at(&loaded.events, place),
             }),
         };
         let state = locked.cloned().unwrap_or_default();
         let decision = match identity.zip(logged) {
             Some((identity, logged)) => {
-                let (decision, additions) = identity.decide(&state, (found, logged), one.batch, now_ns);
+                let (decision, additions) = identity.decide(&state, (found, logged), one.batch, now.wall_ns);
                 writes
                     .signed
                     .add(database, one, additions, state.version.next())?;
                 decision
             }
-            None => decide(&state, found, one.batch, now_ns),
+            None => decide(&state, found, one.batch, now.wall_ns),
         };
         if let Decision::Apply { verdicts, state, .. } = &decision {
             writes
                 .notices
-                .add(database, one.batch, (verdicts, state), now_ns)?;
+                .add(database, one.batch, (verdicts, state), now.wall_ns)?;
         }
         let peers = own.map(|_| topology.map_or(&[][..], |topology| topology.peers.as_slice()));
         self.record(database, one, decision, peers, writes)

@@ -56,7 +56,7 @@ pub use account::{
 };
 pub use admit::Admitted;
 pub use annotation::Annotated;
-pub use append::batch_result;
+pub use append::{AppendTime, batch_result};
 pub use block::{Block, BlockCursor, BlockQuery};
 pub use connection::Limits;
 pub use cursor::{Advanced, CursorAdvance};

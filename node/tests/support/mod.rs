@@ -74,6 +74,8 @@ pub struct Node {
     pub directory_port: u16,
     /// How far its wall clock is ahead from its next start.
     pub clock_offset: Duration,
+    /// Further seconds, which take effect at once. Only for a node in process.
+    pub clock_step: Arc<std::sync::atomic::AtomicI64>,
     running: Option<Running>,
 }
 
@@ -200,6 +202,7 @@ impl TestCluster {
             border_port: free_port().unwrap(),
             directory_port: free_port().unwrap(),
             clock_offset: Duration::ZERO,
+            clock_step: Arc::default(),
             running: None,
         });
     }
@@ -261,7 +264,12 @@ impl TestCluster {
         let node = &mut self.nodes[index];
         let log = std::fs::File::create(node.directory.join("log")).unwrap();
         let transport = Arc::new(Interface(network, node.peer_port));
-        let running = InProcess::start(config, log, WallClock(node.clock_offset), transport);
+        let running = InProcess::start(
+            config,
+            log,
+            WallClock(node.clock_offset, Arc::clone(&node.clock_step)),
+            transport,
+        );
         node.running = Some(Running::InProcess(running));
     }
 

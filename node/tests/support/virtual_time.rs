@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::fs::File;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, LazyLock, Weak, mpsc};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tim_test_support::STALL_LIMIT;
@@ -66,7 +67,7 @@ pub fn enter() -> bool {
         return false;
     }
     follow();
-    tim_environment::clock::install(Arc::new(WallClock(Duration::ZERO)));
+    tim_environment::clock::install(Arc::new(WallClock(Duration::ZERO, Arc::default())));
     true
 }
 
@@ -120,14 +121,20 @@ pub fn settle() {
     }
 }
 
-/// The virtual wall clock, ahead by this much. No two readings are equal.
-pub struct WallClock(pub Duration);
+/// The virtual wall clock, ahead by the duration and the number of seconds. No two readings are equal.
+pub struct WallClock(pub Duration, pub Arc<AtomicI64>);
 
 impl tim_environment::clock::Clock for WallClock {
     fn now(&self) -> SystemTime {
         let mut wall = CLOCK.wall.lock();
         *wall = (CLOCK.started + *CLOCK.elapsed.borrow()).max(*wall + Duration::from_micros(1));
-        *wall + self.0
+        let step = self.1.load(Ordering::Relaxed);
+        let seconds = Duration::from_secs(step.unsigned_abs());
+        (if step < 0 {
+            *wall - seconds
+        } else {
+            *wall + seconds
+        }) + self.0
     }
 }
 

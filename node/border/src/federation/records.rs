@@ -2,6 +2,7 @@
 
 use super::{Federation, caller};
 use std::sync::Arc;
+use tim_core::id::Mid;
 use tim_federation::{Address, MAX_RECORD_BYTES};
 use tim_node_network::{ANNOUNCED_MAX, Error, Hosts};
 use tim_proto::federation::v1::records_server::{Records, RecordsServer};
@@ -22,6 +23,11 @@ pub(super) fn service(federation: &Federation) -> RecordsServer<Server> {
 impl Records for Server {
     async fn hello(&self, request: Request<HelloRequest>) -> Result<Response<HelloReply>, Status> {
         let (network, caller) = (&self.0.network, caller(&request)?);
+        // Any cluster can call, so its clock counts only if this node's has been reset.
+        let clock = &self.0.runtime.databases.event_clock;
+        if clock.now_ns() < Mid::FIRST_EVENT.timestamp_ns() {
+            clock.observe(request.get_ref().unix_ms);
+        }
         match network.greet(caller, &request.into_inner().cluster_record).await {
             // The link still serves the other databases' conversations.
             Err(Error::Storage(report)) => {
@@ -30,7 +36,10 @@ impl Records for Server {
             result => result?,
         }
         let cluster_record = network.own_record_bytes();
-        Ok(Response::new(HelloReply { cluster_record }))
+        Ok(Response::new(HelloReply {
+            cluster_record,
+            unix_ms: tim_node_runtime::clock::wall_ms(),
+        }))
     }
 
     async fn lookup(&self, request: Request<LookupRequest>) -> Result<Response<LookupReply>, Status> {

@@ -125,6 +125,8 @@ pub struct Replication<'a> {
     pub data_center: DataCenterNumber,
     /// The cluster's feature level.
     pub level: FeatureLevel,
+    /// The [time for new events](crate::border::clock), in Unix nanoseconds.
+    pub now_ns: i64,
     /// The stored events with the `mid`s that the submissions look up.
     pub events: &'a [KnownEvent],
 }

@@ -6,6 +6,7 @@
 #![warn(clippy::disallowed_methods)]
 #![allow(missing_docs, reason = "only the node's own crates use this API")]
 
+mod clock;
 mod clusters;
 mod directory;
 mod error;

@@ -196,10 +196,15 @@ impl Network {
         // TLS 1.3 finishes before the server has checked the caller, so only a response shows that it accepts the link.
         let request = HelloRequest {
             cluster_record: self.own_record_bytes(),
+            unix_ms: tim_node_runtime::clock::wall_ms(),
         };
         let reply = records(channel.clone()).hello(request).await;
         let reply =
             reply.map_err(|_| io::Error::other("it closed the connection; it may deny this cluster"))?;
+        self.runtime
+            .databases
+            .event_clock
+            .observe(reply.get_ref().unix_ms);
         if let Err(error) = self
             .learn_cluster(cluster, &reply.into_inner().cluster_record)
             .await

@@ -50,6 +50,7 @@ pub struct Network {
     pub(crate) refreshes: Refreshes,
     pub(crate) changes: broadcast::Sender<HostChange>,
     pub(crate) figures: Mutex<Figures>,
+    pub(crate) clock_check: tokio::sync::OnceCell<()>,
     has_databases: watch::Sender<bool>,
 }
 
@@ -80,6 +81,7 @@ impl Network {
             refreshes: Refreshes::default(),
             changes: broadcast::Sender::new(CHANGES_MAX),
             figures: Mutex::default(),
+            clock_check: tokio::sync::OnceCell::new(),
             has_databases: watch::Sender::new(false),
             runtime,
             identity,

@@ -5,7 +5,7 @@ use tim_catalogue::Report;
 use tim_core::conversation::{BatchResult, ConversationBatch, ConversationOutcome, ConversationState};
 use tim_core::home::Load;
 use tim_core::id::{ConversationId, DatabaseName, Epoch};
-use tim_store::{StoreError, batch_result};
+use tim_store::{AppendTime, StoreError, batch_result};
 
 impl Databases {
     /// The versions of conversations; `None` when the database does not answer.
@@ -41,7 +41,11 @@ impl Databases {
         let Ok(database) = self.store.database(name) else {
             return BatchResult::Failed;
         };
-        let result = database.append(&conversations, crate::clock::wall_ns()).await;
+        let now = AppendTime {
+            wall_ns: crate::clock::wall_ns(),
+            event_ns: self.event_clock.now_ns(),
+        };
+        let result = database.append_at(&conversations, now).await;
         self.note(name, &result, true);
         let fenced = |outcome: &ConversationOutcome| matches!(outcome, ConversationOutcome::Fenced(_));
         if result.as_ref().is_ok_and(|outcomes| outcomes.iter().any(fenced)) {

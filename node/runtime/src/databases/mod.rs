@@ -83,6 +83,8 @@ pub struct Databases {
     pub erasures: CoalescingQueue<(ConversationId, Seq), ()>,
     /// Changes when this node has marked rows for the router, so that a router on this node need not wait for its next poll.
     pub owed_to_router: tokio::sync::watch::Sender<()>,
+    /// Dates the events of replicated conversations.
+    pub event_clock: crate::clock::SharedEventClock,
     declared: Declared,
     initial_layout: parking_lot::RwLock<founding::InitialLayout>,
     board: Arc<Board>,
@@ -128,6 +130,7 @@ impl Databases {
             changes_dropped: AtomicU64::new(0),
             erasures: CoalescingQueue::default(),
             owed_to_router: tokio::sync::watch::Sender::new(()),
+            event_clock: crate::clock::SharedEventClock::default(),
             declared: Declared::default(),
             initial_layout: parking_lot::RwLock::default(),
             troubles: Troubles::new(Arc::clone(&board)),

@@ -101,7 +101,7 @@ impl Service {
     }
 
     async fn originate(&self, sender: Address, mut draft: Draft) -> Result<Draft, Error> {
-        self.require_network()?;
+        let network = self.require_network()?;
         let (room, peer) = (draft.room.as_ref().and_then(RoomName::of), &draft.submission.peer);
         let peer = Address::of(peer).ok_or(NetworkError::Mixed)?;
         if room.is_none() && peer == sender {
@@ -115,8 +115,9 @@ impl Service {
         }
         let host = self.runtime.databases.host(&sender).await?;
         let host = host.ok_or(NetworkError::NotJoined)?;
-        self.acts_for(&host, room.map_or(Scope::Direct(peer), Scope::Room))
-            .await?;
+        let scope = room.map_or(Scope::Direct(peer), Scope::Room);
+        self.acts_for(&host, scope).await?;
+        network.check_clock(scope.conversation(sender)).await;
         if matches!(
             draft.submission.operation,
             Operation::AddFriend | Operation::BlockAccount

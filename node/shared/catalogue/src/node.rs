@@ -93,7 +93,7 @@ pub static CLOCK_JUMP: Cause = Cause {
     reason: "ClockJump",
     what: "A node's system clock jumped.",
     why: "The clock was adjusted, or the machine was suspended.",
-    meaning: "Timestamps within a conversation never decrease. No data is lost.",
+    meaning: "Timestamps within a conversation never decrease. Replicated conversations ignore a jump of more than a minute until a peer confirms it. No data is lost.",
     remedy: "synchronise the clocks with NTP",
     severity: Severity::Retried,
 };

@@ -304,6 +304,30 @@ async fn one_trace_follows_a_message_across_data_centres() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn wrong_clock_dates_no_message_in_the_future() {
+    let mut deployment = Deployment::prepare(&[1, 1]);
+    deployment[WEST].nodes[0].clock_offset = Duration::from_hours(24);
+    deployment.run_all().await;
+    let mut alice = User::new(&deployment, EAST, "alice").await;
+    let mut bob = User::new(&deployment, WEST, "bob").await;
+    alice.befriend(&mut bob).await;
+    for step in [0, -86_400, 86_400] {
+        deployment[WEST].nodes[0]
+            .clock_step
+            .store(step, std::sync::atomic::Ordering::Relaxed);
+        let echo = bob.send(&alice.id, "text").await;
+        let error_ns = echo
+            .timestamp
+            .unwrap()
+            .abs_diff(tim_node_runtime::clock::wall_ns());
+        assert!(
+            Duration::from_nanos(error_ns) < Duration::from_mins(1),
+            "{step}: {error_ns}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn question_is_relayed_before_its_answer_around_a_cut_link() {
     let deployment = Deployment::start(&[1, 1, 1]).await;
     let mut alice = User::new(&deployment, EAST, "alice").await;

@@ -4,10 +4,14 @@
 
 use crate::support::federation::users::{Master, Owner, User, befriend, ciphertext, eventually, join};
 use crate::support::federation::{ALPHA, BETA, Federation};
+use crate::support::messenger::{request, with_peer};
 use crate::support::repartition;
 use crate::support::{TestCluster, operator};
 use std::process::Command;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+use tim_wire::extension::{TimRequest, op};
 
 /// Makes a stopped cluster's owed rows 31 days older.
 fn age_owed_rows(net: &Federation, site: usize) {
@@ -74,6 +78,86 @@ async fn events_survive_a_restart_a_restore_and_the_expiry_of_their_rows() {
     bob = reopen(&net, BETA, bob_login).await;
     eventually("the sweep refills the restored host", async || {
         bob.history(&alice.id).await == history
+    })
+    .await;
+}
+
+const DAY_SECONDS: i64 = 86_400;
+
+async fn exchange_with_present_dates(from: &mut User, to: &mut User, text: &str) {
+    from.send(&to.id, text).await;
+    let received = to.message_where(|one| ciphertext(one) == text).await;
+    let error_ns = received
+        .timestamp
+        .unwrap()
+        .abs_diff(tim_node_runtime::clock::wall_ns());
+    assert!(
+        Duration::from_nanos(error_ns) < Duration::from_mins(1),
+        "{text}: {error_ns}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn messages_flow_during_and_after_a_wrong_clock() {
+    let mut net = Federation::start(&[1, 1]).await;
+    let (_alice, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
+    let (bob_owner, mut bob) = join(&net, BETA, "bob", Master(2)).await;
+    befriend(&mut alice, &mut bob).await;
+    for days in [1, 0, -1, -1_000, 0] {
+        net[BETA].nodes[0]
+            .clock_step
+            .store(days * DAY_SECONDS, Ordering::Relaxed);
+        exchange_with_present_dates(&mut bob, &mut alice, &format!("from beta at {days}")).await;
+        exchange_with_present_dates(&mut alice, &mut bob, &format!("from alpha at {days}")).await;
+    }
+    net[BETA].nodes[0]
+        .clock_step
+        .store(DAY_SECONDS, Ordering::Relaxed);
+    net.restart(BETA).await;
+    bob = reopen(&net, BETA, ("bob", &bob_owner.id)).await;
+    exchange_with_present_dates(&mut bob, &mut alice, "after a start with a wrong clock").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn messages_that_arrive_after_a_cut_are_unread_on_both_hosts() {
+    let net = Federation::start(&[1, 1]).await;
+    let (_alice, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
+    let (_bob, mut bob) = join(&net, BETA, "bob", Master(2)).await;
+    befriend(&mut alice, &mut bob).await;
+    let read = |peer: &User, mid| TimRequest {
+        mid: Some(mid),
+        ..with_peer(op::READ, &peer.id)
+    };
+    let listed = async |user: &mut User| {
+        user.client
+            .call(request(op::CONVERSATIONS))
+            .await
+            .conversations
+            .unwrap()
+            .remove(0)
+    };
+    let first = alice.send(&bob.id, "before").await;
+    bob.receive().await;
+    net.cut(ALPHA, BETA);
+    for text in ["1", "2", "3"] {
+        alice.send(&bob.id, text).await;
+    }
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let own = bob.send(&alice.id, "own").await;
+    bob.client.call(read(&alice, own)).await;
+    net.heal(ALPHA, BETA);
+    bob.message_where(|one| ciphertext(one) == "3").await;
+    eventually("the read position arrives", async || {
+        listed(&mut alice).await.peer_read_mid.is_some()
+    })
+    .await;
+    let of_bob = listed(&mut bob).await;
+    assert_eq!((of_bob.unread, of_bob.read_mid), (3, Some(first)));
+    assert_eq!(listed(&mut alice).await.peer_read_mid, Some(first));
+    bob.client.call(read(&alice, own)).await;
+    assert_eq!(listed(&mut bob).await.unread, 0);
+    eventually("the receipt", async || {
+        listed(&mut alice).await.peer_read_mid == Some(own)
     })
     .await;
 }

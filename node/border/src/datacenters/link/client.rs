@@ -109,6 +109,7 @@ impl BorderLink {
             )));
         }
         let server = handshake::verify(&topology, &own, &server)?;
+        self.border.runtime.databases.event_clock.observe(reply.unix_ms);
         let accepts_calls = match topology.phase {
             Phase::Inactive => false,
             Phase::Joining => reply.serves_join,

@@ -23,7 +23,7 @@ impl Judge<'_> {
         submission: &Submission,
         mut allowed: Allowed,
     ) -> Verdict {
-        let mid = Mid::next(self.now_ns, self.state.last_timestamp_ns, origin);
+        let mid = self.next_mid(origin);
         let event = EventRef {
             mid,
             id: submission.key,
@@ -60,6 +60,11 @@ impl Judge<'_> {
         };
         self.record(replica, submission, header, entry.seq);
         self.store(submission, allowed, entry)
+    }
+
+    pub(super) fn next_mid(&self, origin: DataCenterNumber) -> Mid {
+        let now_ns = self.replication.map_or(self.now_ns, |own| own.now_ns);
+        Mid::next(now_ns, self.state.last_timestamp_ns, origin)
     }
 
     /// Concurrent changes can leave a room without a leader. The next member who sends a message becomes its founder.

@@ -10,7 +10,7 @@ use crate::conversation::{
     ConversationState, EntryKind, EventHeader, EventRef, KnownEntry, Operation, Refusal, Replica, RoomMember,
     Submission, Unsolicited, Verdict,
 };
-use crate::id::{AccountId, DataCenterNumber, Mid};
+use crate::id::{AccountId, DataCenterNumber};
 
 /// An allowed local operation that has not been stored.
 #[derive(Debug, Clone)]
@@ -56,7 +56,7 @@ impl Judge<'_> {
         let replica = self.state.replica.as_deref();
         Proposal {
             header: EventHeader {
-                mid: Mid::next(self.now_ns, self.state.last_timestamp_ns, origin),
+                mid: self.next_mid(origin),
                 deps: replica.map(Replica::dependencies).unwrap_or_default(),
                 kind: EntryKind::Unannounced,
                 audience: Vec::new(),

@@ -98,6 +98,7 @@ impl Site {
                 } else {
                     FeatureLevel::SUPPORTED
                 },
+                now_ns: NOW_NS + self.clock_ns,
                 events: &events,
             }),
             ..Found::default()
@@ -117,7 +118,7 @@ impl Site {
             events,
             annotations,
             ..
-        } = decide(&self.state, found, &batch, NOW_NS + self.clock_ns)
+        } = decide(&self.state, found, &batch, NOW_NS)
         else {
             panic!("conflict");
         };

@@ -26,6 +26,7 @@ pub(super) fn check(input: &[u8]) {
     let replication = Replication {
         data_center: DataCenterNumber(1),
         level: FeatureLevel::SUPPORTED,
+        now_ns: 1,
         events: &[],
     };
     let found = Found {

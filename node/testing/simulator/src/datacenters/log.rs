@@ -73,6 +73,7 @@ impl Log {
             replication: context.data_center.map(|data_center| Replication {
                 data_center,
                 level: FeatureLevel::SUPPORTED,
+                now_ns: context.now_ns,
                 events: &events,
             }),
             ..Found::default()
