@@ -21,7 +21,7 @@ mod signed;
 pub mod snapshot;
 
 pub use crate::sql::topology::Topology;
-pub use baseline::{BaselineCursor, BaselinePage};
+pub use baseline::{BaselineCursor, BaselinePage, RegisterPage};
 pub use cursors::{CursorId, ForeignCursor};
 pub use owed::{
     Backlog, MAX_OWED_LISTED, Owed, OwedKind, OwedOrder, OwedPeer, OwedPosition, OwedQuery, Resend, Routed,

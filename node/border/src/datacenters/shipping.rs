@@ -3,6 +3,8 @@
 mod outbound;
 mod traces;
 
+pub(super) use outbound::send_one;
+
 use super::states;
 use crate::Border;
 use crate::shared::driver::{self, age, resume_panic};

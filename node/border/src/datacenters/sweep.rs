@@ -2,6 +2,7 @@
 
 mod compare;
 mod convert;
+mod registers;
 mod server;
 
 use parking_lot::Mutex;
@@ -10,7 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::backoff::Backoff;
-use tim_core::border::sweep::{PeerProgress, Step, Sweep, is_synced};
+use tim_core::border::sweep::{Kind, PeerProgress, Step, Sweep, is_synced};
+use tim_core::feature::Feature;
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::datacenters::{DataCenters, Link, Member, Phase};
 use tim_node_runtime::{Runtime, random};
@@ -174,6 +176,11 @@ impl<'a> Pass<'a> {
         self.sweep.step() == Step::Done
     }
 
+    fn peer_compares_registers(&self) -> bool {
+        let level = self.data_centers.feature_level(self.peer.number);
+        level.is_some_and(|level| level.enables(Feature::Convergence))
+    }
+
     /// Takes one step and pauses. Returns whether the pass made progress.
     async fn advance(&mut self, pace: Duration) -> bool {
         let number = self.peer.number;
@@ -204,6 +211,10 @@ impl<'a> Pass<'a> {
     async fn step(&mut self, pace: Duration) -> Result<Duration, Report> {
         let peer = [attribute(&names::BORDER_PEER, self.peer.name.clone())];
         let pause = match self.sweep.step() {
+            Step::Compare(range) if range.kind == Kind::Registers && !self.peer_compares_registers() => {
+                self.sweep.compared(range.until, Vec::new());
+                Duration::ZERO
+            }
             Step::Compare(range) => {
                 let found = compare::compare(self.runtime, self.peer, range).await?;
                 counter(&names::BORDER_SWEEP_DIFFERENCES).add(found.n_differences, &peer);

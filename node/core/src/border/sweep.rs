@@ -37,10 +37,13 @@ pub enum Kind {
     Accounts,
     /// The entries of accounts' conversation lists. They are never owed: the side that runs the pass copies the peer's.
     Lists,
-    /// The heads of conversations. Equal heads imply equal registers.
+    /// The heads of conversations.
     Conversations,
     /// Read positions and preferences. A pass marks their differences but does not wait for them to arrive.
     MemberStates,
+    /// The registers of conversations and their members, which can differ after lost commits although the heads are equal.
+    /// They are never owed: the side that runs the pass sends its own, if the peer has its heads.
+    Registers,
 }
 
 /// The items of one kind in the slots `[from, until)`.
@@ -170,7 +173,8 @@ impl Sweep {
             Kind::Accounts => (Kind::Lists, Slot(0)),
             Kind::Lists => (Kind::Conversations, Slot(0)),
             Kind::Conversations => (Kind::MemberStates, Slot(0)),
-            Kind::MemberStates => return,
+            Kind::MemberStates => (Kind::Registers, Slot(0)),
+            Kind::Registers => return,
         };
     }
 }

@@ -6,8 +6,8 @@ use tim_core::border::shipping::{LogRange, Page, Settled};
 use tim_core::conversation::{CursorPosition, EventRef};
 use tim_core::id::{ConversationId, DataCenterNumber, DatabaseName};
 use tim_store::replication::{
-    Backlog, BaselineCursor, BaselinePage, CursorId, ForeignCursor, Owed, OwedPeer, OwedQuery, Resend,
-    SignedLog, Subject,
+    Backlog, BaselineCursor, BaselinePage, CursorId, ForeignCursor, Owed, OwedPeer, OwedQuery, RegisterPage,
+    Resend, SignedLog, Subject,
 };
 use tim_store::{Database, StoreError};
 
@@ -155,6 +155,19 @@ impl Databases {
             |conversation| &conversation.0[..],
             |database, conversations| async move { Box::pin(database.signed_logs(&conversations)).await },
         )
+        .await
+    }
+
+    /// See [`tim_store::Database::registers`].
+    #[crate::boxed]
+    pub async fn registers(
+        &self,
+        conversation: &ConversationId,
+        after: Option<[u8; 16]>,
+    ) -> Result<RegisterPage, Report> {
+        self.at(&conversation.0, false, |database, epoch| async move {
+            database.registers(epoch, conversation, after).await
+        })
         .await
     }
 

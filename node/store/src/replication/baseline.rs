@@ -1,8 +1,10 @@
 //! Reads the baseline of a conversation, a page of room members or key material at a time.
 
 use bytes::Bytes;
-use tim_core::conversation::{Baseline, Operation, Replica, RoomOperation, Submission};
-use tim_core::id::{ConversationId, Epoch, MessageKey, Seq};
+use tim_core::conversation::{
+    Baseline, EventRef, Operation, Replica, Room, RoomMember, RoomOperation, Submission,
+};
+use tim_core::id::{ConversationId, Epoch, MessageKey, Seq, Slot};
 use tim_core::placement;
 
 use crate::error::StoreError;
@@ -47,7 +49,41 @@ pub struct BaselinePage {
     pub next: Option<BaselineCursor>,
 }
 
+/// A page of a conversation's registers, which repairs a peer's.
+#[derive(Debug, Clone, Default)]
+pub struct RegisterPage {
+    /// Parts of a baseline.
+    pub parts: Vec<Submission>,
+    /// The heads after the parts were read. A peer that lacks one must not get the parts, or its members would join and leave
+    /// at the wrong entries.
+    pub heads: Vec<EventRef>,
+    /// The key of the last member, if more may follow.
+    pub next: Option<[u8; 16]>,
+}
+
 impl Database {
+    /// Returns the conversation's own registers and those of its first members, or those of the members after a page.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn registers(
+        &self,
+        epoch: Epoch,
+        conversation: &ConversationId,
+        after: Option<[u8; 16]>,
+    ) -> Result<RegisterPage, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction
+                    .admit_one(&conversation.0, epoch, Access::Read)
+                    .await?;
+                let page = transaction.registers(conversation, after).await?;
+                Ok((transaction, page))
+            })
+        })
+        .await
+    }
+
     /// Returns the next parts of a conversation's baseline. It has none unless retention has deleted an event.
     ///
     /// # Errors
@@ -72,6 +108,38 @@ impl Database {
 }
 
 impl Transaction {
+    async fn registers(
+        &self,
+        id: &ConversationId,
+        after: Option<RowKey>,
+    ) -> Result<RegisterPage, StoreError> {
+        let (slot, key) = (placement::slot(&id.0), self.database.keys().conversation(id));
+        let Some(stored) = self.replica_of(slot, &key).await? else {
+            return Ok(RegisterPage::default());
+        };
+        let room = self.room_of(slot, key).await?;
+        let mut parts = match after {
+            None => stored.replica.register_parts(room.as_ref()),
+            Some(_) => Vec::new(),
+        };
+        let next = self
+            .member_baselines(id, &Baseline::of_member, after, &mut parts)
+            .await?;
+        let submit = |part: Baseline| part.into_submission(*id, room.is_some(), MessageKey(rand::random()));
+        let latest = self.replica_of(slot, &key).await?.unwrap_or(stored);
+        Ok(RegisterPage {
+            parts: parts.into_iter().map(submit).collect(),
+            heads: latest.replica.heads,
+            next,
+        })
+    }
+
+    pub(super) async fn room_of(&self, slot: Slot, key: RowKey) -> Result<Option<Room>, StoreError> {
+        let mut keys = KeyRows::new();
+        keys.row().number(0).number(i64::from(slot.0)).bytes(&key);
+        Ok(self.rooms_by(keys, |_| key).await?.pop().map(|(_, room)| room))
+    }
+
     async fn baseline(
         &self,
         id: &ConversationId,
@@ -90,7 +158,12 @@ impl Transaction {
         if let Next::Members(after) = cursor.next {
             let mut members = Vec::new();
             let last = self
-                .member_baselines(id, &cursor.replica, after, &mut members)
+                .member_baselines(
+                    id,
+                    &|member| cursor.replica.member_baseline(member),
+                    after,
+                    &mut members,
+                )
                 .await?;
             parts.extend(members.into_iter().map(submit));
             next = Some(last.map_or(Next::Keys(Seq(0)), |last| Next::Members(Some(last))));
@@ -126,9 +199,7 @@ impl Transaction {
             return Ok(None);
         };
         // Read after the replica: a value that is newer than its stamp is overwritten by its own event.
-        let mut keys = KeyRows::new();
-        keys.row().number(0).number(i64::from(slot.0)).bytes(&key);
-        let room = self.rooms_by(keys, |_| key).await?.pop().map(|(_, room)| room);
+        let room = self.room_of(slot, key).await?;
         let is_room = room.is_some();
         let submit = |part: Baseline| part.into_submission(*id, is_room, MessageKey(rand::random()));
         let mut parts: Vec<_> = stored
@@ -194,7 +265,7 @@ impl Transaction {
     async fn member_baselines(
         &self,
         id: &ConversationId,
-        replica: &Replica,
+        part_of: &(dyn Fn(&RoomMember) -> Option<Baseline> + Sync),
         after: Option<RowKey>,
         parts: &mut Vec<Baseline>,
     ) -> Result<Option<RowKey>, StoreError> {
@@ -209,7 +280,7 @@ impl Transaction {
             .await?;
         let conversation = self.database.keys().conversation(id);
         for row in &rows {
-            parts.extend(replica.member_baseline(&self.database.keyed_member(&conversation, row, 0)?));
+            parts.extend(part_of(&self.database.keyed_member(&conversation, row, 0)?));
         }
         let last = rows.get(PAGE_MEMBERS - 1).map(|row| read::key(row, 0));
         last.transpose().map_err(|error| self.database.error(error))

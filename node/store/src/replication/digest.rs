@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use tim_core::border::sweep::{Digest, Kind};
+use tim_core::conversation::Baseline;
 use tim_core::id::{Epoch, Mid, Slot};
 use tim_core::placement::SLOT_COUNT;
 
@@ -13,7 +14,7 @@ use crate::keys::RowKey;
 use crate::read;
 use crate::repartition::rows::SlotRange;
 use crate::roster;
-use crate::schema::{ACCOUNT, ACCOUNT_CONVERSATION, MEMBER_STATE, REPLICA, Table};
+use crate::schema::{ACCOUNT, ACCOUNT_CONVERSATION, MEMBER_STATE, REPLICA, ROOM, ROOM_MEMBER, Table};
 use crate::statement::KeyRows;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -25,6 +26,8 @@ pub struct DigestPage {
     pub digests: Vec<Digest>,
     /// The first slot after the prefix.
     pub until: Slot,
+    /// The rows of room members that were read for the digests.
+    pub n_members: usize,
     subjects: HashMap<RowKey, Subject>,
 }
 
@@ -58,13 +61,16 @@ impl Database {
         let table = match kind {
             Kind::Accounts => &ACCOUNT,
             Kind::Lists => &ACCOUNT_CONVERSATION,
-            Kind::Conversations => &REPLICA,
+            Kind::Conversations | Kind::Registers => &REPLICA,
             Kind::MemberStates => &MEMBER_STATE,
         };
         self.transact(Access::Read, &move |mut transaction| {
             Box::pin(async move {
                 let range = transaction.admit_range(from, until, epoch).await?;
-                let range = transaction.first_slots(table, range, limit).await?;
+                let mut range = transaction.first_slots(table, range, limit).await?;
+                if kind == Kind::Registers {
+                    range = transaction.first_slots(&ROOM_MEMBER, range, limit).await?;
+                }
                 let page = transaction.digests(kind, range).await?;
                 Ok((transaction, page))
             })
@@ -167,6 +173,7 @@ impl Transaction {
         let mut page = DigestPage {
             digests: Vec::new(),
             until: range.until,
+            n_members: 0,
             subjects: HashMap::new(),
         };
         match kind {
@@ -174,6 +181,7 @@ impl Transaction {
             Kind::Lists => self.add_list_entries(&mut page, range).await?,
             Kind::Conversations => self.add_conversations(&mut page, range).await?,
             Kind::MemberStates => self.add_member_states(&mut page, range).await?,
+            Kind::Registers => self.add_registers(&mut page, range).await?,
         }
         Ok(page)
     }
@@ -242,6 +250,57 @@ impl Transaction {
             page.digests
                 .push(Digest::of_member_state(self.slot_in(&row)?, key, state));
             page.subjects.insert(key, subject);
+        }
+        Ok(())
+    }
+
+    /// Damaged rooms and members are left out, so that they do not stop the sweep.
+    async fn add_registers(&self, page: &mut DigestPage, range: SlotRange) -> Result<(), StoreError> {
+        let (database, error) = (&self.database, |error| self.database.error(error));
+        let select = |columns: &str, table: &Table| {
+            format!(
+                "SELECT slot, conversation, {columns} FROM {} WHERE slot >= ? AND slot < ? ORDER BY slot",
+                table.name
+            )
+        };
+        let (mut rooms, mut indexes) = (HashMap::new(), HashMap::new());
+        let text = select("sealed", &ROOM);
+        for row in self
+            .rows(summary("SELECT", ROOM.name), &text, range.values())
+            .await?
+        {
+            let key = read::key(&row, 1).map_err(error)?;
+            let room = database.room(&key, row.try_get_by_index(2).map_err(error)?);
+            rooms.extend(room.ok().map(|room| (key, room)));
+        }
+        let text = select("sealed, version", &REPLICA);
+        for row in self
+            .rows(summary("SELECT", REPLICA.name), &text, range.values())
+            .await?
+        {
+            let key = read::key(&row, 1).map_err(error)?;
+            let stored = database.replica_at(&key, &row, 2)?;
+            let parts = stored.replica.register_parts(rooms.get(&key));
+            indexes.insert(key, page.digests.len());
+            page.digests
+                .push(Digest::of_registers(self.slot_in(&row)?, key, &parts));
+            page.subjects
+                .insert(key, Subject::Conversation(stored.conversation));
+        }
+        let text = select("account, standing, sealed", &ROOM_MEMBER);
+        for row in self
+            .rows(summary("SELECT", ROOM_MEMBER.name), &text, range.values())
+            .await?
+        {
+            let key = read::key(&row, 1).map_err(error)?;
+            let member = database.keyed_member(&key, &row, 2).ok();
+            if let Some((index, part)) = indexes
+                .get(&key)
+                .zip(member.as_ref().and_then(Baseline::of_member))
+            {
+                page.digests[*index].add_registers(&part);
+            }
+            page.n_members += 1;
         }
         Ok(())
     }

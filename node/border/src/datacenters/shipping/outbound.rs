@@ -1,9 +1,9 @@
 //! The two streams from a gateway to its peer.
 
 use super::Gateway;
+use crate::MESSAGE_BYTES_MAX;
 use crate::shared::driver::Link;
 use crate::shared::shipments::{decode_answer, encode_shipment};
-use crate::{Border, MESSAGE_BYTES_MAX};
 use futures::future::BoxFuture;
 use futures::{Stream as FuturesStream, StreamExt as _};
 use std::collections::HashMap;
@@ -13,7 +13,7 @@ use tim_catalogue::Report;
 use tim_core::border::shipping::{Answer, Blockage, Event, RequestId, Shipment, Stream};
 use tim_core::conversation::Submission;
 use tim_core::id::ConversationId;
-use tim_node_runtime::datacenters::Member;
+use tim_node_runtime::datacenters::{DataCenters, Member};
 use tim_proto::border::v1::replication_client::ReplicationClient;
 use tim_proto::border::v1::{ShipRequest, ShipResponse};
 use tim_telemetry::{Counter, Kind, Span, attribute, counter, names};
@@ -165,14 +165,18 @@ async fn read(
 }
 
 /// Sends one shipment on a stream of its own, as backlog.
-async fn send_one(border: &Border, peer: &Member, shipment: &Shipment) -> Answer {
+pub(in crate::datacenters) async fn send_one(
+    data_centers: &DataCenters,
+    peer: &Member,
+    shipment: &Shipment,
+) -> Answer {
     let request = ShipRequest {
         id: 0,
         backlog: true,
         shipments: vec![encode_shipment(shipment, |_| None)],
     };
     let call = Box::pin(async {
-        let channel = border.data_centers.channel(peer.number)?;
+        let channel = data_centers.channel(peer.number)?;
         let mut responses = open(channel, tokio_stream::once(request)).await.ok()?;
         responses.next().await?.ok()?.results.first().map(decode_answer)
     });
@@ -195,7 +199,7 @@ async fn send_baseline(gateway: &Gateway, conversation: ConversationId) -> Resul
                 events: page.parts,
                 heads: Vec::new(),
             };
-            match send_one(&gateway.border, &gateway.peer, &shipment).await {
+            match send_one(&gateway.border.data_centers, &gateway.peer, &shipment).await {
                 Answer::Present => {}
                 answer => return Ok(answer),
             }

@@ -1,6 +1,6 @@
 //! One comparison with a peer.
 
-use super::convert;
+use super::{convert, registers};
 use crate::datacenters::join::transfer::{self, call, unsupported};
 use tim_catalogue::Report;
 use tim_core::border::sweep::{BucketHashes, Buckets, Digest, Kind, Range, unmatched};
@@ -49,7 +49,7 @@ pub(super) async fn compare(runtime: &Runtime, peer: &Member, range: Range) -> R
         until: page.until,
         of_peer: Vec::new(),
         peer_is_active: reply.active,
-        n_items: page.digests.len(),
+        n_items: page.digests.len() + page.n_members,
         n_differences: 0,
     };
     let buckets = BucketHashes::of(&page.digests).differing(&hashes);
@@ -62,6 +62,11 @@ pub(super) async fn compare(runtime: &Runtime, peer: &Member, range: Range) -> R
     }
     let theirs = reconcile(runtime, peer, range, buckets, &mut page).await?;
     found.until = page.until;
+    if range.kind == Kind::Registers {
+        let (n_differences, n_parts) = Box::pin(registers::repair(runtime, peer, &page, &theirs)).await;
+        (found.n_differences, found.n_items) = (n_differences, found.n_items + n_parts);
+        return Ok(found);
+    }
     found.of_peer = unmatched(&theirs, &page.digests);
     found.n_items = found.n_items.max(theirs.len());
     let n_marked = mark_unmatched(runtime, peer.number, &page, &theirs).await?;

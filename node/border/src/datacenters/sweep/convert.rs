@@ -12,6 +12,7 @@ pub(super) fn range_to_proto(range: Range, until: Slot) -> SweepRange {
         Kind::Lists => SweepKind::Lists,
         Kind::Conversations => SweepKind::Conversations,
         Kind::MemberStates => SweepKind::MemberStates,
+        Kind::Registers => SweepKind::Registers,
     };
     SweepRange {
         kind: kind.into(),
@@ -28,6 +29,7 @@ pub(super) fn range(range: SweepRange) -> Option<Range> {
         SweepKind::Lists => Kind::Lists,
         SweepKind::Conversations => Kind::Conversations,
         SweepKind::MemberStates => Kind::MemberStates,
+        SweepKind::Registers => Kind::Registers,
     };
     let (from, until) = (Slot(range.from_slot), Slot(range.until_slot));
     (from < until && until.0 <= SLOT_COUNT).then_some(Range { kind, from, until })

@@ -5,7 +5,7 @@ use super::convert;
 use crate::MESSAGE_BYTES_MAX;
 use crate::datacenters::join::transfer;
 use std::sync::Arc;
-use tim_core::border::sweep::{BucketHashes, Buckets, Range};
+use tim_core::border::sweep::{BucketHashes, Buckets, Kind, Range};
 use tim_node_runtime::Runtime;
 use tim_node_runtime::datacenters::Phase;
 use tim_proto::border::v1::repair_server::{Repair, RepairServer};
@@ -69,8 +69,10 @@ impl Repair for Handler {
         let theirs = theirs.ok_or_else(|| Status::invalid_argument("invalid digests"))?;
         page.digests
             .retain(|digest| Buckets(request.buckets).contains(digest));
-        let marked = mark_unmatched(&self.runtime, peer, &page, &theirs).await;
-        marked.map_err(|report| crate::status(&report))?;
+        if range.kind != Kind::Registers {
+            let marked = mark_unmatched(&self.runtime, peer, &page, &theirs).await;
+            marked.map_err(|report| crate::status(&report))?;
+        }
         Ok(Response::new(ReconcileReply {
             digests: convert::digests_to_proto(&page.digests),
             until_slot: page.until.0,

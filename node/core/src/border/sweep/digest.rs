@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::conversation::{EventRef, MemberState};
+use crate::conversation::{Baseline, EventRef, MemberState};
 use crate::id::Slot;
 
 const BUCKET_COUNT: usize = u64::BITS as usize;
@@ -54,6 +54,31 @@ impl Digest {
             key,
             hash: xxh3_64_with_seed(&state.encode(), 0),
             versions: Vec::new(),
+        }
+    }
+
+    /// Returns the digest of a conversation's registers. Add those of its members with [`Self::add_registers`].
+    #[must_use]
+    pub fn of_registers(slot: Slot, key: [u8; 16], parts: &[Baseline]) -> Self {
+        let mut digest = Self {
+            slot,
+            key,
+            hash: 0,
+            versions: Vec::new(),
+        };
+        parts.iter().for_each(|part| digest.add_registers(part));
+        digest
+    }
+
+    /// Adds registers, in any order. Those that no event has written are left out, because no repair can change them.
+    pub fn add_registers(&mut self, part: &Baseline) {
+        for write in part
+            .writes
+            .iter()
+            .filter(|(stamp, _)| *stamp != EventRef::default())
+        {
+            let encoded = postcard::to_stdvec(write).unwrap_or_default();
+            self.hash = self.hash.wrapping_add(xxh3_64_with_seed(&encoded, 0));
         }
     }
 

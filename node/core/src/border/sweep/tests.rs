@@ -46,6 +46,7 @@ fn marking_pass_visits_every_kind_and_never_waits() {
         Kind::Lists,
         Kind::Conversations,
         Kind::MemberStates,
+        Kind::Registers,
     ] {
         assert_eq!(sweep.step(), compare(kind, 0, SLOT_COUNT));
         sweep.compared(Slot(10), vec![digest(3, 1)]);
@@ -67,6 +68,7 @@ fn pass_is_clean_only_after_the_differences_have_arrived() {
     sweep.arrived(1);
     assert_eq!(sweep.step(), Step::Await(Kind::Conversations, &found[1..]));
     sweep.arrived(1);
+    sweep.compared(END, Vec::new());
     sweep.compared(END, Vec::new());
     assert_eq!(sweep.step(), Step::Done);
 }

@@ -25,6 +25,15 @@ pub struct Baseline {
 }
 
 impl Baseline {
+    /// Returns all registers of a member's row, unless no event has changed it.
+    #[must_use]
+    pub fn of_member(member: &RoomMember) -> Option<Self> {
+        Some(Self {
+            writes: member.registers?.stamped(&member.account).into(),
+            ..Self::default()
+        })
+    }
+
     /// Wraps this part in a submission. `key` must be random.
     #[must_use]
     pub fn into_submission(

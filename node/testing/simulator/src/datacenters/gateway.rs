@@ -169,15 +169,6 @@ impl World {
 
     /// A request that is lost either fails at once or times out.
     fn call(&mut self, link: Link, id: RequestId, shipments: Vec<Shipment>) -> Option<Event> {
-        let encode = |shipment: Shipment| Encoded {
-            conversation: shipment.conversation,
-            events: shipment
-                .events
-                .iter()
-                .filter_map(Submission::encode_replicated)
-                .collect(),
-            heads: shipment.heads,
-        };
         let shipments = shipments.into_iter().map(encode).collect();
         let arrives = self.transmit(link.from, link.to, Step::Arrive(Call { link, id, shipments }));
         (!arrives && self.random.random()).then_some(Event::Failed(id))
@@ -234,6 +225,14 @@ impl World {
         shipment.events.iter().map(decode).collect()
     }
 
+    /// Commits a shipment at once.
+    pub(super) fn deliver(&mut self, site: SiteIndex, shipment: Shipment) {
+        if let Answer::Refused(reason) = self.receive(site, &encode(shipment)) {
+            self.checker
+                .violate("D4", format!("{site} refuses registers: {reason}"));
+        }
+    }
+
     fn receive(&mut self, site: SiteIndex, shipment: &Encoded) -> Answer {
         let submissions = match self.decode(site, shipment) {
             Ok(submissions) => submissions,
@@ -253,6 +252,18 @@ impl World {
         let answer = answer(&verdicts, has_heads);
         self.coverage.missing += u64::from(answer == Answer::Missing);
         answer
+    }
+}
+
+fn encode(shipment: Shipment) -> Encoded {
+    Encoded {
+        conversation: shipment.conversation,
+        events: shipment
+            .events
+            .iter()
+            .filter_map(Submission::encode_replicated)
+            .collect(),
+        heads: shipment.heads,
     }
 }
 

@@ -257,6 +257,15 @@ impl Log {
         parts
     }
 
+    /// Returns all registers, as the sweep compares and repairs them.
+    pub(super) fn registers(&self) -> Vec<Baseline> {
+        let own = self
+            .replica()
+            .map(|replica| replica.register_parts(self.state.room.as_deref()));
+        let members = self.members.values().filter_map(Baseline::of_member);
+        own.into_iter().flatten().chain(members).collect()
+    }
+
     /// Returns the messages in the order of history, each under the lowest `mid` of its twins.
     pub(crate) fn history(&self) -> Vec<(Mid, &Entry)> {
         let entries = self.entries.values().map(|(entry, _)| entry);

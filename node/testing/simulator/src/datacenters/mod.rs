@@ -55,6 +55,8 @@ pub struct Coverage {
     pub missing: u64,
     /// Baseline parts that changed the receiver.
     pub baselines: u64,
+    /// Conversations whose registers the sweep has sent.
+    pub repairs: u64,
     /// Cursors advanced by another data centre.
     pub cursors: u64,
     /// Entries deleted by retention.
@@ -72,7 +74,7 @@ pub struct Coverage {
 impl Coverage {
     /// Returns the counts with their names.
     #[must_use]
-    pub fn counts(self) -> [(&'static str, u64); 15] {
+    pub fn counts(self) -> [(&'static str, u64); 16] {
         [
             ("events created", self.created),
             ("created during a cut", self.created_while_cut),
@@ -83,6 +85,7 @@ impl Coverage {
             ("stale key epochs", self.stale_epochs),
             ("missing dependencies", self.missing),
             ("baseline parts", self.baselines),
+            ("register repairs", self.repairs),
             ("cursors moved", self.cursors),
             ("entries expired", self.expired),
             ("founders replaced", self.successions),

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use rand::Rng;
+use tim_core::border::shipping::Shipment;
 use tim_core::border::sweep::{
     self, BucketHashes, Digest, Kind, PeerProgress, Range, Sweep, is_synced, unmatched,
 };
-use tim_core::id::{ConversationId, Mid};
+use tim_core::id::{ConversationId, MessageKey, Mid};
 use tim_core::placement;
 
 use super::database::SiteIndex;
@@ -141,6 +143,9 @@ impl World {
 
     /// Marks the differences on both sides, and returns the peer's.
     fn compare(&mut self, site: SiteIndex, peer: SiteIndex, range: Range) -> Vec<Digest> {
+        if range.kind == Kind::Registers {
+            self.send_registers(site, peer);
+        }
         if range.kind != Kind::Conversations {
             return Vec::new();
         }
@@ -152,6 +157,53 @@ impl World {
         self.mark(site, peer, &unmatched(&own, &theirs));
         self.mark(peer, site, &of_peer);
         of_peer
+    }
+
+    /// Returns the conversations that both have, with different registers.
+    pub(super) fn differing_registers(&self, site: SiteIndex, peer: SiteIndex) -> Vec<ConversationId> {
+        let digest = |site: SiteIndex, id: &ConversationId| {
+            let log = self.sites[site]
+                .database
+                .logs
+                .get(id)
+                .filter(|log| log.replica().is_some())?;
+            Some(Digest::of_registers(
+                placement::slot(&id.0),
+                id.0,
+                &log.registers(),
+            ))
+        };
+        let differs = |id: &ConversationId| {
+            digest(site, id)
+                .zip(digest(peer, id))
+                .is_some_and(|(own, theirs)| own != theirs)
+        };
+        self.sites[site]
+            .database
+            .logs
+            .keys()
+            .copied()
+            .filter(differs)
+            .collect()
+    }
+
+    fn send_registers(&mut self, site: SiteIndex, peer: SiteIndex) {
+        for id in self.differing_registers(site, peer) {
+            let [own, theirs] = [site, peer].map(|site| &self.sites[site].database.logs[&id]);
+            if own.heads().iter().all(|head| theirs.has(*head)) {
+                let parts = own.registers().into_iter();
+                let parts = parts.map(|part| {
+                    part.into_submission(id, own.state.room.is_some(), MessageKey(self.random.random()))
+                });
+                let shipment = Shipment {
+                    conversation: id,
+                    events: parts.collect(),
+                    heads: Vec::new(),
+                };
+                self.deliver(peer, shipment);
+                self.coverage.repairs += 1;
+            }
+        }
     }
 
     fn mark(&mut self, site: SiteIndex, peer: SiteIndex, digests: &[Digest]) {

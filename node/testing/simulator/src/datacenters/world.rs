@@ -234,6 +234,13 @@ impl World {
                 if self.setup.sweeps && self.lacks_heads(peer, index) {
                     return Some(format!("{peer} lacks heads of {index}"));
                 }
+                if let Some(id) = self
+                    .differing_registers(index, peer)
+                    .first()
+                    .filter(|_| self.setup.sweeps)
+                {
+                    return Some(format!("{index} and {peer} have different registers in {id}"));
+                }
             }
         }
         None

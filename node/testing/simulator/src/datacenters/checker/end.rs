@@ -4,8 +4,6 @@
 //!
 //! * History may differ in expired messages, and in a message whose revocation was lost with a database.
 //! * History may differ in a message that was sent to two data centres and revoked, if its sender is deleted before they meet.
-//! * Friendships and rooms may differ if a data centre lacks an overtaken event, or if it got a baseline and an event was
-//!   lost in all data centres. A baseline omits or anticipates the writes of the events that follow it.
 //! * A conversation may differ if the deletion of one of its accounts was lost with a database.
 //! * Key epochs may differ after a baseline, a deletion or lost commits, or if a membership changed concurrently with enabling.
 
@@ -164,11 +162,6 @@ impl Ending<'_> {
     fn check_state(&self) -> Result<(), Finding> {
         let (expected, uncertain) = self.expected_history();
         let first = self.logs.first().map(|(_, log)| Shared::of(log));
-        let is_overtaken = self
-            .logs
-            .iter()
-            .any(|(_, log)| !self.story.overtaken.is_subset(&log.witness.0));
-        let is_unfinished = self.story.has_baseline && self.survived.len() < self.story.facts.len();
         for (site, log) in &self.logs {
             let history = log.history().into_iter().map(|(mid, entry)| (mid, tag(entry)));
             let mut history: Vec<_> = history.filter(|(_, tag)| !uncertain.contains(tag)).collect();
@@ -180,9 +173,6 @@ impl Ending<'_> {
                 .and_then(|()| self.check_deletion(log))
                 .and_then(|()| self.check_annotations(log, &uncertain))
                 .map_err(|what| ("D4", format!("{site}: {what}")))?;
-            if is_overtaken || is_unfinished {
-                continue;
-            }
             let shared = Shared::of(log);
             if Some(&shared) != first.as_ref() {
                 return Err((
