@@ -13,6 +13,7 @@
 
 mod baseline;
 mod cursors;
+mod damaged;
 pub mod digest;
 mod log;
 pub(crate) mod owed;

@@ -512,9 +512,9 @@ pub static CONVERSATION_NOT_REPLICATED: Cause = Cause {
     name: "conversation_not_replicated",
     reason: "ConversationNotReplicated",
     what: "A conversation cannot be replicated to another data centre.",
-    why: "One of its events is damaged in the database, or the other data centre refuses it, for example because it runs an older version.",
+    why: "Its replication state is damaged in the database, an event needs an unknown storage key, or the other data centre refuses it, for example because it runs an older version.",
     meaning: "The conversation's later entries stay queued and are retried every 10 s. Other conversations are replicated.",
-    remedy: "upgrade the other data centre if it is older; if the event is damaged, restore this data centre's databases from a backup and raise data_center.resync",
+    remedy: "upgrade the other data centre if it is older; if a row is damaged, restore this data centre's databases from a backup and raise data_center.resync",
     severity: Severity::Stays,
 };
 

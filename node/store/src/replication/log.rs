@@ -7,9 +7,10 @@ use std::collections::{BTreeSet, HashMap};
 use sea_orm::QueryResult;
 use tim_core::border::shipping::{LogEvent, LogRange, Page};
 use tim_core::conversation::{EventRef, KeyOperation, Replica};
-use tim_core::id::{ConversationId, Epoch, Seq, Slot};
+use tim_core::id::{ContentHash, ConversationId, Epoch, Seq, Slot};
 use tim_core::placement;
 
+use super::damaged::{self, unless_damaged};
 use super::rows::{BY_SEQ, KNOWN_COLUMNS, RECORD_COLUMNS, signed};
 use crate::admit::{Admitted, BY_CONVERSATION, Wanted};
 use crate::dsn::Engine;
@@ -32,6 +33,7 @@ const MAX_EVENTS: u64 = 1_024;
 const ENTRY: usize = 1;
 const LENGTH: usize = ENTRY + read::ENTRY_COLUMN_COUNT;
 const RECORD: usize = LENGTH + 1;
+const KNOWN: usize = RECORD + 2;
 
 /// The extent of a conversation's log.
 #[derive(Debug)]
@@ -116,17 +118,24 @@ impl Transaction {
     async fn log_event(
         &self,
         id: ConversationId,
-        log: &Log,
+        (log, seq): (&Log, Seq),
         row: &QueryResult,
     ) -> Result<LogEvent, StoreError> {
-        let record = self.database.event_record(&log.key, row, RECORD)?;
+        let record = self.database.event_record(&log.key, row, RECORD);
         if self.database.is_federated() {
-            return self.database.signed_log_event(&log.key, record, row, ENTRY);
+            return self.database.signed_log_event(&log.key, record?, row, ENTRY);
         }
-        let (entry, hash) = self.database.hashed_entry(&log.key, row, ENTRY)?;
+        let known = self.database.known_event(row, KNOWN)?;
+        let entry = unless_damaged(self.database.hashed_entry(&log.key, row, ENTRY))?;
+        let (entry, hash) = entry.unwrap_or_else(|| (damaged::entry_of(known), ContentHash::default()));
+        let record = match unless_damaged(record)? {
+            Some(record) => record,
+            None => Box::pin(self.record_of(log, seq, known, &entry)).await?,
+        };
         let mut submission = record.to_submission(id, &entry, hash);
         if let Some(KeyOperation::Grants | KeyOperation::MemberList) = record.operation.on_keys()
-            && let Some(material) = Box::pin(self.key_material(&log.key, record.content)).await?
+            && let Some(Some(material)) =
+                unless_damaged(Box::pin(self.key_material(&log.key, record.content)).await)?
         {
             submission.body = material.to_body();
         }
@@ -232,8 +241,10 @@ impl Transaction {
         rows.extend(self.events_at(&next, SMALL_BYTES).await?);
         // Key material is not part of an entry's length, so it is counted here.
         let mut bytes = 0;
-        for ((index, log, _), row) in self.within_bytes(rows, max_bytes).await? {
-            let event = self.log_event(ranges[index].0.conversation, log, &row).await;
+        for ((index, log, seq), row) in self.within_bytes(rows, max_bytes).await? {
+            let event = self
+                .log_event(ranges[index].0.conversation, (log, Seq(seq)), &row)
+                .await;
             bytes += event.as_ref().map_or(0, |event| event.submission.body.len());
             match (&mut pages[index], event) {
                 (_, Err(error)) if error.retry() == Retry::Soon => return Err(error),
@@ -297,7 +308,7 @@ impl Transaction {
                 engine => format!("{} {table} m ON {holds_content}", join(engine)),
             };
             format!(
-                "SELECT k.place, {selected}, {RECORD_COLUMNS} \
+                "SELECT k.place, {selected}, {RECORD_COLUMNS}, {KNOWN_COLUMNS} \
                  FROM {keys} {join} tim_event e ON e.slot = k.slot AND e.conversation = k.conversation AND e.seq = k.seq \
                  {entry}",
                 keys = key_rows(self.engine(), &columns),

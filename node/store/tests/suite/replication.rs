@@ -29,6 +29,7 @@ on_every_engine!(
     cursor_passes_only_confirmed_entries,
     replicated_conversation_is_never_written_without_events,
     log_reads_are_limited_and_isolate_damage,
+    events_after_a_damaged_one_are_replicated,
 );
 
 /// Two data centres in which alice and bob were friends before replication began, at entries 1 and 2.
@@ -439,7 +440,52 @@ async fn log_reads_are_limited_and_isolate_damage(engine: Engine) {
     );
 
     two.databases[0]
-        .sql("UPDATE tim_event SET sealed = event WHERE seq = 5")
+        .sql("UPDATE tim_replica SET sealed = conversation WHERE version > 2")
         .await;
     assert_eq!(read(&both, 1 << 20).await, ["Unreadable", "[(1, 0)]"]);
+}
+
+async fn events_after_a_damaged_one_are_replicated(engine: Engine) {
+    let two = Two::new(engine, &[], &[]).await;
+    let (east, west, pair) = (&two.east, &two.west, &two.pair);
+    let revoked = east.send(pair.message(b"revoked")).await.mid();
+    for text in ["lost", "kept", "later"] {
+        east.send(pair.message(text.as_bytes())).await;
+    }
+    for operation in [Operation::Revoke(revoked), Operation::BlockAccount] {
+        east.send(submission(pair, &pair.one, &pair.other, operation, b""))
+            .await;
+    }
+    for damage in [
+        "UPDATE tim_message SET sealed = message WHERE seq = 4",
+        "UPDATE tim_event SET sealed = event WHERE seq IN (5, 8)",
+    ] {
+        two.databases[0].sql(damage).await;
+    }
+    east.ship(west).await;
+    assert_eq!(west.texts(pair.id).await, ["later", "kept"]);
+
+    // The block was in a damaged record, so it arrives through the sweep.
+    let digests = async |site: &Site| {
+        let all = (
+            tim_core::id::Slot(0),
+            tim_core::id::Slot(tim_core::placement::SLOT_COUNT),
+        );
+        let page = site
+            .database
+            .digests(EPOCH, tim_core::border::sweep::Kind::Registers, all, 100);
+        page.await.unwrap().digests
+    };
+    assert_ne!(digests(east).await, digests(west).await);
+    let page = east.database.registers(EPOCH, &pair.id, None).await.unwrap();
+    assert_eq!(
+        west.database
+            .has_events(&[((pair.id, page.heads), EPOCH)])
+            .await
+            .unwrap(),
+        [Ok(true)]
+    );
+    assert!(west.receive(page.parts).await);
+    assert_eq!(digests(east).await, digests(west).await);
+    assert!(!state_of(&west.database, pair).await.relations.are_friends());
 }

@@ -492,6 +492,36 @@ async fn retention_keeps_owed_entries_and_a_baseline_replaces_deleted_ones() {
     alice.receives("reply").await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn ban_in_a_damaged_event_arrives_through_the_sweep() {
+    let deployment = Deployment::start(&[1, 1]).await;
+    let mut alice = User::new(&deployment, EAST, "alice").await;
+    let mut bob = User::new(&deployment, WEST, "bob").await;
+    let mut carol = User::new(&deployment, WEST, "carol").await;
+    let room = alice.room_with(&mut bob).await;
+    alice.request(business::PULL_ROOM, &room, Some(&carol.id)).await;
+    carol.raw.notice(business::PULL_ROOM).await;
+    deployment.cut(EAST, WEST);
+    alice
+        .perform(business::BLOCK_ROOM_MEMBER, &room, Some(&bob.id))
+        .await;
+    alice.send_to_room(&room, "after the ban").await;
+    let script = "import sqlite3, sys; c = sqlite3.connect(sys.argv[1]); \
+                  c.execute('UPDATE tim_event SET sealed = event WHERE seq = 4'); c.commit()";
+    let file = deployment[EAST].directory.path().join("data/d0.db");
+    let status = std::process::Command::new("python3")
+        .args(["-c", script])
+        .arg(file)
+        .status();
+    assert!(status.unwrap().success());
+    deployment.heal(EAST, WEST);
+    carol.receives("after the ban").await;
+    eventually("the ban", async || {
+        !carol.list(business::ROOM_USERS, &room).await.contains(&bob.id)
+    })
+    .await;
+}
+
 /// Stores `count` messages in each new conversation of the east, bypassing its nodes.
 async fn store(deployment: &Deployment, conversations: &[(ConversationId, [AccountId; 2])], count: u128) {
     let topology = Topology {
