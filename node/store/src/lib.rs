@@ -29,6 +29,7 @@ mod host;
 pub mod hosting_task;
 pub mod inbox;
 mod level;
+mod live;
 pub mod load;
 mod member_state;
 pub mod migration;

@@ -66,6 +66,15 @@ impl Entry {
 }
 
 impl EntryKind {
+    /// Whether the entry becomes unreadable when its room is cancelled. Notices and revokes are still delivered.
+    #[must_use]
+    pub fn ends_with_room(self) -> bool {
+        matches!(
+            self,
+            Self::RoomMessage | Self::RoomEdit | Self::RoomReaction | Self::RoomApplication
+        )
+    }
+
     /// Whether somebody has written it for others to read.
     fn is_of_people(self) -> bool {
         match self {

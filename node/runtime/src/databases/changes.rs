@@ -3,7 +3,9 @@
 use super::Databases;
 use std::sync::atomic::Ordering;
 use tim_core::change::{Change, Outcome};
-use tim_core::conversation::{ConversationBatch, ConversationOutcome, KnownEntry, Submission, Verdict};
+use tim_core::conversation::{
+    ConversationBatch, ConversationOutcome, KnownEntry, Operation, RoomOperation, Submission, Verdict,
+};
 use tim_core::feature::Feature;
 use tim_core::id::ConversationId;
 
@@ -65,6 +67,9 @@ impl Databases {
             } => {
                 if let Some(seq) = erases {
                     self.erasures.push((submission.conversation, *seq), |()| ());
+                }
+                if submission.operation == Operation::Room(RoomOperation::Cancel) {
+                    self.cancellations.push(submission.conversation, |()| ());
                 }
                 let outcome = Outcome {
                     kind: entry.kind,

@@ -22,6 +22,7 @@ mod founding;
 mod hosting_tasks;
 mod inbox;
 mod keeper;
+mod live;
 mod many;
 mod map;
 mod member_states;
@@ -81,6 +82,8 @@ pub struct Databases {
     changes_dropped: AtomicU64,
     /// Messages that this node's commits have erased.
     pub erasures: CoalescingQueue<(ConversationId, Seq), ()>,
+    /// Rooms that this node's commits have cancelled.
+    pub cancellations: CoalescingQueue<ConversationId, ()>,
     /// Changes when this node has marked rows for the router, so that a router on this node need not wait for its next poll.
     pub owed_to_router: tokio::sync::watch::Sender<()>,
     /// Dates the events of replicated conversations.
@@ -129,6 +132,7 @@ impl Databases {
             changes: CoalescingQueue::default(),
             changes_dropped: AtomicU64::new(0),
             erasures: CoalescingQueue::default(),
+            cancellations: CoalescingQueue::default(),
             owed_to_router: tokio::sync::watch::Sender::new(()),
             event_clock: crate::clock::SharedEventClock::default(),
             declared: Declared::default(),

@@ -181,7 +181,25 @@ impl Reader<'_> {
         entries.retain(|entry| entry.seq <= shown.until);
         self.erase_answered(database, &mut entries).await?;
         self.erase_edited_later(database, &mut entries).await?;
+        self.erase_if_cancelled(database, &mut entries).await?;
         Ok(entries)
+    }
+
+    /// Replaces the messages of a cancelled room with tombstones.
+    async fn erase_if_cancelled(&self, database: &Database, entries: &mut [Entry]) -> Result<(), StoreError> {
+        let mut windows = self.position.windows.iter().flat_map(Windows::as_slice);
+        let is_member = windows.any(|window| window.until.is_none());
+        // Only a concurrent join in another data centre or cluster leaves a member in a cancelled room.
+        let is_alone = database.topology().is_none() && !database.is_federated();
+        if (is_member && is_alone) || !entries.iter().any(|entry| entry.kind.ends_with_room()) {
+            return Ok(());
+        }
+        if database.is_cancelled_room(self.epoch, self.conversation).await? {
+            for entry in entries.iter_mut().filter(|entry| entry.kind.ends_with_room()) {
+                *entry = entry.erased();
+            }
+        }
+        Ok(())
     }
 
     /// What of a room can be left out without reading it.

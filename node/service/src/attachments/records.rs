@@ -160,7 +160,7 @@ impl Attachments {
         }
     }
 
-    /// Returns the highest state of any message that was submitted with an attachment.
+    /// Returns the highest state of any message that was submitted with an attachment. Those of a cancelled room count as erased.
     pub(super) async fn message_state(&self, attachment: &Attachment) -> Result<MessageState, Error> {
         let mut state = MessageState::Absent;
         for carrier in attachment.carriers() {
@@ -169,6 +169,10 @@ impl Attachments {
                 .databases
                 .message_state(&attachment.conversation, *carrier);
             state = state.max(found.await?);
+        }
+        let databases = &self.runtime.databases;
+        if state == MessageState::Live && databases.is_cancelled_room(&attachment.conversation).await? {
+            return Ok(MessageState::Erased);
         }
         Ok(state)
     }

@@ -4,16 +4,22 @@
 
 use super::{Attachments, attachment_id, report};
 use crate::error::Error;
+use crate::history::PAGE_MESSAGES_MAX;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_core::id::{AccountId, ConversationId, DatabaseName, Seq};
+use tim_core::conversation::Entry;
+use tim_core::id::{AccountId, ConversationId, DatabaseName, Mid, Seq};
 use tim_node_runtime::board::{Effect, Place};
+use tim_node_runtime::session::Envelope;
 use tim_node_runtime::{clock, random};
 use tim_store::attachment::{Attachment, AttachmentState, MessageState};
+use tim_wire::extension::message::ATTACHMENT;
 use tokio::time::sleep;
 
 /// The pause after each page of a scan.
 const PAGE_PAUSE: Duration = Duration::from_millis(200);
+/// The pause after each page of a cancelled room's messages.
+const ROOM_PAGE_PAUSE: Duration = Duration::from_millis(10);
 /// The wait after a failure, and between checks of whether this node may scan.
 const BACKOFF: Duration = Duration::from_secs(2);
 
@@ -25,7 +31,14 @@ pub async fn run(attachments: Arc<Attachments>) {
     }
     let scan = Box::pin(attachments.scan_periodically());
     let erasures = Box::pin(attachments.follow_erasures());
-    tokio::join!(Box::pin(attachments.check_store()), scan, erasures);
+    let cancellations = Box::pin(attachments.follow_cancellations());
+    tokio::join!(Box::pin(attachments.check_store()), scan, erasures, cancellations);
+}
+
+fn has_attachment(entry: &Entry) -> bool {
+    let message = Envelope::open(&entry.body).and_then(Envelope::message);
+    let extend = message.ok().and_then(|message| message.extend);
+    extend.is_some_and(|extend| extend.contains_key(ATTACHMENT))
 }
 
 impl Attachments {
@@ -96,13 +109,42 @@ impl Attachments {
     }
 
     async fn sweep_erased(&self, conversation: ConversationId, seq: Seq) -> Result<(), Error> {
-        let databases = &self.runtime.databases;
-        if let Some(entry) = databases.entry_at(&conversation, seq).await?
-            && let Some(attachment) = databases
-                .find_attachment(&entry.sender, attachment_id(entry.key))
-                .await?
-        {
-            self.sweep(attachment).await?;
+        match self.runtime.databases.entry_at(&conversation, seq).await? {
+            Some(entry) => self.sweep_entry(&entry).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Deletes the attachments of rooms that this node has cancelled, without waiting for a scan.
+    async fn follow_cancellations(&self) {
+        loop {
+            for room in self.runtime.databases.cancellations.take().await.into_keys() {
+                if let Err(error) = Box::pin(self.sweep_room(room)).await {
+                    tracing::debug!(%error, "a cancelled room is left to the next scan");
+                }
+            }
+        }
+    }
+
+    async fn sweep_room(&self, room: ConversationId) -> Result<(), Error> {
+        let (databases, mut up_to) = (&self.runtime.databases, None);
+        loop {
+            let page = databases.history(&room, up_to, None, PAGE_MESSAGES_MAX).await?;
+            for entry in page.iter().filter(|entry| has_attachment(entry)) {
+                self.sweep_entry(entry).await?;
+            }
+            match page.last().map(Entry::mid) {
+                Some(Mid(oldest @ 2..)) => up_to = Some(Mid(oldest - 1)),
+                _ => return Ok(()),
+            }
+            sleep(ROOM_PAGE_PAUSE).await;
+        }
+    }
+
+    async fn sweep_entry(&self, entry: &Entry) -> Result<(), Error> {
+        let (databases, id) = (&self.runtime.databases, attachment_id(entry.key));
+        if let Some(attachment) = databases.find_attachment(&entry.sender, id).await? {
+            Box::pin(self.sweep(attachment)).await?;
         }
         Ok(())
     }

@@ -244,7 +244,12 @@ impl Service {
 
     async fn locate(&self, viewer: &AccountId, scope: &Scope, mid: Mid) -> Result<Download, Error> {
         let (conversation, visibility) = match scope {
-            Scope::Any(conversation) => (*conversation, None),
+            Scope::Any(conversation) => {
+                if self.runtime.databases.is_cancelled_room(conversation).await? {
+                    return Err(AttachmentError::NotFound.into());
+                }
+                (*conversation, None)
+            }
             Scope::Peer(peer) => (placement::direct_conversation(viewer, peer), None),
             Scope::Room(room) => {
                 let visibility = self.readable(viewer, &Chat::Room(room.clone())).await?;

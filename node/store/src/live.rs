@@ -1,0 +1,137 @@
+//! Finds out which entries still have their content.
+//!
+//! An entry is *live* unless it has been erased, retention has removed it, or its room has been cancelled. Whatever refers to an
+//! entry from outside its log, such as a queued webhook event or push notification, looks it up here before it acts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sea_orm::QueryResult;
+use tim_core::conversation::{Entry, EntryKind};
+use tim_core::id::{ConversationId, Epoch, Seq};
+use tim_core::placement;
+
+use crate::admit::Admitted;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::queries::Query;
+use crate::read::ENTRY_COLUMNS;
+use crate::replication::rows::{BY_SEQ, signed};
+use crate::schema::{LANE, MESSAGE};
+use crate::statement::{KeyRows, join, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// An entry's position, and the epoch of its range as the caller believes.
+type Wanted = ((ConversationId, Seq), Epoch);
+
+impl Database {
+    /// Returns whether a conversation is a room that has been cancelled.
+    ///
+    /// # Errors
+    /// [`StoreError::FenceRefused`], or any of the database.
+    pub async fn is_cancelled_room(&self, epoch: Epoch, id: &ConversationId) -> Result<bool, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                transaction.admit_one(&id.0, epoch, Access::Read).await?;
+                let cancelled = transaction.cancelled_rooms(&[*id]).await?;
+                Ok((transaction, !cancelled.is_empty()))
+            })
+        })
+        .await
+    }
+
+    /// Returns whether each entry is live, without reading its content.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn are_live(&self, wanted: &[Wanted]) -> Result<Vec<Admitted<bool>>, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let rows = transaction.live_rows(wanted, "m.seq").await?.into_iter();
+                let found: Vec<_> = rows.map(|row| row.map(|row| row.is_some())).collect();
+                Ok((transaction, found))
+            })
+        })
+        .await
+    }
+
+    /// Returns each entry if it is live. A damaged entry counts as erased, so that it does not hide the others.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn live_entries(&self, wanted: &[Wanted]) -> Result<Vec<Admitted<Option<Entry>>>, StoreError> {
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let rows = transaction.live_rows(wanted, ENTRY_COLUMNS).await?;
+                let mut found = Vec::with_capacity(rows.len());
+                for (row, ((id, _), _)) in rows.into_iter().zip(wanted) {
+                    let key = self.keys().conversation(id);
+                    found.push(row.map(|row| self.entry(&key, &row?, 2).ok()));
+                }
+                Ok((transaction, found))
+            })
+        })
+        .await
+    }
+}
+
+impl Transaction {
+    /// Returns a row for each live entry: its index, its kind, and `columns` of `tim_message m`.
+    async fn live_rows(
+        &mut self,
+        wanted: &[Wanted],
+        columns: &str,
+    ) -> Result<Vec<Admitted<Option<QueryResult>>>, StoreError> {
+        let slots = wanted
+            .iter()
+            .map(|((id, _), epoch)| (placement::slot(&id.0), *epoch));
+        let uses: Vec<_> = slots.collect();
+        let admitted = self.admit(&uses, Access::Read).await?;
+        let mut keys = KeyRows::new();
+        for (index, ((id, seq), _)) in wanted.iter().enumerate() {
+            if admitted[index].is_ok() {
+                let row = keys.row().number(index as i64).number(uses[index].0.0.into());
+                row.bytes(&self.database.keys().conversation(id))
+                    .number(signed(seq.0));
+            }
+        }
+        let query = Query::over(keys, summary("SELECT", MESSAGE.name), || {
+            format!(
+                "SELECT k.place, m.kind AS entry_kind, {columns} FROM {keys} {join} tim_message m \
+                 ON m.slot = k.slot AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq",
+                keys = key_rows(self.engine(), &BY_SEQ),
+                join = join(self.engine()),
+            )
+        });
+        let (mut rows, mut rooms) = (BTreeMap::new(), BTreeSet::new());
+        for row in self.rows_found(query).await? {
+            let index = self.database.index_of(&row)?;
+            let code = row
+                .try_get_by_index(1)
+                .map_err(|error| self.database.error(error))?;
+            if let Some(kind) = EntryKind::from_code(code).filter(|kind| kind.has_content()) {
+                rooms.extend(kind.ends_with_room().then_some(wanted[index].0.0));
+                rows.insert(index, row);
+            }
+        }
+        let cancelled = self.cancelled_rooms(&Vec::from_iter(rooms)).await?;
+        rows.retain(|index, _| !cancelled.contains(&wanted[*index].0.0));
+        let results = admitted.into_iter().enumerate();
+        Ok(results
+            .map(|(index, admitted)| admitted.map(|()| rows.remove(&index)))
+            .collect())
+    }
+
+    async fn cancelled_rooms(&self, ids: &[ConversationId]) -> Result<BTreeSet<ConversationId>, StoreError> {
+        let key_of = |index: usize| self.database.keys().conversation(&ids[index]);
+        let mut keys = KeyRows::new();
+        for (index, id) in ids.iter().enumerate() {
+            let slot = i64::from(placement::slot(&id.0).0);
+            keys.row().number(index as i64).number(slot).bytes(&key_of(index));
+        }
+        let rooms = self.rooms_by(keys, key_of).await?.into_iter();
+        Ok(rooms
+            .filter_map(|(index, room)| room.cancelled.then_some(ids[index]))
+            .collect())
+    }
+}
