@@ -136,6 +136,21 @@ impl DeviceList {
         self.class_of(id).is_none() && self.0.values().any(|device| device.identity.id == id)
     }
 
+    /// Returns the recorded login of a class's device in Unix milliseconds, unless it has been removed.
+    #[must_use]
+    pub fn login_ms(&self, class: DeviceClass) -> Option<i64> {
+        let device = self.0.get(&class).filter(|device| !device.is_removed);
+        device.map(|device| device.changed_ms)
+    }
+
+    /// Returns whether a class has recorded a removal or another login since [`Self::login_ms`]. A later login may hide a removal.
+    #[must_use]
+    pub fn has_changed_since(&self, class: DeviceClass, login_ms: i64) -> bool {
+        self.0
+            .get(&class)
+            .is_some_and(|device| device.changed_ms > login_ms)
+    }
+
     /// Returns the device's class if a login needs no [`Self::register`].
     #[must_use]
     pub fn up_to_date(&self, identity: &Identity, now_ms: i64) -> Option<DeviceClass> {

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 use tim_core::conversation::{Operation, RoomOperation};
-use tim_core::id::{AccountId, DeviceClass};
+use tim_core::id::{AccountId, DeviceClass, SessionId};
 use tim_node_runtime::session::Sender;
 use tim_wire::Tid;
 
@@ -14,6 +14,7 @@ pub struct Principal {
     /// The sender's address as recipients see it.
     pub(crate) address: Arc<Tid>,
     pub(crate) class: DeviceClass,
+    pub(crate) session: Option<SessionId>,
     /// An administrator acts for the account, which may therefore not exist.
     pub(crate) is_administered: bool,
 }
@@ -25,8 +26,16 @@ impl Principal {
             account,
             address: Arc::clone(&sender.tid),
             class,
+            session: None,
             is_administered: false,
         }
+    }
+
+    /// Names the session through which the user acts.
+    #[must_use]
+    pub fn in_session(self, session: SessionId) -> Self {
+        let session = Some(session);
+        Self { session, ..self }
     }
 
     /// An account that an administrator acts for.

@@ -98,7 +98,7 @@ impl Live {
     }
 
     pub(crate) fn principal(&self) -> Principal {
-        Principal::user(self.account.clone(), &self.sender, self.class)
+        Principal::user(self.account.clone(), &self.sender, self.class).in_session(self.id)
     }
 
     /// When the delivery machine, or the wait for a ping, is due.

@@ -90,6 +90,11 @@ impl Grants {
             .collect()
     }
 
+    /// Returns the stamp under which a session was granted.
+    pub(super) fn stamp(&self, session: SessionId) -> Option<SecurityStamp> {
+        self.entries.lock().get(&session).map(|entry| entry.stamp)
+    }
+
     /// Returns whether a session was granted under an older stamp than its account's `current` one.
     pub(super) fn is_revoked(&self, session: SessionId, current: SecurityStamp) -> bool {
         let entries = self.entries.lock();

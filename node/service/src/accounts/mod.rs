@@ -1,5 +1,6 @@
 //! Accounts: registration, login tokens, logins.
 
+pub(crate) mod access;
 mod addresses;
 mod asker;
 pub mod blocks;

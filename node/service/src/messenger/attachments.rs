@@ -1,6 +1,7 @@
 //! Who may upload, send and download attachments. A transfer is authorised by the ticket in its path.
 
 use super::Chat;
+use crate::accounts::access::Access;
 use crate::attachments::{Download, ENCRYPTED, Permit, UploadBody, parse_id};
 use crate::error::{AttachmentError, Error};
 use crate::principal::Principal;
@@ -31,6 +32,9 @@ struct Ticket {
     expires_ms: i64,
     account: AccountId,
     grant: Grant,
+    /// Follows the other fields, where version 0.2 ignores it. Its tickets and administrators' downloads have none.
+    #[serde(skip)]
+    access: Option<Access>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -122,6 +126,7 @@ impl Service {
             description = (ENCRYPTED.0.to_owned(), ENCRYPTED.1.to_owned());
         }
         Box::pin(self.require_writable(principal, chat)).await?;
+        let access = Box::pin(self.accounts.access_of(principal)).await?;
         let owner = &principal.account;
         let reserved = self
             .attachments
@@ -131,6 +136,7 @@ impl Service {
             expires_ms: attachment.expires_ms.min(clock::wall_ms() + UPLOAD_PATH_TTL_MS),
             account: attachment.owner,
             grant: Grant::Upload(attachment.id),
+            access: Some(access),
         };
         Ok(TimAttachment {
             id: attachment.id.to_string(),
@@ -161,6 +167,7 @@ impl Service {
     #[crate::boxed]
     pub async fn cancel_upload(&self, ticket: &str) -> Result<(), Error> {
         let ticket = self.decode(ticket)?;
+        Box::pin(self.require_access(&ticket)).await?;
         let Grant::Upload(id) = ticket.grant else {
             return Err(AttachmentError::InvalidPath.into());
         };
@@ -209,16 +216,20 @@ impl Service {
             Chat::Peer(peer) => Scope::Peer(peer.clone()),
             Chat::Room(room) => Scope::Room(room.clone()),
         };
-        let account = match scope {
-            Scope::Any(_) => AccountId::system(),
-            Scope::Peer(_) | Scope::Room(_) => principal.account.clone(),
-        };
         self.require_messenger()?;
+        let (account, access) = match scope {
+            Scope::Any(_) => (AccountId::system(), None),
+            Scope::Peer(_) | Scope::Room(_) => {
+                let access = Box::pin(self.accounts.access_of(principal)).await?;
+                (principal.account.clone(), Some(access))
+            }
+        };
         let download = Box::pin(self.locate(&account, &scope, mid)).await?;
         let ticket = Ticket {
             expires_ms: clock::wall_ms() + DOWNLOAD_PATH_TTL_MS,
             account,
             grant: Grant::Download(scope, mid),
+            access,
         };
         Ok(TimAttachment {
             id: download.id.to_string(),
@@ -283,7 +294,11 @@ impl Service {
 
     /// Returns an attachment with only its path and expiry.
     fn issue(&self, ticket: &Ticket) -> Result<TimAttachment, Error> {
-        let sealed = self.runtime.databases.store().issue_ticket(ticket);
+        let sealed = self
+            .runtime
+            .databases
+            .store()
+            .issue_ticket(&(ticket, ticket.access));
         let sealed = sealed.ok_or(AttachmentError::InvalidPath)?;
         Ok(TimAttachment {
             path: format!("{PATH_PREFIX}{}", URL_SAFE_NO_PAD.encode(sealed)),
@@ -293,26 +308,39 @@ impl Service {
     }
 
     fn decode(&self, ticket: &str) -> Result<Ticket, Error> {
-        let sealed = URL_SAFE_NO_PAD.decode(ticket).ok();
-        let ticket = sealed.and_then(|sealed| self.runtime.databases.store().open_ticket(&sealed));
+        let store = self.runtime.databases.store();
+        let sealed = URL_SAFE_NO_PAD.decode(ticket).unwrap_or_default();
+        let ticket = match store.open_ticket::<(Ticket, Option<Access>)>(&sealed) {
+            Some((ticket, access)) => Some(Ticket { access, ..ticket }),
+            None => store.open_ticket(&sealed),
+        };
         Ok(ticket.ok_or(AttachmentError::InvalidPath)?)
     }
 
-    /// Fails if a ticket has expired, or its account has been blocked or deleted.
+    /// Fails if a ticket has expired or been revoked.
     async fn require_valid(&self, ticket: &Ticket) -> Result<(), Error> {
-        let account = &ticket.account;
-        if ticket.expires_ms < clock::wall_ms()
-            || !self
-                .accounts
+        match ticket.expires_ms < clock::wall_ms() {
+            true => Err(AttachmentError::InvalidPath.into()),
+            false => self.require_access(ticket).await,
+        }
+    }
+
+    /// Fails if a ticket's account is blocked or deleted, or has had its access revoked since.
+    async fn require_access(&self, ticket: &Ticket) -> Result<(), Error> {
+        let (accounts, account) = (&self.accounts, &ticket.account);
+        if let Some(until_ms) = self.runtime.databases.blocked_until(account).await? {
+            return Err(Error::Banned { until_ms });
+        }
+        let is_revoked = match ticket.access {
+            Some(access) => Box::pin(accounts.is_revoked(account, access)).await?,
+            None => !accounts
                 .deleted_among(std::slice::from_ref(account))
                 .await?
-                .is_empty()
-        {
-            return Err(AttachmentError::InvalidPath.into());
-        }
-        match self.runtime.databases.blocked_until(account).await? {
-            Some(until_ms) => Err(Error::Banned { until_ms }),
-            None => Ok(()),
+                .is_empty(),
+        };
+        match is_revoked {
+            true => Err(AttachmentError::InvalidPath.into()),
+            false => Ok(()),
         }
     }
 }

@@ -1,0 +1,63 @@
+//! Ties a credential that a client holds, such as an attachment path, to the access under which it was issued.
+//!
+//! It is revoked by whatever revokes a login token: a higher security stamp, the removal of the device, or the account's deletion.
+
+use super::{Accounts, revocation};
+use crate::error::Error;
+use crate::principal::Principal;
+use serde::{Deserialize, Serialize};
+use tim_core::device;
+use tim_core::id::{AccountId, DeviceClass};
+use tim_store::SecurityStamp;
+
+/// An account's access at one time. It is stored with postcard, so fields are only added at the end.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Access {
+    stamp: SecurityStamp,
+    class: DeviceClass,
+    /// The recorded login of the named device with that class, in Unix milliseconds; 0 if there is none.
+    login_ms: i64,
+}
+
+impl Accounts {
+    /// Returns the access that a principal has.
+    pub(crate) async fn access_of(&self, principal: &Principal) -> Result<Access, Error> {
+        let Principal { account, class, .. } = principal;
+        // A session that has missed its revocation must not get the new stamp.
+        let mut stamp = principal.session.and_then(|session| self.grants.stamp(session));
+        if stamp.is_none() {
+            // An external user may not have logged in yet, and needs a row for the stamp.
+            self.introduce(account).await?;
+            stamp = revocation::current_stamp(&self.runtime, account).await?;
+        }
+        let login_ms = match device::may_be_named(*class) {
+            true => self
+                .runtime
+                .databases
+                .device_list(account)
+                .await?
+                .login_ms(*class),
+            false => None,
+        };
+        Ok(Access {
+            stamp: stamp.ok_or(Error::NoSuchAccount)?,
+            class: *class,
+            login_ms: login_ms.unwrap_or(0),
+        })
+    }
+
+    /// Returns whether an earlier access of an account has been revoked.
+    pub(crate) async fn is_revoked(&self, account: &AccountId, access: Access) -> Result<bool, Error> {
+        let current = revocation::current_stamp(&self.runtime, account).await?;
+        if current.is_none_or(|current| access.stamp < current)
+            || (self.is_address(account) && !Box::pin(self.has_valid_owner(account)).await?)
+        {
+            return Ok(true);
+        }
+        if !device::may_be_named(access.class) {
+            return Ok(false);
+        }
+        let devices = self.runtime.databases.device_list(account).await?;
+        Ok(devices.has_changed_since(access.class, access.login_ms))
+    }
+}
