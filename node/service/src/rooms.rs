@@ -13,9 +13,11 @@ use tim_core::conversation::{
     RoomProfile, Standing,
 };
 use tim_core::id::{AccountId, ContentHash, RoomId};
+use tim_core::placement;
 use tim_federation::RoomName;
 use tim_node_runtime::random;
 use tim_node_runtime::session::Envelope;
+use tim_store::{Listed, ListedConversation, Listing};
 use tim_wire::structs::operation::BUSINESS;
 use tim_wire::{Tid, TimMessage};
 
@@ -131,6 +133,7 @@ impl Service {
             {
                 text.clear();
             }
+            Box::pin(self.list_outsider(&found, (&from.account, &target), operation)).await?;
         }
         if matches!(operation, Join | Block | Pull) {
             list_room(&self.runtime.databases, &target, &room).await?;
@@ -140,6 +143,32 @@ impl Service {
         notice.data_string = (!text.is_empty()).then_some(text);
         let sealed = Envelope::seal(notice, &from.address, Some(Tid::of(target.as_str())), None);
         Ok(Draft::in_room(from, (room, target), operation, sealed))
+    }
+
+    /// Lists a room for an account that an operation records in it without making it a member. An account's deletion visits
+    /// only the conversations in its list.
+    async fn list_outsider(
+        &self,
+        room: &Room,
+        (sender, target): (&AccountId, &AccountId),
+        operation: RoomOperation,
+    ) -> Result<(), Error> {
+        let (databases, leads) = (&self.runtime.databases, room.rank(sender) >= Rank::Manager);
+        match operation {
+            RoomOperation::Pull if !leads => list_room(databases, sender, &room.id).await,
+            // For an address, the entry would count as an invitation. No limit applies, or a full list would prevent the ban.
+            RoomOperation::Ban if leads && !self.accounts.is_address(target) => {
+                let listed = ListedConversation {
+                    conversation: placement::room_conversation(&room.id),
+                    what: Listed::Room(room.id.clone()),
+                };
+                match databases.list_conversation(target, &listed).await? {
+                    Listing::Listed => Ok(()),
+                    Listing::Deleted => Err(Error::NoSuchAccount),
+                }
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Whether any recipient of the operation's notice has blocked the sender. An invitation or join request fails if all have.

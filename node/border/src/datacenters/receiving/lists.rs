@@ -116,11 +116,14 @@ impl Lists {
         }
     }
 
-    /// Collects the accounts that join, apply to or block the room.
+    /// Collects the accounts that join, apply to or block the room, add others to it, or are banned from it.
     fn in_room(&self, submission: &Submission, operation: RoomOperation, accounts: &mut Vec<AccountId>) {
         use RoomOperation::{Block, Create, Join, Pull};
         if matches!(operation, Create | Join | Block | Pull) {
             accounts.push(submission.peer.clone());
+        }
+        if operation == Pull {
+            accounts.push(submission.sender.clone());
         }
         for write in submission
             .replicated
@@ -129,7 +132,9 @@ impl Lists {
         {
             match write {
                 Write::Creation(room) => self.rooms.insert(submission.conversation, room.id.clone()),
-                Write::Part(account, Part::Applied | Part::Member) | Write::BlocksRoom(account, true) => {
+                Write::Part(account, Part::Applied | Part::Member)
+                | Write::BlocksRoom(account, true)
+                | Write::Banned(account, true) => {
                     accounts.push(account.clone());
                 }
                 _ => {}
