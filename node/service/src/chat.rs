@@ -30,6 +30,13 @@ impl Visibility {
         Self(None)
     }
 
+    /// The entries after `seq`.
+    pub fn after(seq: Seq) -> Self {
+        let mut windows = Windows::default();
+        windows.open(seq);
+        Self((seq > Seq(0)).then_some(windows))
+    }
+
     /// Everything, or only the periods of membership if the room hides its history.
     pub fn of(room: &Room, member: &RoomMember) -> Self {
         Self(room.settings.history_hidden.then(|| member.windows.clone()))

@@ -79,7 +79,8 @@ impl Service {
         };
         let visibility = match of {
             Of::Room(room) => self.readable(viewer, &Chat::Room(room.clone())).await?,
-            Of::Peer(_) | Of::AnyRoom(_) => Visibility::all(),
+            Of::Peer(peer) => self.readable(viewer, &Chat::Peer(peer.clone())).await?,
+            Of::AnyRoom(_) => Visibility::all(),
         };
         let entries = self.history_page(&conversation, &visibility, asked).await?;
         self.annotate(&conversation, viewer, &entries, with_reactions)

@@ -7,18 +7,20 @@
 //! erase_entries           what it has sent, with its edits and reactions, page by page
 //! remove_grants           its key material
 //! remove_traces           its cursors, its member state and its row in the room
+//! hide_history            if the id becomes free: what it has received, from the next owner
 //! remove_listing          the entry in its own list; that of the other account leads to what that one has said
 //! remove_conversation     its conversations with the system and with itself
 //! finish_deletion         its block, its keys, and the task itself
 //! ```
 //!
 //! What remains of the account is one row: its keyed id with an empty credential, so that nobody else gets the id. Of
-//! users of another system nothing remains ([`DeletedId::Free`]).
+//! users of another system only the rows of `hide_history` remain ([`DeletedId::Free`]).
 //!
 //! Rows cannot simply go while a repartition copies their range: the other side would keep them. Steps that remove rows
 //! say [`Removal::Copying`] there and are done again later; what hides or overwrites content is done at once.
 
 mod entries;
+mod freed_id;
 mod removal;
 mod room;
 

@@ -59,6 +59,8 @@ pub struct Position {
     pub relations: Relations,
     /// What the account sees, if the conversation is a room.
     pub windows: Option<Windows>,
+    /// In a direct conversation, the last entry that was meant for an earlier owner of the account's ID; 0 for none.
+    pub hidden_until: Seq,
 }
 
 impl Position {
@@ -93,7 +95,7 @@ impl Position {
     }
 
     fn floor(&self) -> Seq {
-        self.windows.as_ref().map_or(Seq(0), Windows::floor)
+        self.windows.as_ref().map_or(self.hidden_until, Windows::floor)
     }
 }
 
@@ -243,10 +245,10 @@ impl Transaction {
                 continue;
             };
             position.head = Seq(read::number(&row, 1).map_err(error)?);
+            let windows = self.windows(&wanted[place].keys, &row, 5)?;
             if let Some(relations) = read::relations(&row, 4).map_err(error)? {
-                position.relations = relations;
+                (position.relations, position.hidden_until) = (relations, windows.floor());
             } else {
-                let windows = self.windows(&wanted[place].keys, &row, 5)?;
                 position.head = windows.last_shown(position.head);
                 position.windows = Some(windows);
             }

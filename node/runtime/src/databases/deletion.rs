@@ -97,6 +97,19 @@ impl Databases {
         .await
     }
 
+    /// Hides the present entries of a direct conversation from the next owner of an account's ID.
+    #[crate::boxed]
+    pub async fn hide_history(
+        &self,
+        conversation: &ConversationId,
+        account: &AccountId,
+    ) -> Result<(), Report> {
+        self.at(&conversation.0, true, |database, epoch| async move {
+            database.hide_history(epoch, conversation, account).await
+        })
+        .await
+    }
+
     /// Removes a conversation from an account's list.
     #[crate::boxed]
     pub async fn remove_listing(

@@ -4,7 +4,7 @@ use super::Databases;
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::conversation::{Room, RoomMember, Standing};
-use tim_core::id::{AccountId, ConversationId, Epoch, RoomId};
+use tim_core::id::{AccountId, ConversationId, Epoch, RoomId, Seq};
 use tim_core::placement;
 use tim_store::{Database, Listed, StandingQuery};
 use tokio::sync::SemaphorePermit;
@@ -92,6 +92,20 @@ impl Databases {
     ) -> Result<Option<RoomMember>, Report> {
         let asked = vec![(placement::room_conversation(room), account.clone())];
         Ok(self.member_rows(asked).await?.pop().flatten())
+    }
+
+    /// Returns, for each direct conversation, the last entry that [`Self::hide_history`] has hidden from an account; 0 for none.
+    #[crate::boxed]
+    pub async fn hidden_until(
+        &self,
+        account: &AccountId,
+        conversations: &[ConversationId],
+    ) -> Result<Vec<Seq>, Report> {
+        let asked = conversations.iter().map(|id| (*id, account.clone())).collect();
+        let rows = self.member_rows(asked).await?.into_iter();
+        Ok(rows
+            .map(|row| row.map_or(Seq(0), |row| row.windows.floor()))
+            .collect())
     }
 
     /// Whether an account takes part in a room.

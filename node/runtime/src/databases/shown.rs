@@ -216,7 +216,7 @@ impl Reader<'_> {
     fn shown_behind(&self, from: Seq, quiet: &QuietRuns) -> Shown {
         match &self.position.windows {
             Some(windows) => Shown::in_room(from, windows, quiet, self.position.head),
-            None => Shown::all_behind(from),
+            None => Shown::all_behind(from.max(self.position.hidden_until)),
         }
     }
 }

@@ -10,13 +10,28 @@ use tim_core::id::{AccountId, RoomId};
 use tim_node_runtime::clock;
 
 impl Service {
-    /// Returns what an account may read. Only members may read a room; former friends keep their history.
+    /// Returns what an account may read. Only members may read a room; former friends keep their history, but the
+    /// new owner of a deleted ID does not inherit it.
     pub async fn readable(&self, account: &AccountId, chat: &Chat) -> Result<Visibility, Error> {
         let Chat::Room(room) = chat else {
-            return Ok(Visibility::all());
+            let conversation = [chat.conversation(account)];
+            let mut hidden = self
+                .runtime
+                .databases
+                .hidden_until(account, &conversation)
+                .await?;
+            return Ok(Visibility::after(hidden.pop().unwrap_or_default()));
         };
         let room = self.room(room).await?.ok_or(Refusal::NotAMember)?;
         Ok(Visibility::of(&room, &self.member(&room, account).await?))
+    }
+
+    /// Fails like [`Self::readable`], for an operation that reads no entry.
+    pub(crate) async fn require_readable(&self, account: &AccountId, chat: &Chat) -> Result<(), Error> {
+        match chat {
+            Chat::Room(_) => self.readable(account, chat).await.map(drop),
+            Chat::Peer(_) => Ok(()),
+        }
     }
 
     /// Applies the checks that a message would have to pass, for an operation that stores no entry.

@@ -1,6 +1,6 @@
 //! Who may upload, send and download attachments. A transfer is authorised by the ticket in its path.
 
-use super::Chat;
+use super::{Chat, Visibility};
 use crate::accounts::access::Access;
 use crate::attachments::{Download, ENCRYPTED, Permit, UploadBody, parse_id};
 use crate::error::{AttachmentError, Error};
@@ -259,16 +259,19 @@ impl Service {
                 if self.runtime.databases.is_cancelled_room(conversation).await? {
                     return Err(AttachmentError::NotFound.into());
                 }
-                (*conversation, None)
+                (*conversation, Visibility::all())
             }
-            Scope::Peer(peer) => (placement::direct_conversation(viewer, peer), None),
+            Scope::Peer(peer) => {
+                let visibility = self.readable(viewer, &Chat::Peer(peer.clone())).await?;
+                (placement::direct_conversation(viewer, peer), visibility)
+            }
             Scope::Room(room) => {
                 let visibility = self.readable(viewer, &Chat::Room(room.clone())).await?;
-                (placement::room_conversation(room), Some(visibility))
+                (placement::room_conversation(room), visibility)
             }
         };
         let entry = self.runtime.databases.entry_by_mid(&conversation, mid).await?;
-        let entry = entry.filter(|entry| visibility.is_none_or(|visibility| visibility.shows(entry.seq)));
+        let entry = entry.filter(|entry| visibility.shows(entry.seq));
         let entry = entry.ok_or(AttachmentError::NotFound)?;
         let message = Envelope::open(&entry.body).and_then(Envelope::message);
         let id = message

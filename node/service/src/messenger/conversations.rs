@@ -139,6 +139,24 @@ impl Service {
         Ok(listed.into_iter().zip(summaries).filter_map(candidate).collect())
     }
 
+    /// Treats the messages to an earlier owner of the account's ID as expired, so that they are no previews and not unread.
+    async fn without_hidden(
+        &self,
+        account: &AccountId,
+        queries: &[InboxQuery],
+    ) -> Result<Vec<InboxQuery>, Error> {
+        let mut queries = queries.to_vec();
+        let is_direct =
+            |query: &&mut InboxQuery| matches!(query.summary.relationship, Relationship::Direct(_));
+        let direct: Vec<&mut InboxQuery> = queries.iter_mut().filter(is_direct).collect();
+        let ids: Vec<ConversationId> = direct.iter().map(|query| query.conversation).collect();
+        let hidden = self.runtime.databases.hidden_until(account, &ids).await?;
+        for (query, hidden) in direct.into_iter().zip(hidden) {
+            query.summary.trimmed = query.summary.trimmed.max(hidden);
+        }
+        Ok(queries)
+    }
+
     /// Returns the details of a non-empty prefix of the queries, with the latest edits in their previews.
     async fn inbox_details(
         &self,
@@ -146,6 +164,7 @@ impl Service {
         queries: &[InboxQuery],
     ) -> Result<Vec<InboxDetails<TimMessage>>, Error> {
         let databases = &self.runtime.databases;
+        let queries = &self.without_hidden(account, queries).await?;
         let mut details = databases.inbox_details(account, queries, view::preview).await?;
         let (mut indexes, mut messages) = (Vec::new(), Vec::new());
         for (index, (query, details)) in queries.iter().zip(&details).enumerate() {

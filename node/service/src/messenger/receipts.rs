@@ -74,7 +74,7 @@ impl Service {
         let after = token.filter(|token| !token.is_empty());
         let after = after.map(|token| self.last_receipt(token)).transpose()?;
         self.require_administered(principal).await?;
-        self.readable(&principal.account, chat).await?;
+        self.require_readable(&principal.account, chat).await?;
         let (conversation, limit) = (chat.conversation(&principal.account), limit.clamp(1, PAGE_MAX));
         let databases = &self.runtime.databases;
         let page = match chat {
@@ -122,7 +122,7 @@ impl Service {
         change: MemberStateChange,
     ) -> Result<(bool, Option<Mid>), Error> {
         self.require_administered(principal).await?;
-        self.readable(&principal.account, chat).await?;
+        self.require_readable(&principal.account, chat).await?;
         let id = MemberStateId {
             conversation: chat.conversation(&principal.account),
             account: principal.account.clone(),

@@ -331,8 +331,7 @@ async fn deleted_and_back(it: &Administered, anna: &TimAuth, otto: &TimAuth) {
     all_deleted(it).await;
     let mut anna = log_in(port, anna).await.unwrap();
     otto_online.say("anna", "welcome").await;
-    // What others have said to it is theirs, and waits for it; what it has said itself is gone.
-    while text(&mut anna).await != "welcome" {}
+    assert_eq!(text(&mut anna).await, "welcome");
     let (code, _) = it
         .call(0, &it.read, ("GET", "/accounts/anna/profile"), json!(null))
         .await;

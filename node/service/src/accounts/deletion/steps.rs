@@ -166,6 +166,10 @@ pub(super) async fn erase(accounts: &Accounts, deletion: &Deletion) -> Result<()
                 .remove_traces(&listed.conversation, account)
                 .await?,
         )?;
+        if super::frees_ids(accounts) && matches!(&listed.what, Listed::Direct(peer) if peer != account) {
+            let databases = &accounts.runtime.databases;
+            databases.hide_history(&listed.conversation, account).await?;
+        }
         done(
             accounts
                 .runtime
