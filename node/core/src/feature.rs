@@ -28,6 +28,8 @@ pub enum Feature {
     UnchangedRequests,
     /// Separate registers for a room's founder and managers, read positions per origin, and the sweep of registers.
     Convergence,
+    /// Queued webhook events refer to their message instead of holding a copy of it.
+    WebhookReferences,
 }
 
 impl Feature {
@@ -41,7 +43,7 @@ impl Feature {
             | Self::Messenger
             | Self::Privacy
             | Self::Federation => FeatureLevel(2),
-            Self::UnchangedRequests | Self::Convergence => FeatureLevel(3),
+            Self::UnchangedRequests | Self::Convergence | Self::WebhookReferences => FeatureLevel(3),
         }
     }
 }

@@ -185,7 +185,8 @@ pub enum Happened {
 }
 
 impl Happened {
-    fn entry_mut(&mut self) -> Option<&mut Entry> {
+    /// Returns the entry of an event about a message.
+    pub fn entry_mut(&mut self) -> Option<&mut Entry> {
         match self {
             Self::Message { entry, .. }
             | Self::RoomMessage { entry, .. }
@@ -302,6 +303,8 @@ impl Database {
         if !self.features().enables(Feature::Messenger) {
             announce.changes = MessageChanges::default();
         }
+        // A copy would outlive the message's erasure. Only older nodes need one.
+        announce.content &= !self.features().enables(Feature::WebhookReferences);
         let Some(happened) = announce.of(conversation, stored) else {
             return Ok(None);
         };

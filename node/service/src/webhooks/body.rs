@@ -74,6 +74,10 @@ fn event(detailed: &Detailed) -> Option<Value> {
             told
         }
     };
+    let lacks_content = told["message"].get("content").is_some_and(Value::is_null);
+    if lacks_content && detailed.wants_content {
+        told["message"]["contentOmitted"] = Value::Bool(true);
+    }
     told["id"] = Value::from(event_id(event));
     told["atUnixMillis"] = Value::from(event.at_ns / 1_000_000);
     Some(told)

@@ -1,13 +1,14 @@
-//! What a request adds to the stored events: the recipients without a session, and the `termtyp` of named devices.
+//! What a request adds to the stored events: their content, the recipients without a session, and the `termtyp` of named devices.
 //!
 //! They are looked up when the request is sent, so a message's commit does no work per member.
 
+use super::content;
 use crate::accounts::named_devices;
 use futures::{StreamExt as _, TryStreamExt as _};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use tim_catalogue::{Report, Severity};
-use tim_core::conversation::Standing;
+use tim_core::conversation::{Entry, Standing};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, RoomId};
 use tim_core::placement;
 use tim_federation::Address;
@@ -43,6 +44,8 @@ pub(super) struct Detailed {
     pub(super) offline: Option<Arc<Offline>>,
     /// Set for `message.sent`.
     pub(super) termtyp: Option<DeviceClass>,
+    /// Whether `webhooks.include_content` is set, so that missing content is marked as omitted.
+    pub(super) wants_content: bool,
 }
 
 impl Detailed {
@@ -51,9 +54,9 @@ impl Detailed {
     }
 }
 
-/// Fails if a database is temporarily unavailable. After a permanent error the lists are marked as truncated, so that one
-/// damaged row does not block the queue.
-pub(super) async fn add(runtime: &Runtime, events: Vec<Event>) -> Result<Vec<Detailed>, Report> {
+/// Fails if a database is temporarily unavailable. After a permanent error the lists are marked as truncated and content
+/// is omitted, so that one damaged row does not block the queue.
+pub(super) async fn add(runtime: &Runtime, mut events: Vec<Event>) -> Result<Vec<Detailed>, Report> {
     let (mut direct, mut rooms, mut senders) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     for happened in events.iter().filter_map(|event| event.happened.as_ref()) {
         let entry = match happened {
@@ -76,6 +79,19 @@ pub(super) async fn add(runtime: &Runtime, events: Vec<Event>) -> Result<Vec<Det
     let mut termtyps = named_devices::termtyps(runtime, &senders).await.into_iter();
     let direct = or_truncated(Box::pin(in_direct(runtime, direct)).await)?;
     let by_room = Box::pin(in_rooms(runtime, rooms)).await?;
+    let wants_content = runtime.config.webhooks.include_content;
+    // Older nodes store a copy of the content, which may have been erased since.
+    for entry in events.iter_mut().filter_map(entry_of) {
+        entry.body.clear();
+    }
+    if wants_content {
+        let current = or_truncated(Box::pin(content::current(&runtime.databases, &events)).await)?;
+        for (index, stored) in current.into_iter().flatten() {
+            if let Some(entry) = entry_of(&mut events[index]) {
+                entry.body = stored.body;
+            }
+        }
+    }
     let mut detailed = Vec::with_capacity(events.len());
     for event in events {
         let offline = match (&event.happened, &direct) {
@@ -91,9 +107,14 @@ pub(super) async fn add(runtime: &Runtime, events: Vec<Event>) -> Result<Vec<Det
             termtyp: offline.as_ref().and_then(|_| termtyps.next()),
             event,
             offline,
+            wants_content,
         });
     }
     Ok(detailed)
+}
+
+fn entry_of(event: &mut Event) -> Option<&mut Entry> {
+    event.happened.as_mut()?.entry_mut()
 }
 
 fn truncated() -> Offline {

@@ -69,7 +69,8 @@ impl Consumer for Endpoint {
         let (accepted, result) = match self.to {
             Recipient::Webhook => {
                 let events = Box::pin(details::add(&self.runtime, events)).await;
-                let events = events.map_err(|report| format!("cannot read the recipients: {report}"))?;
+                let events = events
+                    .map_err(|report| format!("cannot read the recipients or the content: {report}"))?;
                 self.send_batches(events, secret.as_deref()).await
             }
             Recipient::LoginStates => self.send_states(events, secret.as_deref(), kind).await,

@@ -7,7 +7,7 @@ pub struct Announce {
     pub messages: bool,
     /// Whether changes of rooms do.
     pub rooms: bool,
-    /// Whether the event holds the message's body.
+    /// Whether the event holds the message's body, below the feature level at which consumers read it from the log.
     pub content: bool,
     /// The changes to messages that do.
     pub changes: MessageChanges,

@@ -306,6 +306,8 @@ async fn webhooks_name_offline_recipients_and_report_changes_to_messages() {
         };
         alice.send_struct(command, &change).await;
         assert_eq!(alice.message().await.od_type, od_type);
+        // The revoke would remove the content of a queued edit.
+        receiver.until("the edit", |it| it.events().len() >= 2).await;
     }
     for name in ["bob", "dave"] {
         alice.say(&people.id(name), "direct").await;
