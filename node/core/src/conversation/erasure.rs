@@ -11,7 +11,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::conversation::{Entry, EntryKind, Room};
+use crate::conversation::{Entry, EntryKind, Room, RoomMember};
 use crate::id::{AccountId, Seq};
 
 /// What becomes of the messages that a deleted account has sent.
@@ -136,6 +136,19 @@ impl Room {
             }
         }
         left
+    }
+}
+
+impl RoomMember {
+    /// Returns the row of a member who inherits a room, or `None` if nothing changes. Its mute ends, because no leader outranks it.
+    #[must_use]
+    pub fn as_successor(&self) -> Option<Self> {
+        let mut row = self.clone();
+        row.muted_until_ms = 0;
+        if let Some(registers) = &mut row.registers {
+            registers.muted.value = 0;
+        }
+        (row != *self).then_some(row)
     }
 }
 

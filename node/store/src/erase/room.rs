@@ -31,7 +31,7 @@ pub enum Detached {
 
 impl Database {
     /// Takes an account out of a room, whatever it was to it. A room that it founded goes to the manager, or else the
-    /// member, who has been in it for longest, and ends where nobody is left. With `announce`, its webhook events are stored with it; `now_ns` is the
+    /// member, who has been in it for longest, preferring those who are not muted, and ends where nobody is left. With `announce`, its webhook events are stored with it; `now_ns` is the
     /// wall clock in Unix nanoseconds.
     ///
     /// # Errors
@@ -45,7 +45,9 @@ impl Database {
         announce: bool,
     ) -> Result<Detached, StoreError> {
         let conversation = placement::room_conversation(room);
-        let successor = self.successor(epoch, &conversation, account).await?;
+        let successor = self
+            .successor(epoch, &conversation, account, now_ns / 1_000_000)
+            .await?;
         let (conversation, successor) = (&conversation, successor.as_ref());
         self.transact(Access::Write, &move |mut transaction| {
             Box::pin(async move {
@@ -61,12 +63,14 @@ impl Database {
         .await
     }
 
-    /// Who gets a room that the account has founded: of its managers, or else of its members, whoever came first.
+    /// Who gets a room that the account has founded: of its managers, or else of its members, whoever came first. Muted ones
+    /// come last.
     async fn successor(
         &self,
         epoch: Epoch,
         conversation: &ConversationId,
         account: &AccountId,
+        now_ms: i64,
     ) -> Result<Option<AccountId>, StoreError> {
         let states = self.open_conversations(&[(*conversation, epoch)]).await?;
         let Some(Ok(state)) = states.into_iter().next() else {
@@ -75,7 +79,7 @@ impl Database {
         let Some(room) = state.room.filter(|room| room.founder == *account) else {
             return Ok(None);
         };
-        let mut best: Option<(bool, Seq, AccountId)> = None;
+        let mut best: Option<(bool, bool, Seq, AccountId)> = None;
         let mut behind: Option<RowKey> = None;
         loop {
             let page = self
@@ -88,14 +92,15 @@ impl Database {
                 .await?;
             for (_, member) in page.iter().filter(|(_, member)| member.account != *account) {
                 let is_plain = room.rank(&member.account) < Rank::Manager;
-                let found = (is_plain, present_since(member), member.account.clone());
+                let is_muted = member.muted_until_ms > now_ms;
+                let found = (is_muted, is_plain, present_since(member), member.account.clone());
                 if best.as_ref().is_none_or(|best| found < *best) {
                     best = Some(found);
                 }
             }
             behind = page.last().map(|(key, _)| *key);
             if page.len() < PAGE_ROWS {
-                return Ok(best.map(|(_, _, account)| account));
+                return Ok(best.map(|(.., account)| account));
             }
         }
     }
@@ -182,9 +187,12 @@ impl Transaction {
         self.change_key_epoch(id, &state, account.as_bytes()).await?;
         let changed = self.database.room_row(slot, &conversation, &left, version)?;
         self.upsert(&ROOM, vec![changed]).await?;
-        if row.is_some() {
-            let nothing = RoomMember::stranger(account.clone());
-            let changed = self.database.member_row(slot, &conversation, &nothing, version)?;
+        let nothing = row.map(|_| RoomMember::stranger(account.clone()));
+        let heir = members
+            .iter()
+            .find(|member| hands_over && member.account == left.founder);
+        for member in nothing.into_iter().chain(heir.and_then(RoomMember::as_successor)) {
+            let changed = self.database.member_row(slot, &conversation, &member, version)?;
             self.upsert(&ROOM_MEMBER, vec![changed]).await?;
         }
         let Some(now_ns) = announce_ns else {

@@ -1,6 +1,8 @@
 //! Deleting an account, step by step: afterwards nothing of it is left but what the rule says, on every engine.
 
-use tim_core::conversation::{EntryKind, Operation, Relations, RoomOperation, SentMessages, Standing};
+use tim_core::conversation::{
+    EntryKind, Operation, Relations, RoomBody, RoomMute, RoomOperation, SentMessages, Standing,
+};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Seq};
 use tim_core::placement;
 use tim_store::{
@@ -21,6 +23,7 @@ on_every_engine!(
     messages_stay_where_that_is_wanted,
     what_was_said_to_a_deleted_account_goes_with_who_said_it,
     a_room_goes_to_whoever_is_in_it_longest,
+    successor_of_a_deleted_founder_can_send,
     the_task_is_found_by_others_and_begins_once,
     rows_go_only_where_nobody_copies_them,
     a_database_of_the_version_before_gets_its_tables,
@@ -425,6 +428,31 @@ async fn a_room_goes_to_whoever_is_in_it_longest(engine: Engine) {
         (RoomNews::Cancelled, account("bob")),
     ];
     assert_eq!(departures(&database).await, told, "each once");
+}
+
+async fn successor_of_a_deleted_founder_can_send(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    for (founder, muted, successor) in [("f1", &["carol"][..], "bob"), ("f2", &["carol", "bob"], "carol")] {
+        let mut room = room_of(&database, founder, &["carol", "bob"]).await;
+        let (founder, successor) = (account(founder), account(successor));
+        let body = RoomMute { until_ms: i64::MAX }.to_body();
+        let mute = |name: &&str| room.submission(&founder, &account(name), RoomOperation::Mute, body.clone());
+        let mutes = muted.iter().map(mute).collect();
+        room.run(&database, mutes).await;
+        let done = database.detach_from_room(EPOCH, &room.id, &founder, NOW_NS, false);
+        assert_eq!(done.await.unwrap(), Detached::Done);
+        let mut states = database
+            .open_conversations(&[(room.conversation, EPOCH)])
+            .await
+            .unwrap();
+        let left = states.remove(0).unwrap().room.unwrap();
+        assert_eq!(left.founder, successor);
+        let mut speakers = database.room_members(&room.conversation, EPOCH).await.unwrap();
+        speakers.retain(|member| left.may_speak(member, NOW_NS / 1_000_000).is_ok());
+        let speakers: Vec<_> = speakers.into_iter().map(|member| member.account).collect();
+        assert_eq!(speakers, [successor]);
+    }
 }
 
 async fn the_task_is_found_by_others_and_begins_once(engine: Engine) {
