@@ -4,6 +4,7 @@
 //! [`tim_core::push`].
 
 mod checker;
+mod obsolete;
 mod positions;
 mod sender;
 

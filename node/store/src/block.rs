@@ -4,14 +4,16 @@ use sea_orm::QueryResult;
 use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
 
+use crate::admit::{Admitted, BY_ACCOUNT};
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
 use crate::keys::RowKey;
+use crate::queries::Query;
 use crate::read;
 use crate::schema::ACCOUNT_BLOCK;
 use crate::seal::Place;
-use crate::statement::Cell;
+use crate::statement::{Cell, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
@@ -84,6 +86,40 @@ impl Database {
                     .await?;
                 let until = transaction.stored_block(account).await?;
                 Ok((transaction, until.filter(|until| *until > now_ms)))
+            })
+        })
+        .await
+    }
+
+    /// Returns whether each account is blocked, with one query.
+    ///
+    /// # Errors
+    /// Any of the database.
+    pub async fn are_blocked(
+        &self,
+        accounts: &[(AccountId, Epoch)],
+        now_ms: i64,
+    ) -> Result<Vec<Admitted<bool>>, StoreError> {
+        let wanted = &self.wanted_accounts(accounts);
+        self.transact(Access::Read, &move |mut transaction| {
+            Box::pin(async move {
+                let query = |transaction: &Transaction, keys| {
+                    let engine = transaction.engine();
+                    Query::over(keys, summary("SELECT", ACCOUNT_BLOCK.name), || {
+                        format!(
+                            "SELECT k.place, b.until_ms FROM {keys} {join} tim_account_block b \
+                             ON b.slot = k.slot AND b.account = k.account",
+                            keys = key_rows(engine, &BY_ACCOUNT),
+                            join = join(engine),
+                        )
+                    })
+                };
+                let (rows, mut found) = transaction.admit_each::<bool, 1>(wanted, query).await?;
+                for row in &rows {
+                    let until_ms: i64 = row.try_get_by_index(1).map_err(|error| self.error(error))?;
+                    found[self.index_of(row)?] = Ok(until_ms > now_ms);
+                }
+                Ok((transaction, found))
             })
         })
         .await

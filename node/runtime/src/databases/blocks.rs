@@ -27,6 +27,15 @@ impl Databases {
         .await
     }
 
+    /// Returns whether each account is blocked.
+    #[crate::boxed]
+    pub async fn are_blocked(&self, accounts: &[AccountId]) -> Result<Vec<bool>, Report> {
+        self.of_each(accounts, AccountId::as_bytes, |database, asked| async move {
+            database.are_blocked(&asked, crate::clock::wall_ms()).await
+        })
+        .await
+    }
+
     /// Counts the accounts of one database whose name was created twice, up to [`tim_store::block::MAX_LISTED_BLOCKS`].
     #[crate::boxed]
     pub async fn duplicate_accounts(&self, name: &DatabaseName) -> Result<usize, Report> {

@@ -1,11 +1,11 @@
 //! Turns one database's notices into pending wakes, a page at a time.
 
 use super::positions::{self, Positions, member};
-use super::{POLL, Push};
+use super::{POLL, Push, obsolete};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tim_catalogue::Report;
-use tim_core::id::{AccountId, ConversationId, DatabaseName};
+use tim_core::id::{AccountId, ConversationId, DatabaseName, Seq};
 use tim_core::push::{Audience, Change, GIVE_UP_MS, Missed, Notice, Registration};
 use tim_node_runtime::{Runtime, clock};
 use tim_store::Database;
@@ -55,9 +55,11 @@ async fn check_page(push: &Push, database: &Database, limit: &mut usize) -> Resu
         return Ok(false);
     }
     let has_more = count == *limit || page.len() < count;
-    let notices = page.iter().filter_map(|queued| queued.notice.as_ref());
-    let notices: Vec<&Notice> = notices
-        .filter(|notice| now_ms - notice.stored_ms <= GIVE_UP_MS)
+    let notices = page
+        .iter()
+        .filter_map(|queued| Some((queued.notice.as_ref()?, queued.checked)));
+    let notices: Vec<(&Notice, Option<Seq>)> = notices
+        .filter(|(notice, _)| now_ms - notice.stored_ms <= GIVE_UP_MS)
         .collect();
     let span = tracing::info_span!(
         "tim.push check",
@@ -72,7 +74,10 @@ async fn check_page(push: &Push, database: &Database, limit: &mut usize) -> Resu
         }
         Err(report) => {
             tracing::debug!(%report, "the check of a conversation for missed messages is postponed");
-            notices.iter().map(|notice| notice.message.conversation).collect()
+            notices
+                .iter()
+                .map(|(notice, _)| notice.message.conversation)
+                .collect()
         }
     };
     *limit = (*limit * 2).min(PAGE_MAX);
@@ -105,8 +110,12 @@ fn fitting(page: &[QueuedNotice]) -> usize {
 }
 
 /// Schedules the wakes for `notices`. Returns the conversations with a recipient whose database is down.
-async fn schedule(push: &Push, notices: &[&Notice]) -> Result<BTreeSet<ConversationId>, Report> {
+async fn schedule(
+    push: &Push,
+    notices: &[(&Notice, Option<Seq>)],
+) -> Result<BTreeSet<ConversationId>, Report> {
     let runtime = &*push.runtime;
+    let notices = &Box::pin(obsolete::live_notices(runtime, notices)).await?;
     let (mut recipients, mut postponed) = (BTreeMap::<AccountId, Vec<&Notice>>::new(), BTreeSet::new());
     for (account, notice) in recipients_of(runtime, notices).await? {
         if runtime.databases.is_down(account.as_bytes()) {
@@ -140,11 +149,11 @@ async fn schedule(push: &Push, notices: &[&Notice]) -> Result<BTreeSet<Conversat
 /// Pairs each recipient with the newest notice of another account, per conversation.
 async fn recipients_of<'a>(
     runtime: &Runtime,
-    notices: &[&'a Notice],
+    notices: &'a [Notice],
 ) -> Result<Vec<(AccountId, &'a Notice)>, Report> {
     let mut recipients = Vec::with_capacity(notices.len());
     let mut rooms: BTreeMap<ConversationId, Vec<&Notice>> = BTreeMap::new();
-    for notice in notices.iter().copied() {
+    for notice in notices {
         match &notice.audience {
             Audience::Account(account) => recipients.push((account.clone(), notice)),
             Audience::Room(_) => rooms.entry(notice.message.conversation).or_default().push(notice),

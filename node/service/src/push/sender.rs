@@ -3,7 +3,7 @@
 //! A wake stays due until its outcome is stored, so a crash can repeat it but cannot lose it.
 
 use super::positions::{self, Positions, member};
-use super::{POLL, Push};
+use super::{POLL, Push, obsolete};
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -82,10 +82,14 @@ impl Sender {
         due.truncate(limit - self.unfinished.len());
         // If the check fails, a needless wake is better than a blocked queue.
         let needless = needless(runtime, &due, now_ms).await.unwrap_or_default();
+        let accounts = due.iter().map(|(device, _)| device.account.clone()).collect();
+        let locked_out = Box::pin(obsolete::locked_out(runtime, accounts))
+            .await
+            .unwrap_or_default();
         for (device, sent) in due {
             self.unfinished.insert(device.clone());
             let is_abandoned = sent.pending.is_none_or(|pending| pending.is_abandoned(now_ms));
-            if is_abandoned || needless.contains(&device) {
+            if is_abandoned || needless.contains(&device) || locked_out.contains(&device.account) {
                 let label = if is_abandoned { "abandoned" } else { "cancelled" };
                 runtime.metrics.push_wake(self.provider.name(), label);
                 let change = Change::Attempted {
@@ -104,20 +108,23 @@ impl Sender {
     }
 }
 
-/// Returns the devices of delayed wakes that have caught up or muted the conversation in the meantime.
+/// Returns the devices of delayed wakes that have caught up or muted the conversation in the meantime, or whose messages are erased.
 async fn needless(
     runtime: &Runtime,
     due: &[(DeviceId, Registration)],
     now_ms: i64,
 ) -> Result<HashSet<DeviceId>, Report> {
     let stale_ms = now_ms - runtime.config.push.delay_millis.cast_signed() - RECHECK_AFTER_MS;
-    let (mut delayed, mut members) = (Vec::new(), BTreeSet::new());
+    let (mut delayed, mut members, mut single) = (Vec::new(), BTreeSet::new(), Vec::new());
     for (device, registration) in due {
         if let (Some(pending), Some(reason)) = (registration.pending, registration.reason)
             && (pending.since_ms < stale_ms || pending.attempts > 0)
         {
             members.insert(member(device, reason));
             delayed.push((device, reason, pending.has_other_conversations));
+            if !pending.has_other_conversations && !runtime.databases.is_down(&reason.conversation.0) {
+                single.push((device, registration, reason));
+            }
         }
     }
     let positions = Positions::read(runtime, members.clone()).await?;
@@ -125,7 +132,12 @@ async fn needless(
     delayed.retain(|(device, reason, has_others)| {
         positions.has_passed(device, *reason) || (!has_others && muted.contains(&member(device, *reason)))
     });
-    Ok(delayed.into_iter().map(|(device, ..)| device.clone()).collect())
+    let erased = Box::pin(obsolete::erased(runtime, &positions, &single)).await?;
+    Ok(delayed
+        .into_iter()
+        .map(|(device, ..)| device.clone())
+        .chain(erased)
+        .collect())
 }
 
 /// Makes one request, and counts and logs its outcome.

@@ -13,6 +13,7 @@ use tim_core::placement;
 use tim_core::push::{Audience, MessageRef, Notice};
 
 use crate::admit::{Admitted, BY_CONVERSATION, Wanted};
+use crate::contents::Fields;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -55,6 +56,8 @@ fn newest_seq(version: i64) -> Seq {
 pub struct QueuedNotice {
     /// `None` if the row is damaged.
     pub notice: Option<Notice>,
+    /// Set if the notice continues a checked one: it also stands for the sender's messages between this position and its own.
+    pub checked: Option<Seq>,
     slot: Slot,
     id: RowKey,
     /// The sender's newest message when the row was read, and that time.
@@ -227,10 +230,12 @@ impl Database {
         read_ms: i64,
     ) -> Result<QueuedNotice, sea_orm::DbErr> {
         let id = read::key(row, 1)?;
+        let plain = self.open_sealed(place(&OUTBOX, &[&id]), row.try_get_by_index(2)?);
+        let plain = plain.unwrap_or_default();
+        let mut fields = Fields(&plain);
         Ok(QueuedNotice {
-            notice: self
-                .decrypt(place(&OUTBOX, &[&id]), row.try_get_by_index(2)?)
-                .ok(),
+            notice: fields.required().ok(),
+            checked: fields.added().unwrap_or_default(),
             slot: Slot(row.try_get_by_index::<i32>(0)?.unsigned_abs()),
             id,
             newest: newest_seq(row.try_get_by_index(3)?),
@@ -287,7 +292,9 @@ impl Transaction {
                     } else {
                         now_ms
                     };
-                    row[SEALED] = Cell::Bytes(self.database.encrypt(place(&OUTBOX, &[&queued.id]), &next)?);
+                    // Older nodes ignore the second field.
+                    let fields = (next, Some(notice.message.seq));
+                    row[SEALED] = Cell::Bytes(self.database.encrypt(place(&OUTBOX, &[&queued.id]), &fields)?);
                 }
                 (Checked::Done, _) if self.is_quiet(queued.slot) => {
                     deleted.push(row);

@@ -30,6 +30,13 @@ pub(crate) async fn register(database: &Database, pairs: &[Pair]) {
 pub(crate) async fn wake(database: &Database, pair: &Pair, room: ConversationId) {
     register(database, std::slice::from_ref(pair)).await;
     database.push_notices(NOW_MS, NOW_MS, 20).await.unwrap();
+    database.are_live(&[((pair.id, Seq(3)), EPOCH)]).await.unwrap();
+    database.live_entries(&[((room, Seq(3)), EPOCH)]).await.unwrap();
+    database.is_cancelled_room(EPOCH, &room).await.unwrap();
+    database
+        .are_blocked(&[(pair.other.clone(), EPOCH)], NOW_MS)
+        .await
+        .unwrap();
     database.members_of_rooms(&[(room, EPOCH)]).await.unwrap();
     database
         .push_registrations(&[(pair.other.clone(), EPOCH)], NOW_MS)
