@@ -98,7 +98,12 @@ pub enum Error {
 
 impl From<Report> for Error {
     fn from(report: Report) -> Self {
-        Self::Database(report.cause())
+        match report.cause() {
+            cause if *cause == node::REGISTRAR_UNAVAILABLE => {
+                Self::Unavailable(cause, report.observed().to_owned())
+            }
+            cause => Self::Database(cause),
+        }
     }
 }
 

@@ -8,7 +8,7 @@ mod record;
 
 use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
-use tim_core::border::account::{CredentialChange, Stamps};
+use tim_core::border::account::{CredentialChange, NameBinding, Stamps};
 use tim_core::id::{AccountId, Epoch, Slot};
 use tim_core::placement;
 
@@ -44,6 +44,8 @@ pub struct Account {
     pub profile: Vec<u8>,
     /// When its sessions and login tokens were last revoked, in Unix milliseconds; 0 if never.
     pub revoked_ms: i64,
+    /// The login name that it belongs to. `None` if names are IDs, or until the first login of an account created without a name.
+    pub name: Option<NameBinding>,
 }
 
 /// A value that rises whenever an account's access is revoked. A session or login token records the stamp under which it was
@@ -113,7 +115,7 @@ struct Stored {
 }
 
 /// The sealed form of the credential. `revoked_ms` follows it in rows that have been revoked; older nodes ignore those bytes.
-/// The stamps come last.
+/// The stamps and the name binding come last. A 0.2.0 node drops the binding when it rewrites the row.
 #[derive(Serialize, Deserialize)]
 struct Credential {
     id: AccountId,
@@ -121,8 +123,8 @@ struct Credential {
     created_ns: i64,
 }
 
-/// The credential, `revoked_ms` and the stamps.
-type CredentialFields = (Credential, i64, Option<Stamps>);
+/// The credential, `revoked_ms`, the stamps and the name binding.
+type CredentialFields = (Credential, i64, Option<Stamps>, Option<NameBinding>);
 
 impl Credential {
     fn encode(account: &Account, stamps: Option<&Stamps>) -> postcard::Result<Vec<u8>> {
@@ -132,6 +134,9 @@ impl Credential {
             created_ns: account.created_ns,
         };
         match (account.revoked_ms, stamps) {
+            (revoked_ms, stamps) if account.name.is_some() => {
+                postcard::to_stdvec(&(credential, revoked_ms, stamps, account.name))
+            }
             (0, None) => postcard::to_stdvec(&credential),
             (revoked_ms, None) => postcard::to_stdvec(&(credential, revoked_ms)),
             (revoked_ms, stamps) => postcard::to_stdvec(&(credential, revoked_ms, stamps)),
@@ -140,7 +145,12 @@ impl Credential {
 
     fn decode(plain: &[u8]) -> postcard::Result<CredentialFields> {
         let mut fields = Fields(plain);
-        Ok((fields.required()?, fields.added()?, fields.added()?))
+        Ok((
+            fields.required()?,
+            fields.added()?,
+            fields.added()?,
+            fields.added()?,
+        ))
     }
 }
 
@@ -328,7 +338,7 @@ impl Database {
         row: &QueryResult,
         column: usize,
     ) -> Result<Option<Stored>, StoreError> {
-        let Some((credential, revoked_ms, stamps)) = self.opened_credential(key, row, column)? else {
+        let Some((credential, revoked_ms, stamps, name)) = self.opened_credential(key, row, column)? else {
             return Ok(None);
         };
         let profile = row.try_get_by_index::<Vec<u8>>(column + 1);
@@ -343,6 +353,7 @@ impl Database {
             created_ns: credential.created_ns,
             profile: self.open_sealed(place, profile.map_err(|error| self.error(error))?)?,
             revoked_ms,
+            name,
         };
         let version = row.try_get_by_index(column + 2);
         Ok(Some(Stored {
@@ -400,7 +411,7 @@ impl Transaction {
             let place = read::place(&row, 0).map_err(|error| self.database.error(error))?;
             let opened = self.database.opened_credential(&wanted[place].keys[0], &row, 1)?;
             found[place] = Ok(opened
-                .map(|(credential, revoked_ms, _)| SecurityStamp::of(credential.created_ns, revoked_ms)));
+                .map(|(credential, revoked_ms, ..)| SecurityStamp::of(credential.created_ns, revoked_ms)));
         }
         Ok(found)
     }

@@ -177,6 +177,7 @@ async fn fill(database: &Database) -> Vec<Pair> {
                 created_ns: NOW_NS,
                 profile: Vec::new(),
                 revoked_ms: 0,
+                name: None,
             };
             database.create_account(EPOCH, &made).await.unwrap();
             let token = [id.as_bytes(), b"-token"].concat();

@@ -24,7 +24,7 @@ pub(super) struct Registration {
     domain: Option<String>,
 }
 
-/// Whose id is wanted.
+/// A login name.
 #[derive(Debug, Deserialize, IntoParams, ToSchema)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Named {
@@ -144,13 +144,38 @@ pub(super) async fn find(
     caller: Caller<Read>,
     Params(named): Params<Named>,
 ) -> Result<Json<Account>, Problem> {
-    let id = operations::id_of(&caller.service, &named.name, named.domain.as_deref());
-    let id = id.ok_or_else(Problem::no_such_account)?;
+    let name = operations::login_name(&caller.service, &named.name, named.domain.as_deref());
+    let name = name.ok_or_else(Problem::no_such_account)?;
     let found = caller
-        .read("find_account", operations::find(&caller.service, &id))
+        .read("find_account", operations::find(&caller.service, &name))
         .await?;
     let account = found.id.as_str().to_owned();
     Ok(Json(Account { account }))
+}
+
+/// Binds an account to its login name.
+///
+/// Other names with the same derived ID are then refused. If the account was bound to another name, its sessions and login tokens
+/// are revoked.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/name", tag = "accounts", security(("token" = ["admin"])),
+    operation_id = "bindName", params(("account" = String, Path, description = "Account ID.")), request_body = Named,
+    responses((status = 204, description = "The name is bound."), OrProblem))]
+pub(super) async fn bind_name(
+    caller: Caller<Admin>,
+    Path(account): Path<String>,
+    Body(given): Body<Named>,
+) -> Result<StatusCode, Problem> {
+    let (service, account) = (
+        Arc::clone(&caller.service),
+        operations::account("account", &account)?,
+    );
+    let name = operations::login_name(&service, &given.name, given.domain.as_deref());
+    let name = name.filter(|name| name.id == account);
+    let observed = "this name and domain have another account ID; an account cannot be renamed";
+    let name = name.ok_or_else(|| Problem::field("name", observed))?;
+    let work = async move { Ok(service.accounts.assign_name(&name).await?) };
+    caller.change("bind_name", Some(&account), work).await?;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Resets an account's password. Closes its sessions and revokes its login tokens.

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use tim_catalogue::administration as causes;
 use tim_core::id::AccountId;
 use tim_node_service::Service;
+use tim_node_service::accounts::LoginName;
 use tim_store::Created;
 use tim_wire::{Encoding, TimUserBean, WireStruct};
 use utoipa::ToSchema;
@@ -115,22 +116,21 @@ async fn all(service: &Service, lines: &[String]) -> Result<(Imported, Vec<Accou
 async fn one(service: &Service, line: &str) -> Result<(Created, AccountId), Problem> {
     let line: Line =
         serde_json::from_str(line).map_err(|error| Problem::field("line", &error.to_string()))?;
-    let account = account_of(service, &line)?;
+    let name = account_of(service, &line)?;
     let profile = line.profile.map(TimUserBean::from);
     let profile = profile.map_or_else(Vec::new, |bean| bean.encode_payload(Encoding::Thrift).to_vec());
-    let imported = service
-        .accounts
-        .import(account.clone(), line.password_hash, profile);
-    Ok((imported.await?, account))
+    let imported = service.accounts.import(&name, line.password_hash, profile);
+    Ok((imported.await?, name.id))
 }
 
-fn account_of(service: &Service, line: &Line) -> Result<AccountId, Problem> {
-    if let Some(id) = &line.account {
-        return operations::account("account", id);
-    }
+fn account_of(service: &Service, line: &Line) -> Result<LoginName, Problem> {
     let name = line.name.as_deref().filter(|name| !name.is_empty());
-    let id = name.and_then(|name| operations::id_of(service, name, line.domain.as_deref()));
-    id.ok_or_else(|| {
+    let name = name.and_then(|name| operations::login_name(service, name, line.domain.as_deref()));
+    if let Some(id) = &line.account {
+        let id = operations::account("account", id)?;
+        return Ok(name.filter(|name| name.id == id).unwrap_or_else(|| id.into()));
+    }
+    name.ok_or_else(|| {
         Problem::invalid(
             &causes::INVALID_REQUEST,
             "account",

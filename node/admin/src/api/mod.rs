@@ -65,6 +65,7 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         accounts::register,
         accounts::find,
         import::import,
+        accounts::bind_name,
         accounts::set_password,
         accounts::profile,
         accounts::change_profile,
@@ -175,6 +176,7 @@ pub(super) fn router(state: AdminState) -> Router<AdminState> {
         .route("/accounts/{account}", delete(deletions::delete))
         .route("/accounts/import", post(import::import))
         .route("/deletions", get(deletions::list))
+        .route("/accounts/{account}/name", put(accounts::bind_name))
         .route("/accounts/{account}/password", put(accounts::set_password))
         .route(
             "/accounts/{account}/profile",

@@ -15,7 +15,7 @@ use tim_core::stream::{Form, Operation, Outcome};
 use tim_node_runtime::{clock, random};
 use tim_node_service::accounts::blocks::BlockError;
 use tim_node_service::accounts::online::{LoggedOut, SentAs};
-use tim_node_service::accounts::{Asker, Verified, blocks, online, revocation};
+use tim_node_service::accounts::{Asker, LoginName, Verified, blocks, online, revocation};
 use tim_node_service::{self as service, Body, Error, Principal, Service, profiles, tim};
 use tim_store::Account;
 use tim_wire::{ClientFrame, Command, ConnectionId, LoginToken, Tid, TimAuth, TimMessage, TimUserBean};
@@ -40,9 +40,24 @@ pub(super) fn message_number(text: &str) -> Result<Mid, Problem> {
     }
 }
 
-/// The id that a name and domain have, if they can have one.
+/// Returns `None` for a name that no account can have.
+pub(super) fn login_name(service: &Service, name: &str, domain: Option<&str>) -> Option<LoginName> {
+    LoginName::new(&service.runtime.ids, name, domain)
+}
+
+/// The ID that a registration asks for, for the audit log. It may belong to another name.
 pub(super) fn id_of(service: &Service, name: &str, domain: Option<&str>) -> Option<AccountId> {
-    AccountId::new(service.runtime.ids.account_id(name, domain.unwrap_or_default())).ok()
+    login_name(service, name, domain).map(|name| name.id)
+}
+
+/// Returns the ID of a login name. Fails if the ID belongs to another name, but not if it has no account.
+pub(super) async fn resolve(
+    service: &Service,
+    name: &str,
+    domain: Option<&str>,
+) -> Result<AccountId, Problem> {
+    let name = login_name(service, name, domain).ok_or_else(Problem::no_such_account)?;
+    Ok(service.accounts.resolve(name).await?)
 }
 
 pub(super) fn credentials(name: String, password: String, domain: Option<String>) -> TimAuth {
@@ -63,10 +78,12 @@ pub(super) async fn owner(service: &Service, auth: &TimAuth) -> Result<Option<Ve
     Ok(Box::pin(service.accounts.verify(auth, Asker::Administrator)).await?)
 }
 
-pub(super) async fn find(service: &Service, account: &AccountId) -> Result<Account, Problem> {
-    let found = service.runtime.databases.find_account(account).await;
+pub(super) async fn find(service: &Service, name: &LoginName) -> Result<Account, Problem> {
+    let found = service.runtime.databases.find_account(&name.id).await;
     let found = found.map_err(Problem::database)?;
-    found.ok_or_else(Problem::no_such_account)
+    found
+        .filter(|account| name.matches(account))
+        .ok_or_else(Problem::no_such_account)
 }
 
 pub(super) async fn set_password(

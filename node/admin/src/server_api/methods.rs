@@ -139,10 +139,9 @@ async fn token(caller: &Caller<Admin>, given: AdmToken) -> Result<Ack, Problem> 
                 None => return Ok(Ack::WrongPassword),
             }
         }
-        BY_NAME => {
-            let id = operations::id_of(&service, &name, given.domain.as_deref());
-            id.ok_or_else(Problem::no_such_account)?.into()
-        }
+        BY_NAME => operations::resolve(&service, &name, given.domain.as_deref())
+            .await?
+            .into(),
         BY_NODE => operations::account("name", &name)?.into(),
         other => {
             return Err(Problem::field("admtype", &format!("{other}; valid: 0, 1, 2")));

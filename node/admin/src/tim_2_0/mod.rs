@@ -204,16 +204,13 @@ async fn try_token(Call { caller, input }: Call) -> Result<Ack, Problem> {
 /// The account of that id, else the one that logs in with that name in the domain: published versions of 2.0 know only the
 /// latter. Whether that one exists is not looked for here.
 async fn named(service: &Service, name: &str, domain: Option<&str>) -> Result<AccountId, Problem> {
-    let by_login = operations::id_of(service, name, domain);
-    let account = match operations::account("name", name) {
-        Ok(account) => account,
+    let is_login = operations::login_name(service, name, domain).is_some();
+    match operations::account("name", name) {
+        Ok(account) if !is_login || Box::pin(service.accounts.exists(&account)).await? => Ok(account),
+        Err(problem) if !is_login => Err(problem),
         // Login names may be longer than ids.
-        Err(problem) => return by_login.ok_or(problem),
-    };
-    if Box::pin(service.accounts.exists(&account)).await? {
-        return Ok(account);
+        _ => operations::resolve(service, name, domain).await,
     }
-    Ok(by_login.unwrap_or(account))
 }
 
 async fn register(call: Call) -> Response {
@@ -238,7 +235,7 @@ async fn try_reset_password(Call { caller, input }: Call) -> Result<Ack, Problem
     let service = Arc::clone(&caller.service);
     let name = input.text("loginname")?;
     let domain = input.optional_text("domain")?;
-    let id = operations::id_of(&service, &name, domain.as_deref()).ok_or_else(Problem::no_such_account)?;
+    let id = operations::resolve(&service, &name, domain.as_deref()).await?;
     let work = operations::set_password(service, id.clone(), input.text("pwd")?);
     caller.change("set_password", Some(&id), work).await?;
     Ok(Ack::named(&name))

@@ -3,6 +3,7 @@
 //! An account travels whole. [`AccountRecord::merge`] is commutative, associative and idempotent, so data centres that have
 //! seen the same changes hold the same record, in whatever order and however often the records arrived.
 
+mod name;
 #[cfg(test)]
 mod tests;
 
@@ -14,6 +15,8 @@ use crate::account_keys::AccountKeys;
 use crate::conversation::SentMessages;
 use crate::device::DeviceList;
 use crate::id::{AccountId, DataCenterNumber, DeviceClass};
+
+pub use name::{NameBinding, NameDigest};
 
 /// The end of the block on a name that was created twice: the last millisecond of the year 9999. Administrators' blocks end at
 /// whole seconds, so the value is unambiguous.
@@ -182,6 +185,9 @@ pub struct LiveAccount {
     pub devices: DeviceList,
     /// The end-to-end encryption keys.
     pub keys: Option<Box<AccountKeys>>,
+    /// Travels beside the record, because 0.2.0 refuses a longer one; see [`AccountRecord::encode_name`].
+    #[serde(skip)]
+    pub name: Option<NameBinding>,
 }
 
 impl std::fmt::Debug for LiveAccount {
@@ -218,6 +224,7 @@ impl LiveAccount {
         self.stamps.revoked != before.stamps.revoked
             || password(self) != password(before)
             || (self.is_duplicate() && !before.is_duplicate())
+            || (self.name.zip(before.name)).is_some_and(|(name, before)| name.digest != before.digest)
     }
 
     /// Returns the part that an address's two hosts share: profile, devices and keys. Merged into an account that was created at
@@ -257,12 +264,14 @@ impl LiveAccount {
             classes: &self.classes | &other.classes,
             devices: self.devices.merge(&other.devices),
             keys: self.keys.as_ref().max(other.keys.as_ref()).cloned(),
+            name: self.name.max(other.name),
         }
     }
 }
 
 /// Whether an account exists.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::large_enum_variant, reason = "nearly all records are live")]
 pub enum AccountState {
     /// It exists.
     Live(LiveAccount),
@@ -295,8 +304,18 @@ impl AccountRecord {
             classes: BTreeSet::new(),
             devices: DeviceList::default(),
             keys: None,
+            name: None,
         });
         Self { id, state }
+    }
+
+    /// Returns the record with this name binding.
+    #[must_use]
+    pub fn with_name(mut self, name: Option<NameBinding>) -> Self {
+        if let AccountState::Live(account) = &mut self.state {
+            account.name = name;
+        }
+        self
     }
 
     /// Returns the account unless it is deleted.
@@ -334,6 +353,24 @@ impl AccountRecord {
     pub fn encode(&self) -> Vec<u8> {
         // Writing to a vector cannot fail.
         postcard::to_extend(self, vec![FORMAT]).unwrap_or_default()
+    }
+
+    /// Encodes the name binding. The result is empty if there is none.
+    #[must_use]
+    pub fn encode_name(&self) -> Vec<u8> {
+        let name = self.live().and_then(|account| account.name);
+        name.and_then(|name| postcard::to_extend(&name, Vec::new()).ok())
+            .unwrap_or_default()
+    }
+
+    /// Decodes the results of [`Self::encode`] and [`Self::encode_name`].
+    ///
+    /// # Errors
+    /// As for [`Self::decode`].
+    pub fn decode_with_name(bytes: &[u8], name: &[u8]) -> Result<Self, MalformedRecord> {
+        let name = (!name.is_empty()).then(|| postcard::from_bytes(name)).transpose();
+        let name = name.map_err(|_| MalformedRecord("invalid name binding"))?;
+        Ok(Self::decode(bytes)?.with_name(name))
     }
 
     /// Decodes and validates the result of [`Self::encode`].

@@ -128,6 +128,7 @@ impl Databases {
                     created_ns: crate::clock::wall_ns(),
                     profile: Vec::new(),
                     revoked_ms: 0,
+                    name: None,
                 };
                 self.create_account(&account).await?;
             }

@@ -1,7 +1,7 @@
 //! Accounts that come with hashes of another engine: the reference engine's, which are replaced by ours when their passwords are first
 //! seen.
 
-use super::{Accounts, Asker, passwords};
+use super::{Accounts, Asker, LoginName, passwords};
 use crate::error::Error;
 use tim_core::border::account::CredentialChange;
 use tim_core::id::AccountId;
@@ -80,12 +80,12 @@ impl Accounts {
     #[crate::boxed]
     pub async fn import(
         &self,
-        account: AccountId,
+        name: &LoginName,
         password_hash: String,
         profile: Vec<u8>,
     ) -> Result<Created, Error> {
         self.users.refuse_changes()?;
-        if !self.runtime.ids.is_valid(account.as_str()) {
+        if !self.runtime.ids.is_valid(name.id.as_str()) {
             return Err(super::parameters(
                 "account: not a valid account ID for this cluster",
             ));
@@ -93,13 +93,20 @@ impl Accounts {
         let stored = stored(password_hash).await;
         let password_hash = stored.map_err(|error| super::parameters(&format!("passwordHash: {error}")))?;
         let made = Account {
-            id: account,
+            id: name.id.clone(),
             password_hash,
             created_ns: clock::wall_ns(),
             profile,
             revoked_ms: 0,
+            name: name.binding(),
         };
-        self.create_account(&made).await
+        let created = self.create_account(&made).await?;
+        if created == Created::Exists && self.is_taken(name).await? {
+            return Err(super::parameters(
+                "name: another name has the same account ID; choose a different one",
+            ));
+        }
+        Ok(created)
     }
 }
 

@@ -23,6 +23,8 @@ pub(super) struct Authenticated {
     pub(super) extend: Option<BTreeMap<String, String>>,
     /// The stamp under which the credential was checked; `None` for the current one.
     pub(super) stamp: Option<SecurityStamp>,
+    /// See [`Verified::reread`].
+    pub(super) reread: Option<Instant>,
     /// The login token, which is claimed only after every other check has passed.
     pub(super) token: Option<Presented>,
 }
@@ -35,6 +37,7 @@ impl Authenticated {
             domain: auth.domain.clone(),
             extend: auth.extend.clone(),
             stamp: None,
+            reread: None,
             token: None,
         }
     }
@@ -42,6 +45,7 @@ impl Authenticated {
     fn verified(verified: Verified, auth: &TimAuth) -> Self {
         Self {
             stamp: verified.stamp,
+            reread: verified.reread,
             ..Self::new(verified.account, auth)
         }
     }
@@ -120,16 +124,22 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         domain,
         extend,
         stamp,
+        reread,
         token,
     } = principal;
-    let blocked = accounts.runtime.databases.blocked_until(&account).await;
-    if let Some(until_ms) = blocked? {
+    let mut blocked = accounts.runtime.databases.blocked_until(&account).await?;
+    if blocked.is_some() && accounts.replicates() {
+        // Another data centre may have lifted the block. Unless it says so, the block stands.
+        _ = Box::pin(accounts.refresh(&account)).await;
+        blocked = accounts.runtime.databases.blocked_until(&account).await?;
+    }
+    if let Some(until_ms) = blocked {
         return Err(Error::Banned { until_ms });
     }
     if accounts.is_address(&account) && !Box::pin(accounts.has_valid_owner(&account)).await? {
         return Err(Error::WrongToken);
     }
-    let stamp_read = stamp.is_none().then(clock::ordered_now);
+    let stamp_read = stamp.is_none().then(clock::ordered_now).or(reread);
     let stamp = match stamp {
         Some(stamp) => stamp,
         None => revocation::current_stamp(&accounts.runtime, &account)

@@ -2,7 +2,7 @@
 
 use super::login::Authenticated;
 use super::token_sessions::Presented;
-use super::{Accounts, Asker, Verified, jwt, revocation};
+use super::{Accounts, Asker, LoginName, Verified, jwt, revocation};
 use crate::error::Error;
 use tim_core::id::AccountId;
 use tim_node_runtime::databases::token_record::TokenRecord;
@@ -78,16 +78,16 @@ impl Accounts {
             self.guessed_wrong(asker);
             Error::WrongToken
         };
-        let account = identity.account(&self.runtime.ids, auth).ok_or_else(wrong)?;
+        let name = identity.account(&self.runtime.ids, auth).ok_or_else(wrong)?;
         if !self.callback_agrees_to_jwt((auth, &identity), asker).await? {
             return Err(Error::RejectedByCallback);
         }
-        if !self.open_for_jwt(tokens, &account).await? {
+        if !self.open_for_jwt(tokens, &name).await? {
             return Err(wrong());
         }
         Ok(Some(Authenticated {
             domain: identity.domain,
-            ..Authenticated::new(account, auth)
+            ..Authenticated::new(name.id, auth)
         }))
     }
 
@@ -102,8 +102,10 @@ impl Accounts {
         };
         let unused = self.runtime.databases.find_token(token).await;
         let record = match unused? {
-            Some(record) if !self.names_owner(auth, &record.owner) => return Err(Error::WrongToken),
-            Some(record) => record,
+            Some(record) => match self.names_owner(auth, &record.owner).await? {
+                true => record,
+                false => return Err(Error::WrongToken),
+            },
             None => match Box::pin(self.find_resumable((auth, token), asker)).await? {
                 Some(record) => record,
                 None => return Ok(None),
@@ -131,6 +133,7 @@ impl Accounts {
             domain: owner.domain.or_else(|| auth.domain.clone()),
             extend: owner.extend.or_else(|| auth.extend.clone()),
             stamp: Some(current),
+            reread: None,
             // Not taken yet: who has named somebody else by mistake, is to come again later, or came while a database was away, has
             // another try.
             token: Some(Presented {
@@ -143,16 +146,18 @@ impl Accounts {
 
     /// Whether a login names the owner of its token, if it names anybody: one generation of clients does. It says the name
     /// that the token was asked for with, which is the account's id where a backend asked by that.
-    fn names_owner(&self, auth: &TimAuth, owner: &Tid) -> bool {
+    async fn names_owner(&self, auth: &TimAuth, owner: &Tid) -> Result<bool, Error> {
         let given = |text: &&str| !text.is_empty();
         let Some(name) = auth.name.as_deref().filter(given) else {
-            return true;
+            return Ok(true);
         };
         if name == owner.node || !self.users.have_ids_of_their_names() {
-            return true;
+            return Ok(true);
         }
         let domain = auth.domain.as_deref().filter(given);
-        let domain = domain.or(owner.domain.as_deref()).unwrap_or_default();
-        self.runtime.ids.account_id(name, domain) == owner.node
+        match LoginName::new(&self.runtime.ids, name, domain.or(owner.domain.as_deref())) {
+            Some(name) if name.id.as_str() == owner.node => Ok(!self.is_taken(&name).await?),
+            _ => Ok(false),
+        }
     }
 }

@@ -13,7 +13,9 @@ pub mod imported;
 mod jwt;
 pub mod login;
 mod login_tokens;
+mod lookups;
 pub mod named_devices;
+mod names;
 pub mod online;
 pub mod password_change;
 mod passwords;
@@ -37,6 +39,7 @@ use callback::Callback;
 use deletion::DeletionNews;
 pub use devices::limits as device_limits;
 use existing::Existing;
+pub use names::LoginName;
 pub use passwords::hash_once as hash_password;
 use passwords::{HashError, PasswordWorkers};
 use remembered::Remembered;
@@ -55,7 +58,7 @@ pub struct Accounts {
     workers: PasswordWorkers,
     pub remembered: Remembered,
     existing: Existing,
-    lookups: registrar::Lookups,
+    lookups: lookups::Lookups,
     pub deletion_news: DeletionNews,
     /// Blocks that this node was told of lately.
     pub block_news: BlockNews,
@@ -102,7 +105,7 @@ impl Accounts {
             ),
             address_rates: AddressRates::new(&config.limits),
             existing: Existing::new(&config.accounts.deletion),
-            lookups: registrar::Lookups::default(),
+            lookups: lookups::Lookups::default(),
             deletion_news: DeletionNews::default(),
             tokens: jwt::Tokens::new(&config.accounts.jwt, Arc::clone(board)),
             users: Users::new(config, board),

@@ -72,6 +72,7 @@ impl Accounts {
             return Ok(PasswordChange::WrongPassword);
         }
         self.may_guess(asker)?;
+        let refreshed = Box::pin(self.refresh(account)).await;
         // Knowing one of the two passwords does not decide whose account it is.
         if self.is_duplicate(account).await? {
             let until_ms = DUPLICATE_BLOCKED_UNTIL_MS;
@@ -86,7 +87,7 @@ impl Accounts {
         });
         if !self.workers.verify(asker, old, Some(present)).await? {
             self.guessed_wrong(asker);
-            return Ok(PasswordChange::WrongPassword);
+            return refreshed.map(|()| PasswordChange::WrongPassword);
         }
         let fresh = marks::replacing(&stored, self.workers.hash(asker, new).await?);
         let replaced = replace_hash(self, account, (Some(stored.as_str()), &fresh), session);

@@ -2,20 +2,16 @@
 
 use super::{Accounts, replication};
 use crate::error::Error;
-use bytes::Bytes;
-use parking_lot::Mutex;
 use std::error::Error as _;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::border::account::{AccountRecord, LiveAccount};
-use tim_core::id::{AccountId, DataCenterNumber};
+use tim_core::id::DataCenterNumber;
 use tim_node_runtime::datacenters::{DataCenters, MESSAGE_BYTES_MAX};
-use tim_node_runtime::log_limit::LogLimit;
 use tim_proto::border::v1::accounts_client::AccountsClient;
-use tim_proto::border::v1::{CreateAccountRequest, CreateAccountResponse, FetchAccountRequest};
+use tim_proto::border::v1::{CreateAccountRequest, CreateAccountResponse};
 use tim_store::{Account, Created};
-use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tonic::transport::Channel;
 
 /// How long a creation waits for a connection to the registrar.
@@ -25,32 +21,8 @@ const CREATE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many error responses end a creation earlier.
 const ERROR_RESPONSES_MAX: u32 = 3;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// The longest delay that a lookup adds to a request for an unknown account.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long lookups are skipped after one has failed.
-const LOOKUP_BACKOFF: Duration = Duration::from_secs(5);
-/// Concurrent lookups per node. Further ones are skipped.
-const LOOKUPS_MAX: usize = 64;
 
-/// Limits the requests to the registrar that clients can cause.
-#[derive(Debug)]
-pub(super) struct Lookups {
-    permits: Semaphore,
-    failed: Mutex<Option<Instant>>,
-    log: LogLimit,
-}
-
-impl Default for Lookups {
-    fn default() -> Self {
-        Self {
-            permits: Semaphore::new(LOOKUPS_MAX),
-            failed: Mutex::default(),
-            log: LogLimit::default(),
-        }
-    }
-}
-
-fn client(channel: Channel) -> AccountsClient<Channel> {
+pub(super) fn client(channel: Channel) -> AccountsClient<Channel> {
     AccountsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
@@ -92,11 +64,12 @@ impl Accounts {
             return Err(unavailable("this data centre is not active"));
         }
         let (hash, profile) = (account.password_hash.clone(), account.profile.clone());
-        let wanted = AccountRecord::new(account.id.clone(), account.created_ns, hash, profile);
-        let response = request_creation(data_centers, registrar, wanted.encode().into()).await;
+        let wanted =
+            AccountRecord::new(account.id.clone(), account.created_ns, hash, profile).with_name(account.name);
+        let response = request_creation(data_centers, registrar, &wanted).await;
         let response = response.map_err(|reason| unavailable(&reason))?;
-        let record =
-            replication::decode(&response.record).map_err(|report| unavailable(report.observed()))?;
+        let record = replication::decode(&response.record, &response.name)
+            .map_err(|report| unavailable(report.observed()))?;
         self.merge(&record, registrar).await?;
         Ok(if response.created {
             Created::New
@@ -121,6 +94,7 @@ impl Accounts {
             created_ns: new.stamps.created_ns(),
             profile: new.profile.clone(),
             revoked_ms: 0,
+            name: new.name,
         };
         let created = self.runtime.databases.create_account(&account).await?;
         let record = self.runtime.databases.account_record(&account.id).await?;
@@ -135,62 +109,24 @@ impl Accounts {
             record,
         ))
     }
-
-    /// Finds an account, even if another data centre has created it a moment ago.
-    pub(super) async fn find(&self, id: &AccountId) -> Result<Option<Account>, Report> {
-        match self.runtime.databases.find_account(id).await? {
-            None if self.replicates() => Box::pin(self.fetch(id)).await,
-            found => Ok(found),
-        }
-    }
-
-    /// Fetches an account that is missing here from the registrar, and stores it. Returns `None` at once if the registrar is
-    /// known to be unavailable.
-    pub(super) async fn fetch(&self, id: &AccountId) -> Result<Option<Account>, Report> {
-        let Some((record, registrar)) = self.look_up(id).await else {
-            return Ok(None);
-        };
-        self.merge(&record, registrar).await?;
-        self.runtime.databases.find_account(id).await
-    }
-
-    async fn look_up(&self, id: &AccountId) -> Option<(AccountRecord, DataCenterNumber)> {
-        let data_centers = self.runtime.data_centers.as_ref().filter(|_| self.replicates())?;
-        let registrar = data_centers.registrar();
-        let channel = data_centers.channel(registrar)?;
-        let failed = *self.lookups.failed.lock();
-        if failed.is_some_and(|failed| failed.elapsed() < LOOKUP_BACKOFF) {
-            return None;
-        }
-        let _permit = self.lookups.permits.try_acquire().ok()?;
-        let account = id.as_str().to_owned();
-        let mut client = client(channel);
-        let request = client.fetch_account(FetchAccountRequest { account });
-        let Ok(Ok(response)) = timeout(LOOKUP_TIMEOUT, request).await else {
-            *self.lookups.failed.lock() = Some(Instant::now());
-            return None;
-        };
-        let record = replication::decode(&response.into_inner().record?).ok()?;
-        Some((record, registrar))
-    }
 }
 
 /// Sends the same request until the registrar responds. The error is the reason for giving up.
 async fn request_creation(
     data_centers: &DataCenters,
     registrar: DataCenterNumber,
-    record: Bytes,
+    wanted: &AccountRecord,
 ) -> Result<CreateAccountResponse, String> {
+    let request = CreateAccountRequest {
+        record: wanted.encode().into(),
+        name: wanted.encode_name().into(),
+    };
     let connected = timeout(CONNECT_TIMEOUT, data_centers.connected(registrar)).await;
     let mut channel = connected.map_err(|_| "not connected")?;
     let attempts = async {
         let mut error_responses = 0;
         loop {
-            let record = record.clone();
-            let status = match client(channel)
-                .create_account(CreateAccountRequest { record })
-                .await
-            {
+            let status = match client(channel).create_account(request.clone()).await {
                 Ok(response) => return Ok(response.into_inner()),
                 Err(status) => status,
             };

@@ -34,7 +34,8 @@ impl Accounts {
     #[crate::boxed]
     pub async fn create(&self, auth: &TimAuth, asker: Asker) -> Result<AccountId, Error> {
         self.users.refuse_changes()?;
-        let (id, password) = credentials(&self.runtime, auth)?;
+        let (name, password) = credentials(&self.runtime, auth)?;
+        let id = name.id.clone();
         if self.there(&id).await? {
             return Err(Error::AccountExists);
         }
@@ -44,6 +45,7 @@ impl Accounts {
             created_ns: clock::wall_ns(),
             profile: Vec::new(),
             revoked_ms: 0,
+            name: name.binding(),
         };
         match self.create_account(&account).await? {
             Created::New => {

@@ -11,8 +11,8 @@ use tim_store::Merged;
 const REKEY_WAIT: Duration = Duration::from_secs(2);
 
 /// Decodes a record from another data centre.
-pub fn decode(bytes: &[u8]) -> Result<AccountRecord, Report> {
-    AccountRecord::decode(bytes)
+pub fn decode(bytes: &[u8], name: &[u8]) -> Result<AccountRecord, Report> {
+    AccountRecord::decode_with_name(bytes, name)
         .map_err(|error| Report::new(&causes::ACCOUNT_RECORD_MALFORMED, error.to_string()))
 }
 
@@ -97,8 +97,8 @@ mod tests {
     fn record_of_an_unknown_format_is_refused_with_a_code() {
         let record = AccountRecord::new(AccountId::new("alice").unwrap(), 1, "hash".to_owned(), Vec::new());
         let mut bytes = record.encode();
-        assert_eq!(decode(&bytes), Ok(record));
+        assert_eq!(decode(&bytes, &[]), Ok(record));
         bytes[0] += 1;
-        assert_eq!(decode(&bytes).unwrap_err().cause().code, "TIM-N172");
+        assert_eq!(decode(&bytes, &[]).unwrap_err().cause().code, "TIM-N172");
     }
 }

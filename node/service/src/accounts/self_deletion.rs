@@ -1,7 +1,7 @@
 //! Deletion of an account by its own user, who confirms it with a password or a JSON Web Token.
 
 use super::passwords::Stored;
-use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, deletion, imported, jwt};
+use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, LoginName, deletion, imported, jwt};
 use crate::error::Error;
 use crate::principal::Principal;
 use tim_catalogue::node::ISSUER_KEYS_UNREADABLE;
@@ -34,7 +34,7 @@ impl Accounts {
             ..TimAuth::default()
         };
         let is_confirmed = match self.jwt_account(password).await? {
-            Some(owner) => owner == *account,
+            Some(owner) => owner.id == *account && !self.is_taken(&owner).await?,
             None if self.users.are_elsewhere() => {
                 let verified = Box::pin(self.verify(&auth, asker)).await?;
                 verified.is_some_and(|verified| verified.account == *account)
@@ -50,7 +50,7 @@ impl Accounts {
     }
 
     /// Returns the account of a valid token, or `None` if the text may be a password.
-    async fn jwt_account(&self, text: &str) -> Result<Option<AccountId>, Error> {
+    async fn jwt_account(&self, text: &str) -> Result<Option<LoginName>, Error> {
         let Some(tokens) = self.tokens.as_ref().filter(|_| text.matches('.').count() == 2) else {
             return Ok(None);
         };
@@ -68,6 +68,7 @@ impl Accounts {
     async fn has_password(&self, account: &AccountId, auth: &TimAuth, asker: Asker) -> Result<bool, Error> {
         let password = auth.pwd.clone().unwrap_or_default();
         let domain = auth.domain.as_deref().unwrap_or_default();
+        let refreshed = Box::pin(self.refresh(account)).await;
         let stored = self.find(account).await?.map(|found| {
             let hash = found.password_hash;
             Stored::of(hash.clone(), || {
@@ -78,6 +79,7 @@ impl Accounts {
             && self.workers.verify(asker, password, stored).await?;
         if !matches {
             self.guessed_wrong(asker);
+            refreshed?;
         }
         Ok(matches)
     }

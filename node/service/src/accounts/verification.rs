@@ -2,12 +2,13 @@
 
 use super::passwords::Stored;
 use super::users::Found;
-use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, imported, parameters, remembered};
+use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, LoginName, imported, parameters, remembered};
 use crate::error::Error;
 use tim_core::id::AccountId;
-use tim_node_runtime::Runtime;
+use tim_node_runtime::{Runtime, clock};
 use tim_store::{Account, SecurityStamp};
 use tim_wire::TimAuth;
+use tokio::time::Instant;
 
 /// An authenticated account.
 #[derive(Debug)]
@@ -16,11 +17,17 @@ pub struct Verified {
     /// The stamp that was read together with the password hash, so that a password change during the check revokes the result.
     /// `None` if no password of this cluster was checked; the current stamp applies then.
     pub stamp: Option<SecurityStamp>,
+    /// When the account was read again, after a newer record had been merged. That merge's revocation came before the check.
+    pub reread: Option<Instant>,
 }
 
 impl From<AccountId> for Verified {
     fn from(account: AccountId) -> Self {
-        Self { account, stamp: None }
+        Self {
+            account,
+            stamp: None,
+            reread: None,
+        }
     }
 }
 
@@ -45,46 +52,113 @@ impl Accounts {
             let account = Box::pin(self.verify_elsewhere(auth, asker)).await?;
             return Ok(account.map(Verified::from));
         }
-        let (id, password) = credentials(&self.runtime, auth)?;
-        let mut found = self.runtime.databases.find_account(&id).await?;
+        let (name, _) = credentials(&self.runtime, auth)?;
+        let mut found = self.runtime.databases.find_account(&name.id).await?;
         if found.is_none() && self.replicates() {
             self.may_guess(asker)?;
-            found = Box::pin(self.fetch(&id)).await?;
+            found = Box::pin(self.fetch(&name.id)).await?;
         }
-        let stamp = found.as_ref().map(Account::security_stamp);
-        let stored = found.map(|account| account.password_hash);
+        let verified = Box::pin(self.check_password(&name, auth, found.clone(), asker)).await?;
+        if verified.is_some() {
+            return Ok(verified);
+        }
+        self.guessed_wrong(asker);
+        match found {
+            Some(found) if self.replicates() => Box::pin(self.check_newer(&name, auth, &found, asker)).await,
+            _ => Ok(None),
+        }
+    }
+
+    /// Repeats a failed check if another data centre has a newer credential than `tried`.
+    async fn check_newer(
+        &self,
+        name: &LoginName,
+        auth: &TimAuth,
+        tried: &Account,
+        asker: Asker,
+    ) -> Result<Option<Verified>, Error> {
+        let refreshed = self.refresh(&name.id).await;
+        let read = clock::ordered_now();
+        let found = self.runtime.databases.find_account(&name.id).await?;
+        let newer =
+            found.filter(|found| found.password_hash != tried.password_hash || found.name != tried.name);
+        if newer.is_some()
+            && let Some(verified) = Box::pin(self.check_password(name, auth, newer, asker)).await?
+        {
+            return Ok(Some(Verified {
+                reread: Some(read),
+                ..verified
+            }));
+        }
+        // No password would help a blocked account.
+        if refreshed.is_err() && self.runtime.databases.blocked_until(&name.id).await?.is_some() {
+            return Ok(None);
+        }
+        refreshed.map(|()| None)
+    }
+
+    /// Checks a login against the account that has its ID, and binds the account at its first login.
+    async fn check_password(
+        &self,
+        name: &LoginName,
+        auth: &TimAuth,
+        found: Option<Account>,
+        asker: Asker,
+    ) -> Result<Option<Verified>, Error> {
+        let found = found.filter(|account| name.matches(account));
+        let stored = found.as_ref().map(|account| account.password_hash.clone());
+        let is_right = Box::pin(self.is_password(&name.id, auth, stored, asker)).await?;
+        let Some(account) = found.filter(|_| is_right) else {
+            return Ok(None);
+        };
+        // The password is proof enough, so a database that takes no writes leaves the binding to a later login.
+        let is_owner = Box::pin(self.claim(name, &account)).await.unwrap_or(true);
+        Ok(is_owner.then(|| Verified {
+            stamp: Some(account.security_stamp()),
+            ..account.id.into()
+        }))
+    }
+
+    /// Returns whether the login's password matches the stored hash, by the caches or by hashing it.
+    async fn is_password(
+        &self,
+        id: &AccountId,
+        auth: &TimAuth,
+        stored: Option<String>,
+        asker: Asker,
+    ) -> Result<bool, Error> {
+        let password = auth.pwd.as_deref().unwrap_or_default();
         // Of nobody's password as well: who is there must not be seen by the time it takes.
         let tag = self
             .remembered
-            .tag(&id, stored.as_deref().unwrap_or_default(), password);
+            .tag(id, stored.as_deref().unwrap_or_default(), password);
         // Who is remembered here gets in though its address has guessed too often: many clients may have one. Other nodes are asked
         // for nobody who has: that would be cheaper than a hash.
         let within_limit = self.may_guess(asker);
-        let is_tried = within_limit.is_ok() || self.remembered.may_be_tried(&id);
-        if is_tried && self.remembered.knows(&id, &tag) {
+        let is_tried = within_limit.is_ok() || self.remembered.may_be_tried(id);
+        if is_tried && self.remembered.knows(id, &tag) {
             self.runtime.metrics.password_checked("node");
-            return Ok(Some(Verified { account: id, stamp }));
+            return Ok(true);
         }
         within_limit?;
-        if Box::pin(remembered::knows(self, &id, tag)).await && stored.is_some() {
+        if Box::pin(remembered::knows(self, id, tag)).await && stored.is_some() {
             self.runtime.metrics.password_checked("owners");
-            return Ok(Some(Verified { account: id, stamp }));
+            return Ok(true);
         }
         self.runtime.metrics.password_checked("hash");
         let domain = auth.domain.as_deref().unwrap_or_default();
         let found = stored.clone().map(|text| {
-            let before = imported::before_password(&self.runtime, &id, domain, &text);
+            let before = imported::before_password(&self.runtime, id, domain, &text);
             Stored::of(text, || before)
         });
         if !self.workers.verify(asker, password.to_owned(), found).await? {
-            self.guessed_wrong(asker);
-            return Ok(None);
+            return Ok(false);
         }
         if let Some(stored) = stored {
-            let stored = imported::renewed(self, &id, stored, (asker, password)).await;
-            remembered::tell(self, &id, self.remembered.tag(&id, &stored, password));
+            let stored = imported::renewed(self, id, stored, (asker, password)).await;
+            remembered::tell(self, id, self.remembered.tag(id, &stored, password));
         }
-        Ok(Some(Verified { account: id, stamp }))
+        Ok(true)
     }
 
     /// Whose name and password these are, where others know that.
@@ -132,7 +206,7 @@ impl Accounts {
 }
 
 /// Account id and password of a request that has both.
-pub(super) fn credentials<'a>(runtime: &Runtime, auth: &'a TimAuth) -> Result<(AccountId, &'a str), Error> {
+pub(super) fn credentials<'a>(runtime: &Runtime, auth: &'a TimAuth) -> Result<(LoginName, &'a str), Error> {
     let text = |field: &'a Option<String>| field.as_deref().unwrap_or_default();
     let (name, password, domain) = (text(&auth.name), text(&auth.pwd), text(&auth.domain));
     for (field, value) in [("auth.name", name), ("auth.pwd", password)] {
@@ -148,10 +222,8 @@ pub(super) fn credentials<'a>(runtime: &Runtime, auth: &'a TimAuth) -> Result<(A
             "auth.domain: longer than {CREDENTIAL_BYTES_MAX} bytes"
         )));
     }
-    let id = runtime.ids.account_id(name, domain);
-    let valid = runtime.ids.is_valid(&id);
-    match AccountId::new(id) {
-        Ok(id) if valid => Ok((id, password)),
+    match LoginName::new(&runtime.ids, name, Some(domain)) {
+        Some(name) if runtime.ids.is_valid(name.id.as_str()) => Ok((name, password)),
         _ => Err(parameters(
             "auth.name: used as the account ID, so it must be 1 to 64 bytes without '|' or byte 131",
         )),

@@ -525,7 +525,7 @@ pub static REGISTRAR_UNAVAILABLE: Cause = Cause {
     reason: "RegistrarUnavailable",
     what: "The data centre that creates accounts is unavailable.",
     why: "The registrar, the lowest-numbered data centre that is not retired, is unreachable, or it or this data centre is still synchronising.",
-    meaning: "New accounts cannot be created here. Existing accounts can log in and send messages.",
+    meaning: "New accounts cannot be created here, and requests that name an account unknown here fail. Known accounts can log in and send messages.",
     remedy: "retry later; if the registrar is lost for good, mark it as retired in every data centre",
     severity: Severity::Retried,
 };

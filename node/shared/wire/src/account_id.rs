@@ -91,6 +91,12 @@ impl IdScheme {
         }
     }
 
+    /// Returns whether IDs are checksums of names, so that several names can have the same.
+    #[must_use]
+    pub fn derives_ids(&self) -> bool {
+        !self.free_form
+    }
+
     /// Returns whether [`Self::with_addresses`] applies.
     #[must_use]
     pub fn has_addresses(&self) -> bool {

@@ -364,6 +364,7 @@ impl Transaction {
             classes: self.classes_of(&id).await?,
             devices: self.device_list(&id).await?.0,
             keys: self.account_keys(&id).await?.map(Box::new),
+            name: stored.account.name,
         });
         Ok(Some((AccountRecord { id, state }, Some(stored))))
     }
@@ -419,6 +420,7 @@ impl Transaction {
             created_ns: after.stamps.created_ns(),
             profile: after.profile.clone(),
             revoked_ms: 0,
+            name: after.name,
         };
         let (before, stored) = known.unzip();
         if let (Some(before), Some(stored)) = (before, &stored) {

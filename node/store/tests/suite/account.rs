@@ -26,6 +26,7 @@ fn alice() -> Account {
         created_ns: 42,
         profile: Vec::new(),
         revoked_ms: 0,
+        name: None,
     }
 }
 

@@ -70,6 +70,7 @@ impl Site {
             created_ns,
             profile: Vec::new(),
             revoked_ms: 0,
+            name: None,
         };
         self.database.create_account(EPOCH, &account).await.unwrap()
     }

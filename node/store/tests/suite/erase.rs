@@ -36,6 +36,7 @@ fn made(id: &AccountId) -> Account {
         created_ns: 42,
         profile: b"what alice says of herself".to_vec(),
         revoked_ms: 0,
+        name: None,
     }
 }
 

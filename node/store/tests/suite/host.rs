@@ -64,6 +64,7 @@ async fn create(database: &Database, id: &AccountId, password_hash: &str) {
         created_ns: 1,
         profile: Vec::new(),
         revoked_ms: 0,
+        name: None,
     };
     database.create_account(EPOCH, &account).await.unwrap();
 }

@@ -209,6 +209,7 @@ async fn newer_account_is_an_error_and_is_not_overwritten(engine: Engine) {
         created_ns: NOW_NS,
         profile: b"profile".to_vec(),
         revoked_ms: 0,
+        name: None,
     };
     database.create_account(EPOCH, &alice).await.unwrap();
     let set_version = async |version| {

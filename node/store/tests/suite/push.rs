@@ -150,6 +150,7 @@ async fn registration_ends_with_its_device_its_account_or_its_lifetime(engine: E
         created_ns: 1,
         profile: Vec::new(),
         revoked_ms: 0,
+        name: None,
     };
     database.create_account(EPOCH, &made).await.unwrap();
     let identity = Identity::explicit("phone", DeviceClass(1), None).unwrap();

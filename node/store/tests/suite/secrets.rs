@@ -86,6 +86,7 @@ async fn nothing_that_people_wrote_is_readable(engine: Engine) {
         created_ns: 1,
         profile: CANARIES[4].as_bytes().to_vec(),
         revoked_ms: 0,
+        name: None,
     };
     database.create_account(EPOCH, &one).await.unwrap();
     database

@@ -82,6 +82,7 @@ impl Site {
             created_ns: NOW_NS,
             profile: Vec::new(),
             revoked_ms: 0,
+            name: None,
         };
         self.database.create_account(EPOCH, &account).await.unwrap();
     }

@@ -221,6 +221,7 @@ fn person(name: &str) -> Account {
         created_ns: NOW_NS,
         profile: name.as_bytes().to_vec(),
         revoked_ms: 0,
+        name: None,
     }
 }
 

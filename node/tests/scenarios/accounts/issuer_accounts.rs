@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::administered::Administered;
+use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::raw::{self, Raw};
 use crate::support::receiver::Receiver;
 use crate::support::{TestCluster, http};
@@ -14,7 +15,7 @@ use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
 use jsonwebtoken::{EncodingKey, Header};
 use serde_json::{Value, json};
 use tim_wire::structs::business;
-use tim_wire::{Command, Encoding, TimAck, TimAuth, TimReq, Token};
+use tim_wire::{Command, Encoding, IdScheme, TimAck, TimAuth, TimReq, Token};
 
 const SECRET: &str = "a secret that the issuer shares with the nodes";
 const ISSUER: &str = "[accounts.jwt]\nissuer = \"id\"\naudience = \"chat\"\n";
@@ -256,6 +257,163 @@ async fn every_subject_has_its_own_account_and_large_tokens_fit_the_limit() {
         code == 1009 && reason.contains("limits.login_frame_bytes_max"),
         "{reason}"
     );
+}
+
+/// Two names with the same derived ID, under every salt and in every domain.
+const OWNER: &str = "alice.henderson@example.org";
+const COLLIDER: &str = "dmina.lnnnizwkiFexample.oro";
+
+fn jwt(name: &str, domain: &str) -> TimAuth {
+    let mut claims = claims(name);
+    claims["org"] = json!(domain);
+    signed(&claims)
+}
+
+fn in_domain(name: &str, domain: &str) -> TimAuth {
+    TimAuth {
+        domain: Some(domain.to_owned()),
+        ..password(name, "secret")
+    }
+}
+
+/// Returns whether a call of the tim 2.0 admin API succeeds.
+async fn call_2_0(it: &Administered, path: &str, body: Value) -> bool {
+    let headers = [
+        ("username", "console"),
+        ("password", "let me in"),
+        ("Content-Type", "application/json"),
+    ];
+    let (port, body) = (it.cluster.nodes[0].admin_port, body.to_string());
+    let response = http::request_with(port, ("POST", path), &headers, body.as_bytes()).await;
+    serde_json::from_slice::<Value>(&response.unwrap().1).unwrap()["ok"] == true
+}
+
+/// Returns which of the paths from a name to its account lead there.
+async fn open_paths(it: &Administered, name: &str, domain: &str, id: &str) -> Vec<&'static str> {
+    let (cluster, auth) = (&it.cluster, in_domain(name, domain));
+    let lookup = format!("/accounts?name={name}&domain={domain}");
+    let tokens = format!("/accounts/{id}/tokens");
+    let (_, token) = it.call(0, &it.admin, ("POST", &tokens), Value::Null).await;
+    let named_token = TimAuth {
+        pwd: None,
+        token: Some(Token::Text(token["token"].as_str().unwrap().to_owned())),
+        ..auth.clone()
+    };
+    let line = json!({"name": name, "domain": domain, "passwordHash": "-8617911111022407800"});
+    let reset = json!({"loginname": name, "domain": domain, "pwd": "secret"});
+    let paths = [
+        ("login token", log_in(cluster, &named_token).await.is_ok()),
+        ("JWT", log_in(cluster, &jwt(name, domain)).await.is_ok()),
+        (
+            "lookup",
+            it.call(0, &it.read, ("GET", &lookup), Value::Null).await.0 == 200,
+        ),
+        (
+            "import",
+            it.call(0, &it.admin, ("POST", "/accounts/import"), line).await.1["existing"] == 1,
+        ),
+        (
+            "token by name",
+            call_2_0(it, "/timToken", json!({"name": name, "domain": domain})).await,
+        ),
+        ("reset by name", call_2_0(it, "/timResetAuth", reset).await),
+        ("password", log_in(cluster, &auth).await.is_ok()),
+        ("token request", post(cluster, Command::Token, &auth).await.ok),
+    ];
+    paths
+        .into_iter()
+        .filter_map(|(path, is_open)| is_open.then_some(path))
+        .collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn colliding_name_reaches_no_account_however_it_was_bound() {
+    let cluster = TestCluster::prepare(1, &["d0"]);
+    let more = format!(
+        "tim_2_0_api = true\n{MANY_SESSIONS}{}domain_claim = \"org\"\nallow_registration = true\nkeep_passwords = true",
+        issuer(&cluster)
+    );
+    let it = Administered::start_on(cluster, &more).await;
+    let (cluster, hash) = (
+        &it.cluster,
+        tim_node_service::accounts::hash_password("secret").unwrap(),
+    );
+    let admin = async |call, body| assert!(it.call(0, &it.admin, call, body).await.0 < 300);
+    let import = ("POST", "/accounts/import");
+    for way in [
+        "register",
+        "jwt",
+        "import",
+        "old-password",
+        "old-jwt",
+        "old-token",
+        "old-assign",
+    ] {
+        let id = IdScheme::default().account_id(OWNER, way);
+        assert_eq!(IdScheme::default().account_id(COLLIDER, way), id);
+        if way.starts_with("old") {
+            // Like an account from before the upgrade, it has no name.
+            admin(import, json!({"account": id, "passwordHash": hash})).await;
+        }
+        match way {
+            "register" => assert!(post(cluster, Command::Register, &in_domain(OWNER, way)).await.ok),
+            "import" => {
+                admin(
+                    import,
+                    json!({"name": OWNER, "domain": way, "passwordHash": hash}),
+                )
+                .await
+            }
+            "old-password" => assert!(log_in(cluster, &in_domain(OWNER, way)).await.is_ok()),
+            "old-token" => assert!(call_2_0(&it, "/timToken", json!({"name": OWNER, "domain": way})).await),
+            "old-assign" => {
+                let (mut intruder, _) = session(cluster, 0, &jwt(COLLIDER, way)).await;
+                assert_eq!(log_in(cluster, &jwt(OWNER, way)).await, Err(4115));
+                let path = format!("/accounts/{id}/name");
+                for (name, status) in [("bob", 400), (OWNER, 204)] {
+                    let body = json!({"name": name, "domain": way});
+                    assert_eq!(it.call(0, &it.admin, ("PUT", &path), body).await.0, status);
+                }
+                assert_eq!(intruder.closed().await, Some(1008));
+            }
+            _ => assert!(log_in(cluster, &jwt(OWNER, way)).await.is_ok()),
+        }
+        assert_eq!(open_paths(&it, COLLIDER, way, &id).await, [""; 0], "{way}");
+        let registered = post(cluster, Command::Register, &in_domain(COLLIDER, way)).await;
+        assert_eq!(outcome(registered), Err(4101), "{way}");
+        let open = open_paths(&it, OWNER, way, &id).await;
+        assert_eq!(open.len(), 8, "{way}: {open:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn binding_holds_in_every_data_center() {
+    let mut sites = Deployment::prepare(&[1, 1]);
+    for site in [EAST, WEST] {
+        sites[site].extra = format!("{MANY_SESSIONS}{}domain_claim = \"org\"", issuer(&sites[site]));
+    }
+    sites.run_all().await;
+    // East is the registrar. The binding reaches the other side by a creation, by a lookup, and by replication.
+    for (domain, first, other) in [
+        ("created", WEST, EAST),
+        ("fetched", EAST, WEST),
+        ("sent", EAST, WEST),
+    ] {
+        assert!(log_in(&sites[first], &jwt(OWNER, domain)).await.is_ok());
+        if domain == "sent" {
+            tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+            sites.cut(EAST, WEST);
+        }
+        assert_eq!(
+            log_in(&sites[other], &jwt(COLLIDER, domain)).await,
+            Err(4115),
+            "{domain}"
+        );
+        assert!(
+            log_in(&sites[other], &jwt(OWNER, domain)).await.is_ok(),
+            "{domain}"
+        );
+    }
 }
 
 fn signed_by(algorithm: &str, key_id: &str, sign: impl Fn(&[u8]) -> Vec<u8>) -> TimAuth {

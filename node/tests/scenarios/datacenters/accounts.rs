@@ -258,7 +258,7 @@ async fn unreachable_registrar_stops_only_registrations() {
         );
     }
     assert_eq!(code(&sites.register(WEST, "carol", "other").await), Some(4101));
-    assert_eq!(sites.login(WEST, "dave", "secret").await.err(), Some(4105));
+    assert_eq!(sites.login(WEST, "dave", "secret").await.err(), Some(5104));
     sites.login(WEST, "carol", "secret").await.unwrap();
     let mut alice = sites.login(WEST, "alice", "secret").await.unwrap();
     alice.say(&bob, "still here").await;
@@ -276,6 +276,52 @@ async fn unreachable_registrar_stops_only_registrations() {
     sites.all.retire(EAST);
     sites.all.until_peer(WEST, EAST, "Retired").await;
     assert!(sites.register(WEST, "dave", "secret").await.ok);
+}
+
+#[tokio::test(start_paused = true)]
+async fn valid_login_is_never_refused_for_good_because_replication_is_behind() {
+    let sites = Sites::start(&[1, 1]).await;
+    let alice = sites.all[WEST].register(0, "alice").await;
+    let path = |tail: &str| format!("/accounts/{alice}{tail}");
+    for (round, (here, there)) in [(EAST, WEST), (WEST, EAST), (EAST, WEST)].into_iter().enumerate() {
+        let password = format!("new {round}");
+        sites
+            .change(here, "PUT", &path("/password"), json!({"password": password}))
+            .await;
+        assert_eq!(sites.login(there, "alice", &password).await.err(), None);
+        assert_eq!(sites.login(there, "alice", "wrong").await.err(), Some(4105));
+        assert_eq!(sites.login(there, "unknown", "wrong").await.err(), Some(4105));
+    }
+    sites
+        .change(EAST, "PUT", &path("/block"), json!({"seconds": 3600}))
+        .await;
+    sites
+        .until(WEST, "/blocks", |_, body| !is_empty(&body["blocks"]))
+        .await;
+    sites.change(EAST, "DELETE", &path("/block"), Value::Null).await;
+    assert_eq!(sites.login(WEST, "alice", "new 2").await.err(), None);
+
+    for (name, interrupt) in [
+        ("bob", Deployment::black_hole as fn(&Deployment, _, _)),
+        ("carol", Deployment::cut),
+    ] {
+        interrupt(&sites.all, EAST, WEST);
+        let id = sites.all[EAST].register(0, name).await;
+        sites
+            .change(EAST, "PUT", &path("/password"), json!({"password": name}))
+            .await;
+        assert_eq!(sites.login(WEST, name, "secret").await.err(), Some(5104));
+        assert_eq!(sites.login(WEST, "alice", name).await.err(), Some(5104));
+        let (status, _) = sites
+            .call(WEST, "PUT", &path(&format!("/roster/{id}")), Value::Null)
+            .await;
+        assert_eq!(status, 503);
+        sites.all.until_peer(WEST, EAST, "Unreachable").await;
+        sites.all.heal(EAST, WEST);
+        sites.all.in_sync().await;
+        assert_eq!(sites.login(WEST, name, "secret").await.err(), None);
+        assert_eq!(sites.login(WEST, "alice", name).await.err(), None);
+    }
 }
 
 #[tokio::test(start_paused = true)]

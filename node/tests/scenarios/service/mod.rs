@@ -50,6 +50,7 @@ async fn user(service: &Service, name: &str) -> Principal {
         created_ns: 0,
         profile: Vec::new(),
         revoked_ms: 0,
+        name: None,
     };
     service.runtime.databases.create_account(&account).await.unwrap();
     Principal::user(id, &Sender::new(Tid::of(name)), DeviceClass(0))

@@ -106,7 +106,10 @@ impl Sender<'_> {
         let (mut done, mut pending, mut outcome) = (Vec::new(), Vec::new(), Ok(()));
         for (owed, record) in owed.into_iter().zip(records) {
             match record {
-                Ok(Some(record)) => pending.push((owed, Bytes::from(record.encode()))),
+                Ok(Some(record)) => pending.push((
+                    owed,
+                    (Bytes::from(record.encode()), Bytes::from(record.encode_name())),
+                )),
                 Ok(None) => done.push(owed),
                 // The row has moved to another database, and so has its owed row.
                 Err(StoreError::FenceRefused { .. }) => {}
@@ -114,7 +117,7 @@ impl Sender<'_> {
             }
         }
         while !pending.is_empty() {
-            let count = request_length(pending.iter().map(|(_, record)| record.len()));
+            let count = request_length(pending.iter().map(|(_, (record, _))| record.len()));
             let (sent, records): (Vec<_>, Vec<_>) = pending.drain(..count).unzip();
             for (owed, error) in sent.into_iter().zip(self.request(records).await?) {
                 match error.is_empty() {
@@ -129,9 +132,12 @@ impl Sender<'_> {
         outcome
     }
 
-    async fn request(&self, records: Vec<Bytes>) -> Result<Vec<String>, Report> {
+    async fn request(&self, records: Vec<(Bytes, Bytes)>) -> Result<Vec<String>, Report> {
+        let (records, names) = records.into_iter().unzip();
         let mut client = AccountsClient::new(self.channel.clone());
-        let response = client.merge_accounts(MergeAccountsRequest { records }).await;
+        let response = client
+            .merge_accounts(MergeAccountsRequest { records, names })
+            .await;
         let response = response.map_err(|status| crate::report(&self.peer.name, &status))?;
         Ok(response.into_inner().errors)
     }

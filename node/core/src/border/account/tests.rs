@@ -20,6 +20,8 @@ enum Change {
     Profile(u8),
     Block(i64),
     Class(i8),
+    FirstLogin(u8),
+    AssignName(u8),
     Delete(SentMessages),
 }
 
@@ -40,6 +42,14 @@ fn changed(record: &AccountRecord, change: &Change, writer: Writer) -> AccountRe
         }
         Change::Block(until_ms) => account.stamps.block(until_ms, writer),
         Change::Class(class) => _ = account.classes.insert(DeviceClass(class)),
+        Change::FirstLogin(name) => {
+            let first = NameBinding::first([name; 32], writer.now_ms.cast_signed());
+            account.name.get_or_insert(first);
+        }
+        Change::AssignName(name) => {
+            let now_ms = writer.now_ms.cast_signed();
+            account.name = Some(NameBinding::assigned(account.name, [name; 32], now_ms));
+        }
         Change::Delete(sent) => record.state = AccountState::Deleted(sent),
     }
     record
@@ -54,6 +64,8 @@ fn change() -> impl Strategy<Value = Change> {
         10 => (0..4_u8).prop_map(Change::Profile),
         10 => (0..4_i64).prop_map(Change::Block),
         5 => (0..4_i8).prop_map(Change::Class),
+        5 => (0..4_u8).prop_map(Change::FirstLogin),
+        3 => (0..4_u8).prop_map(Change::AssignName),
         1 => sent.prop_map(Change::Delete),
     ]
 }
@@ -81,7 +93,7 @@ proptest! {
         for record in &sent {
             prop_assert_eq!(&all.merge(record), &all);
         }
-        prop_assert_eq!(AccountRecord::decode(&all.encode()), Ok(all));
+        prop_assert_eq!(AccountRecord::decode_with_name(&all.encode(), &all.encode_name()), Ok(all));
     }
 
     #[test]
@@ -116,6 +128,22 @@ fn new_password_revokes_even_behind_a_later_revocation_and_a_rehash_does_not() {
         merged.live().unwrap().revokes(before.live().unwrap())
     };
     assert_eq!([Password, Lock, Rehash].map(revokes), [true, true, false]);
+}
+
+#[test]
+fn assigned_name_outranks_the_first_login_which_outranks_later_ones() {
+    let bound = |change, now_ms| changed(&created(1, ""), &change, at(1, now_ms));
+    let ranked = [
+        bound(Change::FirstLogin(2), 200),
+        bound(Change::FirstLogin(1), 100),
+        bound(Change::AssignName(4), 50),
+        bound(Change::AssignName(3), 300),
+    ];
+    for (loser, winner) in ranked.iter().zip(&ranked[1..]) {
+        assert_eq!(&loser.merge(winner), winner);
+        assert!(winner.live().unwrap().revokes(loser.live().unwrap()));
+        assert_eq!(winner.encode(), created(1, "").encode(), "0.2.0 can decode it");
+    }
 }
 
 #[test]

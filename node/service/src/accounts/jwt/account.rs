@@ -2,7 +2,7 @@
 
 use super::{Identity, Tokens, refused};
 use crate::accounts::passwords::marks;
-use crate::accounts::{Accounts, online};
+use crate::accounts::{Accounts, LoginName, online};
 use crate::error::Error;
 use sha2::{Digest as _, Sha256};
 use tim_core::border::account::CredentialChange;
@@ -17,20 +17,22 @@ const HASHED_BYTES: usize = 16;
 
 impl Identity {
     /// The token's account. Returns `None` if the login also names a user, and that is a different one.
-    pub(crate) fn account(&self, ids: &IdScheme, auth: &TimAuth) -> Option<AccountId> {
-        let mut id = ids.account_id(&self.name, self.domain.as_deref().unwrap_or_default());
+    pub(crate) fn account(&self, ids: &IdScheme, auth: &TimAuth) -> Option<LoginName> {
         // A name that looks like a hashed ID is hashed too, so that it cannot select another user's account.
-        if !ids.is_valid(&id) || looks_hashed(&id) {
-            let digest = Sha256::digest(&id);
+        let login = if ids.derives_ids() || (ids.is_valid(&self.name) && !looks_hashed(&self.name)) {
+            LoginName::new(ids, &self.name, self.domain.as_deref())?
+        } else {
+            let digest = Sha256::digest(&self.name);
             let digits = digest.iter().take(HASHED_BYTES).map(|byte| format!("{byte:02x}"));
-            id = format!("{HASHED_PREFIX}{}", digits.collect::<String>());
-        }
+            let id = format!("{HASHED_PREFIX}{}", digits.collect::<String>());
+            AccountId::new(id).ok()?.into()
+        };
         let named = auth.name.as_deref().filter(|name| !name.is_empty());
-        if named.is_some_and(|name| name != self.name && name != id) {
+        if named.is_some_and(|name| name != self.name && name != login.id.as_str()) {
             refused("the name in the login differs from the claim set in accounts.jwt.account_claim");
             return None;
         }
-        AccountId::new(id).ok()
+        Some(login)
     }
 }
 
@@ -46,8 +48,9 @@ impl Accounts {
     pub(in crate::accounts) async fn open_for_jwt(
         &self,
         tokens: &Tokens,
-        account: &AccountId,
+        name: &LoginName,
     ) -> Result<bool, Error> {
+        let account = &name.id;
         let find = || async {
             let found = self.runtime.databases.find_account(account).await;
             found.map_err(Error::from)
@@ -56,7 +59,7 @@ impl Accounts {
         let mut found = if has_passwords { find().await? } else { None };
         if found.is_none() {
             let is_usable = match tokens.config.create_accounts {
-                true => self.ensure(account).await?,
+                true => self.ensure_named(name).await?,
                 false => self.exists(account).await?,
             };
             if !is_usable {
@@ -65,13 +68,21 @@ impl Accounts {
                 );
                 return Ok(false);
             }
-            if has_passwords {
-                // A registration may have won the race to create it.
+            if has_passwords || self.runtime.ids.derives_ids() {
+                // A registration or another name may have won the race to create it.
                 found = find().await?;
             }
         }
+        if let Some(found) = &found
+            && !Box::pin(self.claim(name, found)).await?
+        {
+            refused("the account ID belongs to another name; see PUT /api/v1/accounts/{account}/name");
+            return Ok(false);
+        }
         let keep = tokens.config.keep_passwords;
-        if found.is_some_and(|found| marks::after_jwt_login(&found.password_hash, keep).is_some()) {
+        if has_passwords
+            && found.is_some_and(|found| marks::after_jwt_login(&found.password_hash, keep).is_some())
+        {
             Box::pin(update_lock(self, account, keep)).await?;
         }
         Ok(true)

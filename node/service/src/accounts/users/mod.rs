@@ -10,7 +10,7 @@ mod directory;
 mod lists;
 mod rooms;
 
-use super::Accounts;
+use super::{Accounts, LoginName};
 use crate::error::Error;
 use crate::listing::list_both;
 use directory::Directory;
@@ -191,6 +191,7 @@ pub(super) fn without_password(id: &AccountId) -> Account {
         created_ns: clock::wall_ns(),
         profile: Vec::new(),
         revoked_ms: 0,
+        name: None,
     }
 }
 
@@ -284,10 +285,20 @@ impl Accounts {
 
     /// The row of an account whose password is not known here; whether it may be used: one that was deleted may not.
     pub(super) async fn ensure(&self, account: &AccountId) -> Result<bool, Error> {
+        self.ensure_named(&account.clone().into()).await
+    }
+
+    /// Like [`Self::ensure`], and binds a new row to the name.
+    pub(super) async fn ensure_named(&self, name: &LoginName) -> Result<bool, Error> {
+        let account = &name.id;
         if self.there(account).await? {
             return Ok(true);
         }
-        match self.create_account(&without_password(account)).await? {
+        let row = Account {
+            name: name.binding(),
+            ..without_password(account)
+        };
+        match self.create_account(&row).await? {
             Created::New => Ok(true),
             // Somebody else was first, or it has been deleted.
             Created::Exists => self.there(account).await,

@@ -251,6 +251,7 @@ pub(crate) async fn fill(store: &Store, pairs: &[Pair]) {
             created_ns: 1,
             profile: vec![7],
             revoked_ms: 0,
+            name: None,
         };
         database.create_account(EPOCH, &made).await.unwrap();
         let device = DeviceId {

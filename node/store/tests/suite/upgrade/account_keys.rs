@@ -22,6 +22,7 @@ pub(super) async fn fill(fresh: &Fresh) {
         created_ns: 1,
         profile: Vec::new(),
         revoked_ms: 0,
+        name: None,
     };
     database.create_account(EPOCH, &owner).await.unwrap();
     database

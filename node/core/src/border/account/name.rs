@@ -1,0 +1,42 @@
+//! The login name that an account belongs to.
+
+use std::cmp::Reverse;
+
+use serde::{Deserialize, Serialize};
+
+/// A cryptographic hash of a login name and its domain.
+pub type NameDigest = [u8; 32];
+
+/// Ties an account to one of the many names from which its ID derives.
+///
+/// The greater of two bindings wins a merge: the latest that an administrator assigned, or else the earliest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct NameBinding {
+    /// 0 unless an administrator assigned it.
+    assigned_ms: i64,
+    bound_ms: Reverse<i64>,
+    /// The name.
+    pub digest: NameDigest,
+}
+
+impl NameBinding {
+    /// Returns the binding of an account that has none yet.
+    #[must_use]
+    pub fn first(digest: NameDigest, now_ms: i64) -> Self {
+        Self {
+            assigned_ms: 0,
+            bound_ms: Reverse(now_ms),
+            digest,
+        }
+    }
+
+    /// Returns an administrator's binding. It outranks `previous` even if the clock is behind.
+    #[must_use]
+    pub fn assigned(previous: Option<Self>, digest: NameDigest, now_ms: i64) -> Self {
+        let previous_ms = previous.map_or(0, |previous| previous.assigned_ms);
+        Self {
+            assigned_ms: now_ms.max(previous_ms.saturating_add(1)),
+            ..Self::first(digest, now_ms)
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Reads accounts from other data centres, so that no request is refused for good because replication is behind.
+
+use super::{Accounts, registrar, replication};
+use crate::error::Error;
+use std::error::Error as _;
+use std::time::Duration;
+use tim_catalogue::{Report, node as causes};
+use tim_core::border::account::AccountRecord;
+use tim_core::id::{AccountId, DataCenterNumber};
+use tim_node_runtime::datacenters::DataCenters;
+use tim_node_runtime::log_limit::LogLimit;
+use tim_proto::border::v1::FetchAccountRequest;
+use tim_store::Account;
+use tokio::sync::Semaphore;
+
+/// The longest delay that a lookup adds to a request.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+/// Concurrent lookups per node.
+const LOOKUPS_MAX: usize = 64;
+
+/// Limits the requests to other data centres that clients can cause.
+#[derive(Debug)]
+pub(super) struct Lookups {
+    permits: Semaphore,
+    pub(super) log: LogLimit,
+}
+
+impl Default for Lookups {
+    fn default() -> Self {
+        Self {
+            permits: Semaphore::new(LOOKUPS_MAX),
+            log: LogLimit::default(),
+        }
+    }
+}
+
+/// Why a lookup has failed.
+enum NoResponse {
+    Disconnected,
+    /// The data centre is connected, but slow or unable to read the record.
+    Failed,
+}
+
+impl Accounts {
+    /// Finds an account, even if another data centre has created it a moment ago.
+    pub(super) async fn find(&self, id: &AccountId) -> Result<Option<Account>, Report> {
+        match self.runtime.databases.find_account(id).await? {
+            None if self.replicates() => Box::pin(self.fetch(id)).await,
+            found => Ok(found),
+        }
+    }
+
+    /// Fetches an account that is missing here from the registrar, and stores it. Fails if only the registrar could tell that
+    /// there is none, and it does not respond.
+    pub(super) async fn fetch(&self, id: &AccountId) -> Result<Option<Account>, Report> {
+        let Some(data_centers) = self.replicating() else {
+            return Ok(None);
+        };
+        let (registrar, ids) = (data_centers.registrar(), &self.runtime.ids);
+        if registrar == data_centers.number() {
+            return Ok(None);
+        }
+        match self.look_up(data_centers, registrar, id).await {
+            Ok(Some(record)) => self.merge(&record, registrar).await?,
+            Ok(None) => return Ok(None),
+            Err(_) => {
+                // An external user system decides by itself who exists.
+                let is_known = self.users.are_elsewhere()
+                    || !ids.is_valid(id.as_str())
+                    || self.runtime.databases.is_deleted(id).await?;
+                if !is_known {
+                    let observed =
+                        "the account is unknown here, and the registrar does not respond; try again later";
+                    return Err(Report::new(&causes::REGISTRAR_UNAVAILABLE, observed));
+                }
+            }
+        }
+        self.runtime.databases.find_account(id).await
+    }
+
+    /// Merges the account's records from all reachable data centres. Fails if one of them does not respond, or none is reachable:
+    /// the local record may then be outdated.
+    pub(super) async fn refresh(&self, id: &AccountId) -> Result<(), Error> {
+        let Some(data_centers) = self.replicating() else {
+            return Ok(());
+        };
+        let mut peers = data_centers.peers();
+        let (mut has_response, mut has_failure) = (peers.is_empty(), false);
+        peers.retain(|peer| data_centers.is_reachable(peer.number));
+        let lookups = peers
+            .iter()
+            .map(|peer| self.look_up(data_centers, peer.number, id));
+        let records = futures::future::join_all(lookups).await;
+        for (peer, record) in peers.iter().zip(records) {
+            has_response |= record.is_ok();
+            match record {
+                Ok(Some(record)) => self.merge(&record, peer.number).await?,
+                Ok(None) | Err(NoResponse::Disconnected) => {}
+                Err(NoResponse::Failed) => has_failure = true,
+            }
+        }
+        (has_response && !has_failure).then_some(()).ok_or_else(|| {
+            let detail = "the password is wrong here, and other data centres cannot be asked for a newer one; \
+                check it, or try again later";
+            Error::Unavailable(&causes::DATA_CENTER_UNREACHABLE, detail.to_owned())
+        })
+    }
+
+    fn replicating(&self) -> Option<&DataCenters> {
+        self.runtime.data_centers.as_deref().filter(|_| self.replicates())
+    }
+
+    async fn look_up(
+        &self,
+        data_centers: &DataCenters,
+        peer: DataCenterNumber,
+        id: &AccountId,
+    ) -> Result<Option<AccountRecord>, NoResponse> {
+        let mut client = registrar::client(data_centers.channel(peer).ok_or(NoResponse::Disconnected)?);
+        let request = async {
+            let _permit = self.lookups.permits.acquire().await;
+            let account = id.as_str().to_owned();
+            client.fetch_account(FetchAccountRequest { account }).await
+        };
+        let response = match tokio::time::timeout(LOOKUP_TIMEOUT, request).await {
+            Ok(Ok(response)) => response.into_inner(),
+            // Only a transport error has a source.
+            Ok(Err(status)) if status.source().is_some() => return Err(NoResponse::Disconnected),
+            Ok(Err(_)) | Err(_) => return Err(NoResponse::Failed),
+        };
+        let record = response
+            .record
+            .map(|record| replication::decode(&record, &response.name));
+        record.transpose().map_err(|_| NoResponse::Failed)
+    }
+}
