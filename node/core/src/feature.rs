@@ -30,6 +30,8 @@ pub enum Feature {
     Convergence,
     /// Queued webhook events refer to their message instead of holding a copy of it.
     WebhookReferences,
+    /// A home refuses submissions that a full disk rejects, instead of retrying them.
+    DiskFullRefusal,
 }
 
 impl Feature {
@@ -43,7 +45,7 @@ impl Feature {
             | Self::Messenger
             | Self::Privacy
             | Self::Federation => FeatureLevel(2),
-            Self::UnchangedRequests | Self::Convergence | Self::WebhookReferences => FeatureLevel(3),
+            Self::UnchangedRequests | Self::Convergence | Self::WebhookReferences | Self::DiskFullRefusal => FeatureLevel(3),
         }
     }
 }

@@ -116,6 +116,7 @@ impl Error {
     pub fn rejected(operation: Operation, refusal: Refusal) -> Self {
         match (operation, refusal) {
             (Operation::Room(operation), Refusal::NoSuchRoom) => Self::NoSuchRoom(Some(operation)),
+            (_, Refusal::DiskFull) => Self::Database(&storage::DISK_FULL),
             _ => Self::Rule(refusal),
         }
     }

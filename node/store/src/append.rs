@@ -6,6 +6,7 @@
 //! take statements of their own.
 
 mod annotations;
+mod disk_full;
 mod events;
 mod load;
 mod signed;

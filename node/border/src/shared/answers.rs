@@ -45,7 +45,9 @@ pub(crate) fn failure(outcome: &Outcome) -> Option<Answer> {
         Outcome::Refused(Refusal::MissingDependency) => Some(Answer::Missing),
         // This is the refusal of a home that has not learnt yet that the data centre replicates.
         Outcome::Refused(Refusal::NotAllowed) | Outcome::Busy => Some(Answer::Unavailable),
-        Outcome::Refused(Refusal::Deferred | Refusal::TooManyRequests) => Some(Answer::Unavailable),
+        Outcome::Refused(Refusal::Deferred | Refusal::TooManyRequests | Refusal::DiskFull) => {
+            Some(Answer::Unavailable)
+        }
         Outcome::Refused(_) => Some(Answer::Refused(
             "it does not fit the stored conversation".to_owned(),
         )),

@@ -160,6 +160,7 @@ fn to_refusal(refusal: Option<Refusal>) -> peer::Refusal {
         Some(Refusal::TooManyRequests) => peer::Refusal::TooManyRequests,
         Some(Refusal::EventTooLarge) => peer::Refusal::EventTooLarge,
         Some(Refusal::Unchanged) => peer::Refusal::Unchanged,
+        Some(Refusal::DiskFull) => peer::Refusal::DiskFull,
     }
 }
 
@@ -202,5 +203,6 @@ fn refusal(refusal: peer::Refusal) -> Option<Refusal> {
         peer::Refusal::TooManyRequests => Refusal::TooManyRequests,
         peer::Refusal::EventTooLarge => Refusal::EventTooLarge,
         peer::Refusal::Unchanged => Refusal::Unchanged,
+        peer::Refusal::DiskFull => Refusal::DiskFull,
     })
 }

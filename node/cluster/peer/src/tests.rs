@@ -178,6 +178,7 @@ fn answers() {
         Refusal::TooManyRequests,
         Refusal::EventTooLarge,
         Refusal::Unchanged,
+        Refusal::DiskFull,
     ];
     let mut all: Vec<Answer> = refused.into_iter().map(Answer::Refused).collect();
     all.extend([Answer::Conflict, Answer::Busy]);

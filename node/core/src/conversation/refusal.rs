@@ -114,6 +114,9 @@ pub enum Refusal {
     /// The request is allowed, but its result already holds. Clients see a success.
     #[error("the request changes nothing")]
     Unchanged,
+    /// The database has no space left. Unlike the others, it says nothing about the operation, which may succeed later.
+    #[error("the database's disk is full")]
+    DiskFull,
 }
 
 impl Refusal {
@@ -153,6 +156,7 @@ impl Refusal {
             Self::Blocked | Self::BannedFromPrivate => 4110,
             Self::RoomFull | Self::TooManyAnnotations | Self::TooManyRequests => 4111,
             Self::AlreadyFriends => 4117,
+            Self::DiskFull => 5103,
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::Databases;
 use tim_catalogue::Report;
 use tim_core::conversation::{BatchResult, ConversationBatch, ConversationOutcome, ConversationState};
+use tim_core::feature::Feature;
 use tim_core::home::Load;
 use tim_core::id::{ConversationId, DatabaseName, Epoch};
 use tim_store::{AppendTime, StoreError, batch_result};
@@ -47,6 +48,12 @@ impl Databases {
         };
         let result = database.append_at(&conversations, now).await;
         self.note(name, &result, true);
+        // A retry would keep the senders waiting until an administrator frees space.
+        if matches!(result, Err(StoreError::DiskFull { .. }))
+            && self.store.features().enables(Feature::DiskFullRefusal)
+        {
+            return batch_result(Box::pin(database.refuse_for_full_disk(&conversations)).await);
+        }
         let fenced = |outcome: &ConversationOutcome| matches!(outcome, ConversationOutcome::Fenced(_));
         if result.as_ref().is_ok_and(|outcomes| outcomes.iter().any(fenced)) {
             // Moved, or closing: then somebody must see that it does not stay so.

@@ -11,8 +11,9 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use std::time::Duration;
 use tim_catalogue::protocol::ADDRESS_MOVING;
+use tim_catalogue::storage::DISK_FULL;
 use tim_core::account_keys::KeyGeneration;
-use tim_core::conversation::{Operation, RoomOperation};
+use tim_core::conversation::{Operation, Refusal, RoomOperation};
 use tim_core::id::{AccountId, ContentHash, ConversationId};
 use tim_core::inbox::{Relationship, Summary};
 use tim_core::submit::Outcome;
@@ -97,7 +98,8 @@ async fn submit(runtime: &Runtime, service: Option<&dyn Originate>, mut draft: D
         };
     }
     match tokio::time::timeout(REKEY_TIMEOUT, runtime.engine.tell(draft.submission)).await {
-        // A refusal means that the conversation is gone.
+        Ok(Some(Outcome::Refused(Refusal::DiskFull))) => Err(Error::Database(&DISK_FULL)),
+        // Any other refusal means that the conversation is gone.
         Ok(Some(Outcome::Stored { .. } | Outcome::Refused(_))) => Ok(()),
         Ok(Some(Outcome::Busy) | None) | Err(_) => Err(Error::overloaded(
             "the keys are stored, but a conversation has no new key epoch yet; repeat the request",

@@ -249,6 +249,11 @@ fn of_conversation(refusal: Refusal) -> Explanation {
             "shorten it, or send the content as an attachment",
         ),
         Refusal::Unchanged => rule("unchanged", "the request changes nothing", "no action is needed"),
+        Refusal::DiskFull => rule(
+            "disk_full",
+            "the database's disk is full",
+            "retry after an administrator has freed space",
+        ),
         // Only the border gateway gets these, and it handles them itself.
         Refusal::MissingDependency | Refusal::AlreadyReplicated | Refusal::Deferred => rule(
             "replication",

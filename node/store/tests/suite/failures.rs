@@ -4,9 +4,10 @@
 use std::future::poll_fn;
 use std::net::TcpListener;
 use std::process::Command;
+use std::sync::Arc;
 use std::task::Poll;
 
-use tim_core::conversation::ConversationOutcome;
+use tim_core::conversation::{ConversationOutcome, Refusal, Verdict};
 use tim_store::{Changed, Retry, StoreError};
 
 use crate::database::{Kind, Server};
@@ -170,6 +171,19 @@ const FULL_FOLDER: &str = "TIM_STORE_TEST_FULL_FOLDER";
 /// Small and large messages tried on the full disk.
 const FULL_ATTEMPTS: usize = 60;
 
+fn assert_resent_message_is_not_refused(outcomes: &[ConversationOutcome]) {
+    let [ConversationOutcome::Done { verdicts, .. }] = outcomes else {
+        panic!("{outcomes:?}");
+    };
+    assert!(
+        matches!(
+            verdicts[..],
+            [Verdict::Refuse(Refusal::DiskFull), Verdict::Known(_)]
+        ),
+        "{verdicts:?}"
+    );
+}
+
 /// Writes a SQLite file on a small volume until it is full, then makes room.
 #[tokio::test]
 #[ignore = "runs only as a child of another test"]
@@ -184,7 +198,12 @@ async fn full_disk_process() {
     database.create_fences(&whole("d0")).await.unwrap();
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
-    let mut version = 2;
+    let mut stored = pair.batch(2, vec![pair.message(b"stored")]);
+    database
+        .append(std::slice::from_ref(&stored), NOW_NS)
+        .await
+        .unwrap();
+    let mut version = 3;
     let error = loop {
         let messages = (0..20).map(|_| pair.message(&[b'x'; 1_000])).collect();
         match database.append(&[pair.batch(version, messages)], NOW_NS).await {
@@ -203,7 +222,7 @@ async fn full_disk_process() {
         ("TIM-S107", Changed::No),
         "{error:?}"
     );
-    assert!(version > 3, "some of it was written");
+    assert!(version > 4, "some of it was written");
     // Whatever still fits is durable at once: a reader sees it.
     for attempt in 0..FULL_ATTEMPTS {
         let size = if attempt % 3 == 0 { 10 } else { 100_000 };
@@ -222,6 +241,10 @@ async fn full_disk_process() {
             "attempt {attempt}"
         );
     }
+    Arc::make_mut(&mut stored.submissions[0]).attempt = 2;
+    let mut resent = pair.batch(version, vec![pair.message(b"new")]);
+    resent.submissions.extend(stored.submissions);
+    assert_resent_message_is_not_refused(&database.refuse_for_full_disk(&[resent]).await.unwrap());
     // Reads go on, and everything acknowledged is there.
     let state = state_of(&database, &pair).await;
     assert_eq!(state.version.0, version);

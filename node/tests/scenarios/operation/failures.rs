@@ -157,23 +157,25 @@ async fn a_full_disk_refuses_writes_while_reads_go_on() {
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut sender = cluster.login(0, "alice").await;
     let large = "x".repeat(100_000);
-    // The message that meets the full disk waits for its outcome, since none is known; later ones are refused at once.
-    while !cluster.status(0).await["causes"].to_string().contains("TIM-S107") {
-        sender.say(&bob, &large).await;
-        let _ = tokio::time::timeout(Duration::from_millis(200), sender.message()).await;
-    }
-    let refused = loop {
+    // Every message gets an echo or an error: the one that fills the disk, those right after it, and those that test for space.
+    let mut refused = 0;
+    while refused < 6 {
         sender.say(&bob, &large).await;
         let frame = sender
             .frame_where(|frame| matches!(frame.command(), Some(Command::Message | Command::Ack)))
             .await;
         if frame.command() == Some(Command::Ack) {
-            break TimAck::decode_payload(&frame.payload, Encoding::Thrift).unwrap();
+            let ack = TimAck::decode_payload(&frame.payload, Encoding::Thrift).unwrap();
+            let error = ack.error.unwrap();
+            assert_eq!(error.code, Some(5103));
+            assert!(error.info.unwrap().starts_with("TIM-S107"));
+            refused += 1;
+            // The pause is the input: after a second, a node tries the next write.
+            tokio::time::sleep(Duration::from_millis(1_100) * (refused % 2)).await;
+        } else if let Some(sync_id) = frame.sync_id {
+            sender.confirm(sync_id).await;
         }
-    };
-    let error = refused.error.unwrap();
-    assert_eq!(error.code, Some(5103));
-    assert!(error.info.unwrap().starts_with("TIM-S107"));
+    }
     assert_eq!(cluster.status(0).await["ready"], true, "reads go on");
     let mut receiver = cluster.login(0, "bob").await;
     assert!(!receiver.offline().await.is_empty());

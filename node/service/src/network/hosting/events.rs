@@ -6,7 +6,8 @@ use crate::principal::Principal;
 use crate::service::Service;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use tim_core::conversation::{Operation, RoomOperation, SentMessages, Submission};
+use tim_catalogue::storage::DISK_FULL;
+use tim_core::conversation::{Operation, Refusal, RoomOperation, SentMessages, Submission};
 use tim_core::id::{ContentHash, Mid};
 use tim_core::submit::Outcome;
 use tim_federation::{Address, Restate, Scope, restatement};
@@ -91,6 +92,7 @@ impl Service {
         let submit = |submission| async move {
             match self.runtime.engine.tell(submission).await {
                 Some(Outcome::Stored { .. }) => Ok(()),
+                Some(Outcome::Refused(Refusal::DiskFull)) => Err(Error::Database(&DISK_FULL)),
                 Some(Outcome::Refused(refusal)) => {
                     tracing::debug!(%refusal, "skipped an event of a hosted address");
                     Ok(())
