@@ -25,6 +25,9 @@ pub const DUPLICATE_BLOCKED_UNTIL_MS: i64 = 253_402_300_799_999;
 /// The most creations of one name that a record lists.
 const MAX_CREATIONS: usize = 64;
 const FORMAT: u8 = 1;
+/// The bits of a credential's stamp that hold the time. Those above hold its rank, so that 0.2.0 orders credentials alike.
+const TIME_BITS: u32 = 42;
+const RANK_MAX: u64 = u64::MAX >> 8 >> TIME_BITS;
 
 /// The time of a write in Unix milliseconds, with its data centre in the lowest byte. 0 is the value at creation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -45,15 +48,26 @@ impl Stamp {
         let ms = writer.now_ms.max((self.0 >> 8) + 1).min(u64::MAX >> 8);
         self.0 = ms << 8 | u64::from(writer.data_center.0);
     }
+
+    /// Advances a credential's stamp. The result outranks every stamp of a lower rank, whatever its time.
+    fn advance_ranked(&mut self, rank: impl FnOnce(u64) -> u64, writer: Writer) {
+        let rank = rank(self.0 >> 8 >> TIME_BITS).min(RANK_MAX);
+        let now_ms = rank << TIME_BITS | writer.now_ms.min((1 << TIME_BITS) - 1);
+        self.advance(Writer { now_ms, ..writer });
+    }
 }
 
-/// Why a password hash changes.
+/// Why a password hash changes. Of concurrent changes, the one listed first wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CredentialChange {
-    /// A new password.
-    Password,
-    /// A JWT login locks or unlocks the password. It loses to a concurrent new password.
+    /// An administrator sets a password, perhaps because the old one was stolen.
+    Reset,
+    /// A JWT login locks a password that someone else may have chosen.
     Lock,
+    /// A new password, set with the old one.
+    Password,
+    /// A JWT login unlocks the password.
+    Unlock,
     /// The same password gets a stronger hash. It loses to every concurrent change.
     Rehash,
 }
@@ -105,11 +119,16 @@ impl Stamps {
     pub fn change_credential(&mut self, change: CredentialChange, writer: Writer) {
         let version = &mut self.credential;
         match change {
-            CredentialChange::Password => {
-                version.stamp.advance(writer);
+            CredentialChange::Reset | CredentialChange::Password => {
+                // A lock makes the rank odd, and a reset makes it the next even number.
+                let is_reset = change == CredentialChange::Reset;
+                version
+                    .stamp
+                    .advance_ranked(|rank| if is_reset { (rank | 1) + 1 } else { rank }, writer);
                 (version.creations, version.locks, version.rehashes) = (self.creations.len(), 0, 0);
             }
-            CredentialChange::Lock => version.locks = version.locks.saturating_add(1),
+            CredentialChange::Lock => version.stamp.advance_ranked(|rank| rank | 1, writer),
+            CredentialChange::Unlock => version.locks = version.locks.saturating_add(1),
             CredentialChange::Rehash => version.rehashes = version.rehashes.saturating_add(1),
         }
     }
@@ -156,8 +175,12 @@ impl Stamps {
     #[must_use]
     pub fn progress(&self) -> [u64; 3] {
         let version = self.credential;
-        let stamp = version.stamp.0.min((1 << 52) - 1);
-        let credential = (version.creations as u64) << 57 | stamp << 5 | u64::from(version.locks.min(31));
+        // A ranked stamp is too long, so it keeps only its rank and time, above all others.
+        let stamp = match version.stamp.0 {
+            stamp if stamp >> 8 >> TIME_BITS == 0 => stamp << 5 | u64::from(version.locks.min(31)),
+            stamp => 1 << 56 | stamp >> 8,
+        };
+        let credential = (version.creations as u64) << 57 | stamp;
         [credential, self.profile.0, self.block.0]
     }
 

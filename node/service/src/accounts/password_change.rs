@@ -3,7 +3,7 @@
 use super::passwords::{Stored, marks};
 use super::{Accounts, Asker, CREDENTIAL_BYTES_MAX, imported, online, parameters};
 use crate::error::Error;
-use tim_core::border::account::DUPLICATE_BLOCKED_UNTIL_MS;
+use tim_core::border::account::{CredentialChange, DUPLICATE_BLOCKED_UNTIL_MS};
 use tim_core::id::{AccountId, SessionId};
 use tim_node_runtime::clock;
 use tim_store::Account;
@@ -44,6 +44,8 @@ impl Accounts {
         if self.replicates() && self.find(account).await?.is_none() {
             return Ok(false);
         }
+        // The reset then also outranks the resets that have not arrived yet.
+        _ = Box::pin(self.refresh(account)).await;
         let fresh = self.workers.hash(Asker::Administrator, new).await?;
         let fresh = self.approved_by_administrator(fresh);
         Box::pin(replace_hash(self, account, (None, &fresh), None)).await
@@ -118,7 +120,12 @@ async fn replace_hash(
     if let Some(session) = kept {
         grants.begin_password_change(session);
     }
-    let changed = accounts.runtime.databases.change_account(account, &change).await;
+    let kind = expected.map_or(CredentialChange::Reset, |_| CredentialChange::Password);
+    let changed = accounts
+        .runtime
+        .databases
+        .change_account_as(account, kind, &change)
+        .await;
     let stamp = changed.map(|account| {
         let changed = account.filter(|account| account.password_hash == fresh);
         changed.map(|account| account.security_stamp())

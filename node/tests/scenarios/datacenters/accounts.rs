@@ -16,8 +16,8 @@ use crate::support::{PATIENCE, http};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_core::border::account::DUPLICATE_BLOCKED_UNTIL_MS;
-use tim_wire::structs::operation;
-use tim_wire::{Command, Encoding, TimAck, TimAuth, Token};
+use tim_wire::structs::{business, operation};
+use tim_wire::{Command, Encoding, TimAck, TimAuth, TimReq, Token};
 use tokio::time::Instant;
 
 const CONFIG: &str = "[sessions]\nper_account_max = 20\nper_device_class_max = 20\n\
@@ -321,6 +321,34 @@ async fn valid_login_is_never_refused_for_good_because_replication_is_behind() {
         sites.all.in_sync().await;
         assert_eq!(sites.login(WEST, name, "secret").await.err(), None);
         assert_eq!(sites.login(WEST, "alice", name).await.err(), None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn reset_outranks_a_later_change_with_the_stolen_password() {
+    let sites = Sites::start(&[1, 1]).await;
+    let alice = sites.all[WEST].register(0, "alice").await;
+    let mut thief = sites.login(WEST, "alice", "secret").await.unwrap();
+    sites.all.cut(EAST, WEST);
+    let path = format!("/accounts/{alice}/password");
+    sites
+        .change(EAST, "PUT", &path, json!({"password": "reset"}))
+        .await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let change = TimReq {
+        rtype: Some(business::MODIFY_AUTH),
+        req_str: Some("secret".to_owned()),
+        req_str2: Some("stolen".to_owned()),
+        ..TimReq::default()
+    };
+    thief.send_struct(Command::Business, &change).await;
+    assert!(thief.ack(Command::Business).await.ok);
+    sites.all.heal(EAST, WEST);
+    assert!(thief.ack(Command::Logout).await.ok);
+    sites.all.in_sync().await;
+    for site in [EAST, WEST] {
+        assert_eq!(sites.login(site, "alice", "stolen").await.err(), Some(4105));
+        assert_eq!(sites.login(site, "alice", "reset").await.err(), None);
     }
 }
 

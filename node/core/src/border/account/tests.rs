@@ -1,7 +1,10 @@
 use proptest::prelude::*;
 
-use super::CredentialChange::{Lock, Password, Rehash};
+use super::CredentialChange::{Lock, Password, Rehash, Reset, Unlock};
 use super::*;
+
+/// By precedence.
+const KINDS: [CredentialChange; 5] = [Reset, Lock, Password, Unlock, Rehash];
 
 fn created(created_ns: i64, password_hash: &str) -> AccountRecord {
     let id = AccountId::new("alice").unwrap();
@@ -56,7 +59,7 @@ fn changed(record: &AccountRecord, change: &Change, writer: Writer) -> AccountRe
 }
 
 fn change() -> impl Strategy<Value = Change> {
-    let kind = prop::sample::select(vec![Password, Lock, Rehash]);
+    let kind = prop::sample::select(KINDS.to_vec());
     let sent = prop::sample::select(vec![SentMessages::Kept, SentMessages::Erased]);
     prop_oneof![
         20 => (kind, 0..4_u8).prop_map(|(kind, hash)| Change::Credential(kind, hash)),
@@ -83,6 +86,9 @@ proptest! {
             let record = &mut held[usize::from(number)];
             let after = changed(record, &change, at(number + 1, now_ms));
             prop_assert_eq!(&after.merge(record), &after, "a change overrides the state that it has seen");
+            if let Some((before, after)) = record.live().zip(after.live()) {
+                prop_assert!(after.stamps.progress()[0] >= before.stamps.progress()[0]);
+            }
             *record = after.merge(delivered.get(&sent));
             sent.push(after);
         }
@@ -110,12 +116,25 @@ proptest! {
 }
 
 #[test]
-fn later_rewrite_of_a_hash_loses_to_a_concurrent_change() {
-    let before = created(1, "old");
-    for (winner, loser) in [(Password, Lock), (Password, Rehash), (Lock, Rehash)] {
-        let earlier = changed(&before, &Change::Credential(winner, 1), at(1, 100));
-        let later = changed(&before, &Change::Credential(loser, 2), at(2, 200));
-        assert_eq!(later.merge(&earlier), earlier, "{winner:?} and {loser:?}");
+fn stronger_change_outranks_any_number_of_later_concurrent_ones() {
+    let change = |record: &AccountRecord, kind, writer: Writer| {
+        changed(record, &Change::Credential(kind, writer.data_center.0), writer)
+    };
+    let reset = change(&created(1, "old"), Reset, at(1, 50));
+    for before in [created(1, "old"), reset] {
+        for (place, winner) in KINDS.into_iter().enumerate() {
+            let earlier = change(&before, winner, at(1, 100));
+            for loser in &KINDS[place + 1..] {
+                let later = (200..203).fold(before.clone(), |record, now_ms| {
+                    change(&record, *loser, at(2, now_ms))
+                });
+                assert_eq!(later.merge(&earlier), earlier, "{winner:?} and {loser:?}");
+            }
+        }
+        for kind in [Reset, Password] {
+            let later = change(&before, kind, at(1, 200));
+            assert_eq!(change(&before, kind, at(2, 100)).merge(&later), later);
+        }
     }
 }
 
@@ -127,7 +146,7 @@ fn new_password_revokes_even_behind_a_later_revocation_and_a_rehash_does_not() {
         let merged = before.merge(&elsewhere);
         merged.live().unwrap().revokes(before.live().unwrap())
     };
-    assert_eq!([Password, Lock, Rehash].map(revokes), [true, true, false]);
+    assert_eq!(KINDS.map(revokes), [true, true, true, true, false]);
 }
 
 #[test]

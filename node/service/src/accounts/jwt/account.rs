@@ -111,9 +111,12 @@ async fn update_lock(accounts: &Accounts, account: &AccountId, keep_passwords: b
         true
     };
     let databases = &accounts.runtime.databases;
-    databases
-        .change_account_as(account, CredentialChange::Lock, &change)
-        .await?;
+    let kind = if keep_passwords {
+        CredentialChange::Unlock
+    } else {
+        CredentialChange::Lock
+    };
+    databases.change_account_as(account, kind, &change).await?;
     if !keep_passwords {
         let ended = online::log_out(accounts, account, None).await;
         tracing::info!(
