@@ -82,14 +82,19 @@ impl Service {
         .await
     }
 
-    /// Tells an account's friends that its last session has ended. Returns whether that succeeded. Each data centre detects this
-    /// itself and notifies its own sessions.
-    pub(crate) async fn send_offline_notice(&self, account: &AccountId, class: Option<DeviceClass>) -> bool {
+    /// Tells an account's friends that its last session has ended, or that it is online after all. Returns whether that succeeded.
+    /// Each data centre detects this itself and notifies its own sessions.
+    pub(crate) async fn send_notice(
+        &self,
+        account: &AccountId,
+        class: Option<DeviceClass>,
+        is_online: bool,
+    ) -> bool {
         let classes = Vec::from_iter(class.map(|class| (account, class)));
         let class = named_devices::termtyps(&self.runtime, &classes).await.pop();
         let presence = TimPresence {
             id: Some(id()),
-            offline: Some(true),
+            offline: (!is_online).then_some(true),
             from_tid: Some(Tid {
                 termtyp: class.map(|class| class.0),
                 ..Tid::of(account.as_str())

@@ -1,6 +1,6 @@
 //! Telling who has gone.
 
-use super::{ANSWER_LIMIT, Comings, record};
+use super::{ANSWER_LIMIT, Comings, back, record};
 use futures::StreamExt as _;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -49,6 +49,7 @@ pub(super) async fn tell(comings: Arc<Comings>, mut departures: mpsc::UnboundedR
             let known = partly_told.remove(account);
             let attempts = known.map_or(0, |known| known.attempts) + 1;
             if told.contains(account) {
+                back::watch_if_cut_off(&comings, &departure);
                 continue;
             }
             if attempts >= FRIENDS_ATTEMPTS_MAX {
@@ -80,7 +81,7 @@ async fn tell_friends(comings: &Comings, gone: &[Departure]) -> Vec<AccountId> {
     }
     let gone: Vec<_> = gone.collect();
     let told = futures::stream::iter(gone).map(|(account, class)| async move {
-        let told = comings.service.send_offline_notice(&account, class).await;
+        let told = comings.service.send_notice(&account, class, false).await;
         told.then_some(account)
     });
     let told = told.buffer_unordered(FRIENDS_AT_ONCE).collect::<Vec<_>>();

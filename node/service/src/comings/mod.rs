@@ -7,6 +7,7 @@
 //! Sessions in other data centres count as online, so every data centre detects the end of an account's last session and notifies
 //! only its own clients. Webhooks hear of local logins only, and an offline event follows only an online event.
 
+mod back;
 mod came;
 mod forgotten;
 mod gone;
@@ -50,6 +51,7 @@ pub struct Comings {
     service: Arc<Service>,
     webhooks: Arc<Webhooks>,
     logins: came::Logins,
+    watched: back::Watched,
     gone: mpsc::UnboundedSender<Departure>,
     /// Accounts that wait to be told as gone: the owners say it again.
     waiting: Mutex<HashSet<AccountId>>,
@@ -77,6 +79,7 @@ pub fn channel(service: &Arc<Service>, webhooks: &Arc<Webhooks>) -> (Arc<Comings
         service: Arc::clone(service),
         webhooks: Arc::clone(webhooks),
         logins,
+        watched: back::Watched::default(),
         gone,
         waiting: Mutex::default(),
     };
@@ -89,6 +92,7 @@ pub async fn run(comings: Arc<Comings>, inputs: Inputs) {
     tokio::join!(
         came::tell(Arc::clone(&comings)),
         gone::tell(Arc::clone(&comings), inputs.gone),
+        back::run(Arc::clone(&comings)),
         forgotten::look(comings),
     );
 }
@@ -151,6 +155,7 @@ impl Comings {
 impl Departures for Comings {
     fn back(&self, sessions: Vec<Registration>) {
         for session in sessions {
+            self.watched.add(session.account.clone(), None);
             if session.entry.is_local() {
                 self.has_come(session.account);
             } else {

@@ -250,6 +250,39 @@ async fn killed_data_center_is_routed_last_and_its_users_go_offline_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn offline_notice_is_withdrawn_after_a_cut_unless_the_friend_has_left() {
+    let sites = Sites::start(Deployment::prepare(&[1, 1]), 2).await;
+    let mut alice = sites.online((EAST, 0), "alice").await;
+    let mut bob = sites.online((WEST, 0), "bob").await;
+    befriend(&mut alice, &mut bob).await;
+    for during in ["stays", "reconnects", "leaves"] {
+        sites.deployment.cut(EAST, WEST);
+        let (of_bob, _) = tokio::join!(presence(&mut alice.client), presence(&mut bob.client));
+        assert_eq!(of_bob, (bob.id.clone(), true));
+        if during != "stays" {
+            bob.client.close().await;
+            if during == "leaves" {
+                sites.deployment.heal(EAST, WEST);
+                return assert!(alice.client.silent(Command::Presence, 3 * ABSENCE).await);
+            }
+            bob.client = sites.deployment[WEST].login(0, "bob").await;
+        }
+        sites.deployment.heal(EAST, WEST);
+        let online = tokio::join!(presence(&mut alice.client), presence(&mut bob.client));
+        assert_eq!(
+            online,
+            ((bob.id.clone(), false), (alice.id.clone(), false)),
+            "{during}"
+        );
+        let silent = tokio::join!(
+            alice.client.silent(Command::Presence, ABSENCE),
+            bob.client.silent(Command::Presence, ABSENCE),
+        );
+        assert_eq!(silent, (true, true), "{during}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn foreign_sessions_stay_online_when_the_gateway_stops() {
     let mut sites = Sites::start(Deployment::prepare(&[1, 2]), 2).await;
     let mut alice = sites.online((EAST, 0), "alice").await;
