@@ -7,6 +7,7 @@ use std::io::{self, BufRead, BufReader, BufWriter, Read as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use tim_catalogue::command_line;
+use tim_config::text::{UTF8_BOM, WideEncoding};
 
 const LINE_BYTES_MAX: u64 = 64 << 20;
 
@@ -81,14 +82,20 @@ pub(super) fn invalid(path: &Path, cause: &str) -> Failure {
 }
 
 fn read_from(
-    input: impl BufRead,
+    mut input: impl BufRead,
     invalid: impl Fn(String) -> Failure,
     mut visit: impl FnMut(Record) -> Outcome<()>,
 ) -> Outcome<Header> {
+    let start = input.fill_buf().map_err(|error| invalid(error.to_string()))?;
+    if let Some(name) = WideEncoding::detect(start).map(WideEncoding::name) {
+        let remedy = format!("convert it with: iconv -f {name} -t UTF-8 FILE > NEW-FILE");
+        return Err(invalid(format!("it is encoded in {name}, not UTF-8")).remedy(remedy));
+    }
     let mut lines = Lines {
         input,
         line: Vec::new(),
         number: 0,
+        records: 0,
     };
     let header = match lines.next() {
         Ok(Some(Record::Header(header))) if header.format == FORMAT => header,
@@ -103,15 +110,15 @@ fn read_from(
         return Err(invalid(cause).remedy("upgrade tim"));
     }
     loop {
-        let before = lines.number;
+        let (line, before) = (lines.number, lines.records);
         let cause = match lines.next().map_err(&invalid)? {
-            None => format!("truncated after line {before}: the end record is missing"),
+            None => format!("truncated after line {line}: the end record is missing"),
             Some(Record::Header(_)) => format!("line {} is a second header", lines.number),
             Some(Record::End { records }) if records != before => {
                 format!("the end record counts {records} records, but the file has {before}")
             }
             Some(Record::End { .. }) if lines.rest_is_blank() => return Ok(header),
-            Some(Record::End { .. }) => format!("line {} follows the end record", before + 2),
+            Some(Record::End { .. }) => format!("line {} follows the end record", lines.number + 1),
             Some(record) => {
                 visit(record)?;
                 continue;
@@ -125,6 +132,8 @@ struct Lines<R> {
     input: R,
     line: Vec<u8>,
     number: u64,
+    /// The lines so far that are not blank.
+    records: u64,
 }
 
 impl<R: BufRead> Lines<R> {
@@ -134,13 +143,36 @@ impl<R: BufRead> Lines<R> {
         rest.all(|byte| byte.is_ok_and(|byte| byte.is_ascii_whitespace()))
     }
 
+    /// Skips blank lines and byte order marks.
     fn next(&mut self) -> Result<Option<Record>, String> {
+        while self.read_line()? {
+            let text = self.line.strip_prefix(UTF8_BOM).unwrap_or(&self.line);
+            if text.trim_ascii().is_empty() {
+                continue;
+            }
+            self.records += 1;
+            let number = self.number;
+            return serde_json::from_slice(text).map(Some).map_err(|error| {
+                if !text.ends_with(b"\n") && error.is_eof() {
+                    format!("truncated in line {number}")
+                } else if str::from_utf8(text).is_err() {
+                    format!("line {number} is not valid UTF-8; save the file as UTF-8")
+                } else {
+                    format!("line {number} is not a valid record ({error})")
+                }
+            });
+        }
+        Ok(None)
+    }
+
+    /// Returns false at the end of the file.
+    fn read_line(&mut self) -> Result<bool, String> {
         self.line.clear();
         let mut limited = self.input.by_ref().take(LINE_BYTES_MAX + 1);
         let read = limited.read_until(b'\n', &mut self.line);
         let length = read.map_err(|error| error.to_string())? as u64;
         if length == 0 {
-            return Ok(None);
+            return Ok(false);
         }
         self.number += 1;
         let number = self.number;
@@ -150,13 +182,7 @@ impl<R: BufRead> Lines<R> {
                 LINE_BYTES_MAX >> 20
             ));
         }
-        serde_json::from_slice(&self.line).map(Some).map_err(|error| {
-            if self.line.ends_with(b"\n") {
-                format!("line {number} is not a valid record ({error})")
-            } else {
-                format!("truncated in line {number}")
-            }
-        })
+        Ok(true)
     }
 }
 
@@ -171,13 +197,13 @@ mod tests {
         block.split("```").next().unwrap()
     }
 
-    fn records(text: &str) -> Result<Vec<Record>, String> {
+    fn records(text: &(impl AsRef<[u8]> + ?Sized)) -> Result<Vec<Record>, String> {
         let mut records = Vec::new();
         let visit = |record| {
             records.push(record);
             Ok(())
         };
-        let read = read_from(text.as_bytes(), |cause| invalid(Path::new("x"), &cause), visit);
+        let read = read_from(text.as_ref(), |cause| invalid(Path::new("x"), &cause), visit);
         read.map(|_| records).map_err(|failure| failure.to_string())
     }
 
@@ -189,6 +215,33 @@ mod tests {
         for (record, line) in records.iter().zip(example().lines().skip(1)) {
             let line: serde_json::Value = serde_json::from_str(line).unwrap();
             assert_eq!(serde_json::to_value(record).unwrap(), line);
+        }
+    }
+
+    #[test]
+    fn resaved_file_is_read_or_its_encoding_is_named() {
+        let marked = format!("\u{feff}{}", example());
+        for text in [
+            &marked,
+            &marked.replace('\n', "\r\n\r\n"),
+            &format!("\n{}", example()),
+        ] {
+            assert_eq!(records(text).unwrap(), records(example()).unwrap());
+        }
+        let utf16 = |text: &str, unit: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(unit).collect();
+        let latin1 = example()
+            .replace("garden", "café")
+            .chars()
+            .map(|letter| letter as u8)
+            .collect();
+        let encoded: [(Vec<u8>, _); 3] = [
+            (utf16(&marked, u16::to_le_bytes), "UTF-16LE"),
+            (utf16(example(), u16::to_be_bytes), "UTF-16BE"),
+            (latin1, "line 5 is not valid UTF-8"),
+        ];
+        for (bytes, cause) in encoded {
+            let error = records(&bytes).unwrap_err();
+            assert!(error.contains(cause), "{error}");
         }
     }
 

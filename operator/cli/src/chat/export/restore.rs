@@ -14,10 +14,17 @@ use crate::quantity::count;
 use crate::terminal::{Terminal, of_others};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use std::collections::BTreeMap;
 use std::path::Path;
 use tim_client::encryption::{DeviceStore, Encryption, RecoveryKey, Trust};
 use tim_client::wire::TimUserBean;
 use tim_client::wire::extension::contact;
+
+/// The relations that an import does not restore.
+const NOT_RESTORED: [&str; 4] = [contact::INCOMING, contact::OUTGOING, contact::SELF, contact::NONE];
+/// The most reasons for skipped records that are reported, and the characters of a value that each quotes.
+const WARNINGS_MAX: usize = 20;
+const QUOTED_MAX: usize = 40;
 
 /// The records of an export that the import applies to the server.
 #[derive(Default)]
@@ -27,6 +34,17 @@ struct Contents {
     /// Friends and blocked accounts.
     contacts: Vec<Contact>,
     rooms: usize,
+    /// How many records are skipped, by reason.
+    skipped: BTreeMap<String, u64>,
+}
+
+impl Contents {
+    fn skip(&mut self, mut reason: String) {
+        if self.skipped.len() >= WARNINGS_MAX && !self.skipped.contains_key(&reason) {
+            reason = "records with other unknown values".to_owned();
+        }
+        *self.skipped.entry(reason).or_default() += 1;
+    }
 }
 
 struct Identity {
@@ -41,6 +59,11 @@ struct Identity {
 pub async fn import(terminal: &Terminal, global: &Global, arguments: &ImportArguments) -> Outcome {
     let (path, name) = (&arguments.file, &arguments.login.account);
     let (header, contents) = scan(path)?;
+    for (reason, records) in &contents.skipped {
+        terminal.message(of_others(&format!(
+            "Warning: skipping {reason} ({records} in the file)."
+        )));
+    }
     let place = place(global, &arguments.login).await?;
     let files = KeyFiles::of(&place, &arguments.login);
     let mut restorable = None;
@@ -134,6 +157,11 @@ fn scan(path: &Path) -> Outcome<(Header, Contents)> {
             {
                 contents.contacts.push(entry);
             }
+            Record::Contact(entry) if !NOT_RESTORED.contains(&entry.relation.as_str()) => contents.skip(format!(
+                "contacts with the unknown relation \"{:.QUOTED_MAX$}\"; only \"friend\" and \"blocked\" are restored",
+                entry.relation
+            )),
+            Record::Unknown => contents.skip("records of an unknown type".to_owned()),
             Record::Room(_) => contents.rooms += 1,
             _ => {}
         }
@@ -206,4 +234,32 @@ async fn restore_contact(queries: &mut Queries, contact: &Contact, found: Option
         Ok(_) => outcome.to_owned(),
         Err(rejection) => format!("rejected: {rejection}"),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_relations_and_types_are_reported() {
+        let contact = |relation| format!(r#"{{"type":"contact","account":"a","relation":"{relation}"}}"#);
+        let lines = [
+            r#"{"type":"header","format":"tim-export","version":1,"account":"me","exportedAt":1}"#.to_owned(),
+            contact("friend"),
+            contact("none"),
+            contact("FRIEND"),
+            contact("FRIEND"),
+            contact("friend").replace("contact", "Contact"),
+            r#"{"type":"end","records":6}"#.to_owned(),
+        ];
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, lines.join("\n")).unwrap();
+        let (_, contents) = scan(file.path()).unwrap();
+        assert_eq!(contents.contacts.len(), 1);
+        let skipped: Vec<_> = contents.skipped.into_iter().collect();
+        assert!(
+            matches!(&skipped[..], [(relation, 2), (kind, 1)] if relation.contains("FRIEND") && kind.contains("type")),
+            "{skipped:?}"
+        );
+    }
 }
