@@ -17,8 +17,8 @@ pub(super) async fn secrets(
     board: &Board,
 ) -> (TrustReloader, StorageKeys) {
     let reloader = wait_for(board, Place::Trust, || trust(config, name)).await;
-    let file = &config.trust.storage_key_file;
-    let keys = wait_for(board, Place::Trust, || storage_key::load(file)).await;
+    let (file, retired) = (&config.trust.storage_key_file, config.trust.retired_storage_keys);
+    let keys = wait_for(board, Place::Trust, || storage_key::load(file, retired)).await;
     (reloader, keys)
 }
 

@@ -15,8 +15,9 @@ use tim_store::{StorageKeys, Store};
 use zeroize::Zeroizing;
 
 /// Reads the ring at startup.
-pub(crate) fn load(path: &Path) -> Result<StorageKeys, Report> {
-    StorageKeys::new(&read(path)?).map_err(|error| unreadable(path, error))
+pub(crate) fn load(path: &Path, retired: u32) -> Result<StorageKeys, Report> {
+    let keys = StorageKeys::new(&read(path)?).and_then(|keys| keys.retire(retired));
+    keys.map_err(|error| unreadable(path, error))
 }
 
 /// Loads appended keys until the process ends. An unusable file is reported, and the loaded keys stay in effect.

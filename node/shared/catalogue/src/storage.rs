@@ -272,9 +272,9 @@ pub static KEY_RING_INCOMPLETE: Cause = Cause {
     name: "storage_key_ring_incomplete",
     reason: "StorageKeyRingIncomplete",
     what: "The storage key file lacks a key that the cluster uses.",
-    why: "A rotation has not reached this node's file yet, the file comes from an older backup, or a line was changed or removed.",
+    why: "A rotation has not reached this node's file yet, the file comes from an older backup, a line was changed or removed, or the key was retired too early.",
     meaning: "Nothing was changed. A running node keeps the keys that it has loaded. A node without the key does not use the database.",
-    remedy: "restore the complete storage.key, with its lines in their original order",
+    remedy: "restore the complete storage.key, with its lines in their original order, or lower trust.retired_storage_keys",
     severity: Severity::Stays,
 };
 

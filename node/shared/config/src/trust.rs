@@ -13,8 +13,10 @@ pub struct Trust {
     /// base64).
     pub keyring_file: PathBuf,
     /// File with the encryption keys for stored data, one per line (32 bytes, base64). Appending a line starts a rotation.
-    /// Never change or remove one.
+    /// Never remove one.
     pub storage_key_file: PathBuf,
+    /// Number of the oldest storage keys that no longer decrypt or encrypt rows. Raise it only after a rotation has completed.
+    pub retired_storage_keys: u32,
     /// Directory that contains `ca.crt`, `NAME.crt` and `NAME.key`, where NAME is the node name.
     pub tls_directory: PathBuf,
     /// Interval between checks for changed key and certificate files, in milliseconds.
@@ -26,6 +28,7 @@ impl Default for Trust {
         Self {
             keyring_file: PathBuf::from("/etc/tim/cluster/keyring.toml"),
             storage_key_file: PathBuf::from("/etc/tim/storage/storage.key"),
+            retired_storage_keys: 0,
             tls_directory: PathBuf::from("/etc/tim/tls"),
             reload_interval_millis: 2_000,
         }

@@ -77,6 +77,7 @@ impl Transaction {
             (level::encode(stored) + SCHEMA_MINIMUM).into(),
         ];
         self.run(summary("INSERT", "tim_binding"), text, values).await?;
+        self.skip_retired_keys().await?;
         self.database.observe_level(stored)
     }
 }

@@ -179,6 +179,16 @@ pub enum StoreError {
         /// The key's position in the ring, from 1.
         generation: u32,
     },
+    /// Rows may have a key that this node has retired. Nothing changed; it stays so.
+    #[error(
+        "database {database} still uses storage key {generation}; set trust.retired_storage_keys below {generation} until its rotation is complete"
+    )]
+    StorageKeyRetired {
+        /// The database's name.
+        database: DatabaseName,
+        /// The key's position in the ring, from 1.
+        generation: u32,
+    },
     /// The accounts in the database have their ids by another rule than this node makes them. Nothing changed; it stays so.
     #[error(
         "the account IDs in database {database} were created with different settings: accounts.ids, salt, seed or mask_seed was changed"
@@ -326,6 +336,7 @@ impl StoreError {
             | Self::RowTooNew { .. }
             | Self::WrongStorageKey { .. }
             | Self::StorageKeyMissing { .. }
+            | Self::StorageKeyRetired { .. }
             | Self::OtherAccountIds { .. }
             | Self::TooLarge { .. }
             | Self::UnknownSchema { .. }
@@ -358,7 +369,7 @@ impl StoreError {
             Self::SchemaTooNew { .. } | Self::LevelTooHigh { .. } => &storage::SCHEMA_TOO_NEW,
             Self::RowTooNew { .. } => &storage::ROW_TOO_NEW,
             Self::WrongStorageKey { .. } => &storage::WRONG_STORAGE_KEY,
-            Self::StorageKeyMissing { .. } => &storage::KEY_RING_INCOMPLETE,
+            Self::StorageKeyMissing { .. } | Self::StorageKeyRetired { .. } => &storage::KEY_RING_INCOMPLETE,
             Self::OtherAccountIds { .. } => &storage::OTHER_ACCOUNT_IDS,
             Self::DamagedRow { .. } => &storage::DAMAGED_ROW,
             Self::TooLarge { .. } => &storage::TOO_LARGE,

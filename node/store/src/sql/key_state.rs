@@ -57,9 +57,10 @@ impl Database {
     }
 
     pub(crate) fn missing_key(&self, generation: u32) -> StoreError {
-        StoreError::StorageKeyMissing {
-            database: self.name().clone(),
-            generation,
+        let database = self.name().clone();
+        match generation <= self.keys().seal.retired {
+            true => StoreError::StorageKeyRetired { database, generation },
+            false => StoreError::StorageKeyMissing { database, generation },
         }
     }
 }
@@ -77,7 +78,25 @@ impl Transaction {
         Ok(())
     }
 
-    /// Reads and adopts the state. Fails if this node lacks the required key.
+    /// Starts a new database with the oldest key that is not retired.
+    pub(crate) async fn skip_retired_keys(&self) -> Result<(), StoreError> {
+        let keys = &self.database.keys().seal;
+        let Some(tag) = keys.tag(keys.retired + 1).filter(|_| keys.retired > 0) else {
+            return Ok(());
+        };
+        let text = "INSERT INTO tim_storage_key (id, required, active, completed, table_code, last_slot, last_key) \
+                    VALUES (1, ?, ?, ?, 0, 0, ?)";
+        let generation = i64::from(tag.generation());
+        let values = vec![
+            tag.0.cast_signed().into(),
+            generation.into(),
+            generation.into(),
+            Vec::<u8>::new().into(),
+        ];
+        self.run(summary("INSERT", TABLE), text, values).await.map(drop)
+    }
+
+    /// Reads and adopts the state. Fails if this node lacks the required key, or has retired one that rows may still have.
     pub(crate) async fn check_key_state(&self) -> Result<KeyState, StoreError> {
         let database = &self.database;
         let text = "SELECT required, active, completed FROM tim_storage_key WHERE id = 1";
@@ -86,6 +105,9 @@ impl Transaction {
         if let Some(row) = rows.first() {
             (state.required, state.active) = database.adopt_key(row, 0)?;
             state.completed = read::number(row, 2).map_err(|error| database.error(error))? as u32;
+        }
+        if state.completed <= database.keys().seal.retired {
+            return Err(database.missing_key(state.completed));
         }
         let known = database.inner.key_state.write();
         *known.unwrap_or_else(PoisonError::into_inner) = Some(state);

@@ -57,6 +57,9 @@ pub enum BadStorageKeys {
         /// Its position, from 1.
         generation: u32,
     },
+    /// No key would be left.
+    #[error("trust.retired_storage_keys retires every key in the file; rotate first, or lower it")]
+    AllRetired,
     /// The library refused to derive a key.
     #[error("keys could not be derived from the storage key")]
     Derivation,
@@ -93,6 +96,18 @@ impl StorageKeys {
             presence: hmac::Key::new(hmac::HMAC_SHA256, presence.as_slice()),
             seal: SealKeys::new(generations)?,
         })
+    }
+
+    /// Stops the oldest `count` keys from encrypting and decrypting. IDs still derive from the first.
+    ///
+    /// # Errors
+    /// [`BadStorageKeys::AllRetired`].
+    pub fn retire(mut self, count: u32) -> Result<Self, BadStorageKeys> {
+        if count >= self.seal.count() {
+            return Err(BadStorageKeys::AllRetired);
+        }
+        self.seal.retired = count;
+        Ok(self)
     }
 
     /// One generation, as every cluster begins.

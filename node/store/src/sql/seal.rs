@@ -87,6 +87,8 @@ fn additional_data(mut place: Vec<u8>, level: FeatureLevel) -> aead::Aad<Vec<u8>
 /// The generations of the seal secret, numbered from 1. They are only appended, so readers need no lock.
 pub(crate) struct SealKeys {
     generations: Box<[OnceLock<Generation>]>,
+    /// Generations up to this one count as unknown.
+    pub(crate) retired: u32,
 }
 
 struct Generation {
@@ -103,7 +105,10 @@ impl fmt::Debug for SealKeys {
 impl SealKeys {
     pub(crate) fn new(ring: &[StorageKey]) -> Result<Self, BadStorageKeys> {
         let generations = (0..MAX_STORAGE_KEYS).map(|_| OnceLock::new()).collect();
-        let keys = Self { generations };
+        let keys = Self {
+            generations,
+            retired: 0,
+        };
         keys.extend(ring)?;
         Ok(keys)
     }
@@ -123,7 +128,9 @@ impl SealKeys {
             derived.push(generation);
         }
         for (generation, loaded) in self.loaded() {
-            if derived.get(generation as usize - 1).map(|key| key.id) != Some(loaded.id) {
+            let id = derived.get(generation as usize - 1).map(|key| key.id);
+            // A retired key may be overwritten, except the first, from which IDs derive.
+            if id != Some(loaded.id) && !(2..=self.retired).contains(&generation) {
                 return Err(BadStorageKeys::Replaced { generation });
             }
         }
@@ -138,7 +145,8 @@ impl SealKeys {
     }
 
     fn get(&self, generation: u32) -> Option<&Generation> {
-        self.generations.get(generation.checked_sub(1)? as usize)?.get()
+        let index = generation.checked_sub(1).filter(|index| *index >= self.retired)?;
+        self.generations.get(index as usize)?.get()
     }
 
     pub(crate) fn count(&self) -> u32 {
@@ -150,10 +158,11 @@ impl SealKeys {
         Some(KeyTag((u64::from(generation) << 32) | u64::from(id)))
     }
 
-    /// Returns the generation that a sealed value names, if it is loaded.
+    /// Returns the generation that a sealed value names, if it is loaded and not retired.
     pub(crate) fn generation_of(&self, sealed: &[u8]) -> Option<u32> {
         let id = sealed.get(1..NONCE_START)?;
-        let (generation, _) = self.loaded().find(|(_, key)| key.id == id)?;
+        let mut usable = self.loaded().skip(self.retired as usize);
+        let (generation, _) = usable.find(|(_, key)| key.id == id)?;
         Some(generation)
     }
 

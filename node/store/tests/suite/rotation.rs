@@ -4,16 +4,18 @@ use std::time::Duration;
 
 use tim_store::keys::StorageKey;
 use tim_store::rotation::{KeyState, RotationStep};
-use tim_store::{Database, Recipient, Store, StoreError};
+use tim_store::{Account, Database, Recipient, StorageKeys, Store, StoreConfig, StoreError};
 
 use crate::repartition::{Split, check_filled, fill, pairs};
 use crate::support::{
-    EPOCH, Engine, Fresh, KEY, NOW_NS, Pair, Raw, append_one, database_name, on_every_engine, state_of,
+    CLUSTER, EPOCH, Engine, Fresh, KEY, NOW_NS, Pair, Raw, account, append_one, database_name,
+    on_every_engine, state_of, whole,
 };
 
 on_every_engine!(
     rotation_survives_a_restart_after_each_step_and_late_writers,
     rotation_waits_for_running_transactions,
+    retired_key_opens_no_row_and_is_refused_while_in_use,
     repartition_pauses_the_scan_and_restarts_it_in_the_target,
 );
 
@@ -123,6 +125,60 @@ async fn rotation_survives_a_restart_after_each_step_and_late_writers(engine: En
     let (other, other_key) = fresh.raw_node();
     other.extend_keys(&[KEY.into(), [3; 32].into()]).unwrap();
     assert_eq!(other_key.prepare().await.unwrap_err().cause().code, "TIM-S123");
+}
+
+/// A node that has retired the first key.
+fn with_retired_key(fresh: &Fresh) -> Database {
+    let store = Store::new(StoreConfig {
+        cluster: CLUSTER.to_owned(),
+        keys: StorageKeys::new(&ring()).unwrap().retire(1).unwrap(),
+    });
+    store
+        .add(database_name("d0"), &fresh.dsn, tim_store::Limits::default())
+        .unwrap()
+}
+
+async fn retired_key_opens_no_row_and_is_refused_while_in_use(engine: Engine) {
+    let row = |name| Account {
+        id: account(name),
+        password_hash: "hash".to_owned(),
+        created_ns: NOW_NS,
+        profile: Vec::new(),
+        revoked_ms: 0,
+        name: None,
+    };
+    let (fresh, alice, forged) = (Fresh::new(engine).await, row("alice"), row("forged"));
+    fresh.node().await.create_account(EPOCH, &alice).await.unwrap();
+    let (old, strict) = (restarted(&fresh), with_retired_key(&fresh));
+    let early = strict.prepare().await;
+    assert!(
+        matches!(early, Err(StoreError::StorageKeyRetired { generation: 1, .. })),
+        "{early:?}"
+    );
+    rotate(&old).await;
+
+    // Whoever has the first key and can write to the database adds a row with it.
+    fresh.sql("UPDATE tim_storage_key SET active = 1").await;
+    old.create_account(EPOCH, &forged).await.unwrap();
+    fresh.sql("UPDATE tim_storage_key SET active = 2").await;
+    strict.prepare().await.unwrap();
+    assert_eq!(
+        strict.find_account(EPOCH, &alice.id).await.unwrap(),
+        Some(alice.clone())
+    );
+    assert!(old.find_account(EPOCH, &forged.id).await.unwrap().is_some());
+    let read = strict.find_account(EPOCH, &forged.id).await;
+    assert!(matches!(read, Err(StoreError::DamagedRow { .. })), "{read:?}");
+
+    let added = Fresh::new(engine).await;
+    let database = with_retired_key(&added);
+    database.prepare().await.unwrap();
+    database.create_fences(&whole("d0")).await.unwrap();
+    database.create_account(EPOCH, &alice).await.unwrap();
+    assert_eq!(
+        (database.key_state(), with_old_key(&added).await),
+        (Some(COMPLETE), 0)
+    );
 }
 
 async fn rotation_waits_for_running_transactions(engine: Engine) {
