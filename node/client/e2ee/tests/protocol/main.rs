@@ -8,6 +8,7 @@
 mod addresses;
 mod devices;
 mod files;
+mod histories;
 mod lies;
 mod messages;
 mod names;

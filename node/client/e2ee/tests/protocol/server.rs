@@ -28,6 +28,8 @@ pub(crate) struct Data {
     pub lose: Option<&'static str>,
     /// The next request with this op finds that every epoch and token has changed.
     pub race: Option<&'static str>,
+    /// The accounts whose records cannot be fetched from their hosts.
+    pub unavailable: BTreeSet<String>,
     lies: BTreeMap<String, Lie>,
 }
 
@@ -98,8 +100,11 @@ impl Data {
             "records" => {
                 let accounts = items(&request["accounts"]);
                 assert!(accounts.len() <= 256);
-                let (records, more) = self.first_page(self.records(accounts.iter()));
-                json!({"records": records, "more": more})
+                let (unavailable, accounts): (Vec<_>, Vec<_>) = accounts
+                    .iter()
+                    .partition(|account| self.unavailable.contains(text(account)));
+                let (records, more) = self.first_page(self.records(accounts.into_iter()));
+                json!({"records": records, "more": more, "unavailable": unavailable})
             }
             "grants" => self.grants(caller, request),
             "removeDevice" => json!({}),

@@ -78,8 +78,13 @@ impl User {
         self.device.host().disk.lock().unwrap().clone()
     }
 
+    /// Returns another process of this device, with a disk of its own.
+    pub(crate) fn copy(&self) -> Self {
+        self.with_state(State::parse(&self.saved_state()).unwrap())
+    }
+
     pub(crate) fn restart(&mut self) {
-        *self = self.with_state(State::parse(&self.saved_state()).unwrap());
+        *self = self.copy();
     }
 
     pub(crate) fn accept(&mut self, other: &Self) {
