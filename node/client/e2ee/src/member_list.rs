@@ -2,11 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::crypto::{Document, Signer};
-use crate::encoding::Key;
+use crate::crypto::{Document, Olm, Signer};
+use crate::encoding::{Bytes, Key};
 
 /// With 1,000 members, keeps a list below the server's 256 KiB.
 const FORMER_MAX: usize = 2_000;
+/// The server's limit.
+const SIGNED_BYTES_MAX: usize = 256 << 10;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct MemberList {
@@ -16,6 +18,9 @@ pub(crate) struct MemberList {
     pub members: Vec<Entry>,
     #[serde(default)]
     pub former: Vec<Entry>,
+    /// The last signed list of an earlier identity, or one that the founder could not trust. Each member verifies it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub previous: Option<Bytes>,
 }
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -39,6 +44,43 @@ impl Document for MemberList {
 }
 
 impl MemberList {
+    pub(crate) fn new(signer: Signer, room: &str) -> Self {
+        Self {
+            signer,
+            room: room.to_owned(),
+            version: 1,
+            members: Vec::new(),
+            former: Vec::new(),
+            previous: None,
+        }
+    }
+
+    /// Signs the list, without the optional parts that exceed the server's limit.
+    pub(crate) fn sign_to_fit(&mut self, device: &Olm) -> Vec<u8> {
+        loop {
+            let signed = device.sign(self);
+            if signed.len() <= SIGNED_BYTES_MAX || self.previous.take().is_none() {
+                return signed;
+            }
+        }
+    }
+
+    /// Returns this list and its predecessors, newest first. The caller decides whether to trust each signer.
+    pub(crate) fn lineage(&self) -> impl Iterator<Item = Self> {
+        std::iter::successors(Some(self.clone()), |list| {
+            Self::open(&list.previous.as_ref()?.0).filter(|previous| previous.room == list.room)
+        })
+    }
+
+    /// Adds the accounts that only `other` lists, as former members.
+    pub(crate) fn add_former(&mut self, other: Self) {
+        for entry in other.members.into_iter().chain(other.former) {
+            if self.membership(&entry.account, entry.master).is_none() {
+                self.former.push(entry);
+            }
+        }
+    }
+
     pub(crate) fn master_of(&self, account: &str) -> Option<Key> {
         self.members
             .iter()

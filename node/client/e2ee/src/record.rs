@@ -10,6 +10,7 @@ use crate::{Error, RecoveryKey};
 pub(crate) const DEVICES_MAX: usize = 8;
 /// Keeps a record below the server's 16 KiB.
 pub(crate) const REMOVED_MAX: usize = 128;
+pub(crate) const PREVIOUS_MAX: usize = 16;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -24,6 +25,9 @@ pub(crate) struct Record {
     pub devices: Vec<DeviceKeys>,
     #[serde(default)]
     pub removed: Vec<Key>,
+    /// The masters that resets have replaced, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub previous: Vec<Key>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]

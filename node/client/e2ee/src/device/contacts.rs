@@ -84,6 +84,7 @@ impl<H: Host> Device<H> {
             let pin = self.state.vault.pin(account, record.master);
             pin.accept(record.master);
             pin.verified |= verified;
+            self.lists.clear();
             self.state.vault.observe(&record)?;
         }
         self.sync().await.map(drop)

@@ -7,7 +7,7 @@ use crate::address::master_of;
 use crate::crypto::{self, Olm};
 use crate::encoding::{Bytes, Key, from_json, to_json_text};
 use crate::host::Request;
-use crate::record::{DEVICES_MAX, Record};
+use crate::record::{DEVICES_MAX, PREVIOUS_MAX, Record, append_missing};
 use crate::vault::{DeviceName, Vault};
 use crate::{Error, Host, RecoveryKey, State, Status};
 
@@ -100,6 +100,10 @@ impl<H: Host> Device<H> {
     /// History stays readable only if this device, or one that is added again later, could read it before.
     pub async fn reset(&mut self, key: &RecoveryKey, name: &str) -> Result<(), Error> {
         for _ in 0..ATTEMPTS_MAX {
+            // The vault that is about to be replaced may hold readers that this device lacks.
+            if let Err(error @ (Error::Host(_) | Error::Server { .. })) = self.refresh().await {
+                return Err(error);
+            }
             let stored = self.fetch_keys().await?;
             let old = stored
                 .as_ref()
@@ -237,7 +241,16 @@ impl<H: Host> Device<H> {
     /// Returns a record without other devices that outranks the earlier ones of its master.
     fn first_record(&self, key: &RecoveryKey, old: Option<Record>) -> Record {
         let master = key.master();
-        let mut record = old.filter(|old| old.master == master).unwrap_or_default();
+        let mut record = match old {
+            Some(mut old) if old.master != master => {
+                append_missing(&mut old.previous, &[old.master], PREVIOUS_MAX);
+                Record {
+                    previous: old.previous,
+                    ..Record::default()
+                }
+            }
+            old => old.unwrap_or_default(),
+        };
         for device in std::mem::take(&mut record.devices) {
             if device.key != self.olm.signing_key() {
                 record.remove_device(device.key);

@@ -51,10 +51,8 @@ impl<H: Host> Device<H> {
             && sessions
                 .iter()
                 .any(|id| self.needs_list(room, id, missing.contains(id)))
-            && let Some(keys) = unless_permanent(self.room_keys(room).await)?
         {
-            // Without a valid list, each message reports that.
-            self.check_list(room, &keys).ok();
+            self.load_list(room).await?;
         }
 
         let mut results = Vec::new();

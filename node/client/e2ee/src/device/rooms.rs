@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::contacts::find_record;
 use super::send::Audience;
 use super::{ATTEMPTS_MAX, Device, Own, unless_permanent};
-use crate::address::founder_of;
+use crate::address::{founder_of, is_address};
 use crate::crypto::{self, Document as _, Signer};
 use crate::encoding::{Bytes, Key};
 use crate::host::{Request, Response};
@@ -43,8 +43,8 @@ pub(super) struct RoomKeys {
     epoch: String,
     members: Vec<String>,
     founder: String,
-    /// The member list and its digest, if its signatures are valid.
-    list: Option<(MemberList, Key)>,
+    /// The member list and its bytes, if its signatures are valid.
+    list: Option<(MemberList, Bytes)>,
 }
 
 impl<H: Host> Device<H> {
@@ -88,8 +88,7 @@ impl<H: Host> Device<H> {
                 ..
             },
         ) = self.conversation_keys(&chat).await?;
-        let list =
-            member_list.and_then(|signed| Some((MemberList::open(&signed.0)?, crypto::sha256(&signed.0))));
+        let list = member_list.and_then(|signed| Some((MemberList::open(&signed.0)?, signed)));
         let list = list.filter(|(list, _)| list.room == room);
         // The server names a successor when the founder's account is deleted, but only the list's signer counts.
         let signer = list.as_ref().and_then(|(list, _)| list.signer_account());
@@ -115,35 +114,73 @@ impl<H: Host> Device<H> {
             .or_insert_with(first)
     }
 
-    /// Checks a room's list against the pins. Pins it if its signer is current, and caches it unless that is unknown.
-    pub(super) fn check_list(&mut self, room: &str, keys: &RoomKeys) -> Result<Standing, Error> {
+    /// Loads a room's list for reading. Without a valid one, each message reports that.
+    pub(super) async fn load_list(&mut self, room: &str) -> Result<(), Error> {
+        let Some(keys) = unless_permanent(self.room_keys(room).await)? else {
+            return Ok(());
+        };
+        // Only the founder's record names all its identities, so it is pinned before the list's signer.
+        let founder = &keys.founder;
+        if let Some((list, _)) = &keys.list
+            && *founder != self.account
+            && !is_address(founder)
+            && !self.state.vault.contacts.contains_key(founder)
+            && let Some(record) = unless_permanent(self.fetch_record(founder).await)?
+            && (record.master == list.signer.master || record.previous.contains(&list.signer.master))
+        {
+            self.state.vault.observe(&record).ok();
+        }
+        self.check_list(room, &keys).ok();
+        Ok(())
+    }
+
+    /// Checks a room's list against the pins, and caches it for reading. Pins it if its signer is current.
+    fn check_list(&mut self, room: &str, keys: &RoomKeys) -> Result<Standing, Error> {
         let pinned = self.pin_room(room, &keys.founder).version;
-        let Some((list, digest)) = &keys.list else {
+        let Some((list, signed)) = &keys.list else {
             return if pinned == 0 {
                 Ok(Standing::Unknown)
             } else {
                 Err(Error::InvalidMemberList)
             };
         };
-        if list.version < pinned {
+        let is_outdated = list.version < pinned;
+        let standing = if keys.founder == self.account && self.own_master().is_none() {
+            Standing::Unknown
+        } else {
+            self.cache_list(&keys.founder, list, is_outdated)
+        };
+        if is_outdated {
             return Err(Error::OutdatedMemberList(keys.founder.clone()));
         }
-        if keys.founder == self.account && self.own_master().is_none() {
-            return Ok(Standing::Unknown);
-        }
-        let standing = self
-            .state
-            .vault
-            .pin(&keys.founder, list.signer.master)
-            .standing(&list.signer);
         if standing == Standing::Current {
             let pin = self.pin_room(room, &keys.founder);
-            (pin.version, pin.digest) = (list.version, Some(*digest));
-        }
-        if standing != Standing::Unknown {
-            self.lists.insert(room.to_owned(), list.clone());
+            (pin.version, pin.digest) = (list.version, Some(crypto::sha256(&signed.0)));
         }
         Ok(standing)
+    }
+
+    /// Caches every account that a pinned identity of the founder has admitted, and returns the standing of the list's signer.
+    ///
+    /// An outdated list and a list's predecessors only add former members.
+    fn cache_list(&mut self, founder: &str, list: &MemberList, is_outdated: bool) -> Standing {
+        let pin = self.state.vault.pin(founder, list.signer.master);
+        let standing = pin.standing(&list.signer);
+        let mut trusted = list
+            .lineage()
+            .filter(|list| pin.standing(&list.signer) != Standing::Unknown);
+        if standing != Standing::Unknown && !is_outdated {
+            self.lists
+                .extend(trusted.next().map(|list| (list.room.clone(), list)));
+        }
+        for earlier in trusted {
+            let empty = || MemberList::new(earlier.signer, &list.room);
+            self.lists
+                .entry(list.room.clone())
+                .or_insert_with(empty)
+                .add_former(earlier);
+        }
+        standing
     }
 
     /// Decides which members receive keys.
@@ -219,16 +256,13 @@ impl<H: Host> Device<H> {
             }
             let standing = self.check_list(room, &keys)?;
             let pinned = self.pin_room(room, &keys.founder).digest;
-            let mut list = MemberList {
-                signer,
-                room: room.to_owned(),
-                version: 1,
-                members: Vec::new(),
-                former: Vec::new(),
-            };
-            if let Some((old, digest)) = keys.list {
+            let mut list = MemberList::new(signer, room);
+            if let Some((old, signed)) = keys.list {
                 list.version = old.version.saturating_add(1);
-                if pinned == Some(digest) {
+                let is_trusted = pinned == Some(crypto::sha256(&signed.0));
+                let continues = is_trusted && old.signer.master == signer.master;
+                list.previous = if continues { old.previous } else { Some(signed) };
+                if is_trusted {
                     (list.members, list.former) = (old.members, old.former);
                 } else if admitted.is_none() {
                     return Err(Error::InvalidMemberList);
@@ -237,7 +271,7 @@ impl<H: Host> Device<H> {
             if !list.update(&keys.members, &entries) && standing == Standing::Current {
                 return Ok(());
             }
-            let signed = self.olm.sign(&list);
+            let signed = list.sign_to_fit(&self.olm);
             let (version, digest) = (list.version, Some(crypto::sha256(&signed)));
             let request = Request::PutMemberList {
                 room,
@@ -254,7 +288,7 @@ impl<H: Host> Device<H> {
                 version,
                 digest,
             };
-            self.lists.insert(room.to_owned(), list);
+            self.cache_list(&keys.founder, &list, false);
             return Ok(());
         }
         Err(Error::Contended)

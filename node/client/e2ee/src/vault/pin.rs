@@ -5,9 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::Error;
 use crate::crypto::Signer;
 use crate::encoding::Key;
-use crate::record::{REMOVED_MAX, Record, append_missing};
-
-const PREVIOUS_MAX: usize = 16;
+use crate::record::{PREVIOUS_MAX, REMOVED_MAX, Record, append_missing};
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -57,6 +55,10 @@ impl Pin {
         }
         if (record.generation, record.version) < (self.generation, self.version) {
             return Err(Error::OutdatedRecord(record.account.clone()));
+        }
+        // On first use the server is trusted anyway. Later, only the user adds masters.
+        if (self.generation, self.revision) == (0, 0) {
+            append_missing(&mut self.previous, &record.previous, PREVIOUS_MAX);
         }
         (self.generation, self.version) = (record.generation, record.version);
         append_missing(&mut self.removed, &record.removed, 2 * REMOVED_MAX);
