@@ -251,7 +251,7 @@ pub enum Unreadable {
     /// The header has an invalid signature or certificate.
     #[error("This message comes from a device that its sender has not authorised.")]
     UnknownDevice,
-    /// A live message comes from a removed device or an earlier identity.
+    /// Not returned any more: such a message is readable, and marked `retired`.
     #[error("This message comes from a device that its sender has removed.")]
     RemovedDevice,
     /// The sender has a new identity. The message can be decrypted again after [`Device::accept`](crate::Device::accept).

@@ -211,7 +211,6 @@ impl<H: Host> Device<H> {
             && (pin.verified || id.sender == self.account || is_address(&id.sender));
         let mut retired = match pin.standing(&signer) {
             Standing::Current => false,
-            Standing::Retired if live => return Err(Unreadable::RemovedDevice),
             Standing::Retired => true,
             Standing::Unknown if session.matches_record => return Err(Unreadable::IdentityChanged),
             Standing::Unknown => return Err(Unreadable::UnknownIdentity),

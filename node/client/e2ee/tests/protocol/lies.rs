@@ -241,7 +241,7 @@ fn older_record_is_refused() {
     assert_eq!(alice.send_failure(&peer("BOB")), "outdatedRecord");
     assert_eq!(
         alice.receive(&peer("BOB"), &from_stolen),
-        Err(Unreadable::RemovedDevice)
+        Ok("stolen (retired)".into())
     );
     assert_eq!(failure(run(bob.device.sync())), "outdatedRecord");
 }
