@@ -33,6 +33,7 @@ const SENTENCES = new Map([
 /** By the reason of an encryption error. The SDK's own text names accounts by their addresses. */
 const ENCRYPTION = new Map([
   ["peerNotSetUp", "This account has not set up encryption. Ask its owner to do so in the account settings."],
+  ["keysUnavailable", "This account's server is not responding. Try again later."],
   ["identityChanged", "A contact's fingerprint has changed. Review it in the chat's details."],
   [
     "fingerprintMismatch",

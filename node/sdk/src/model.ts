@@ -24,10 +24,10 @@ export interface Attachment {
   sha256?: string;
 }
 
-/** A member of an encrypted room. Only those with `granted` receive keys. */
+/** A member of an encrypted room. Those with `granted` receive keys, and those with `pending` after an outage. */
 export interface Member {
   account: string;
-  access: "granted" | "notAdmitted" | "identityChanged" | "noKeys";
+  access: "granted" | "notAdmitted" | "identityChanged" | "noKeys" | "pending";
   founder: boolean;
 }
 

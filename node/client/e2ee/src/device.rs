@@ -2,6 +2,7 @@
 
 mod contacts;
 mod identity;
+mod late_grants;
 mod names;
 mod receive;
 mod rooms;
@@ -111,12 +112,15 @@ impl<H: Host> Device<H> {
         &self.host
     }
 
-    /// Exchanges pins with the account's other devices, finishes an interrupted removal, and saves the state.
+    /// Exchanges pins with the account's other devices, finishes an interrupted removal, retries pending grants, and saves the state.
     ///
     /// Call it after logging in, and before exiting.
     pub async fn sync(&mut self) -> Result<Status, Error> {
         let status = match self.upload_pins().await {
-            Ok(()) => Ok(Status::Ready),
+            Ok(()) => {
+                self.grant_all_pending().await;
+                Ok(Status::Ready)
+            }
             Err(Error::NotReady(status)) => Ok(status),
             Err(error) => Err(error),
         };

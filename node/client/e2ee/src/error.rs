@@ -63,6 +63,9 @@ pub enum Error {
     /// The account has no record.
     #[error("account {0} has not set up encryption; retry after it has")]
     PeerNotSetUp(String),
+    /// The server could not fetch the record of an address, and has no copy.
+    #[error("the hosts of {0} do not respond, so its keys are unavailable; retry later")]
+    KeysUnavailable(String),
     /// The account's master key differs from the pinned one.
     #[error(
         "the identity of account {0} has changed; compare fingerprints, and accept the new one to continue"
@@ -167,6 +170,7 @@ impl Error {
             Self::UnknownDevice => "unknownDevice",
             Self::CurrentDevice => "currentDevice",
             Self::PeerNotSetUp(_) => "peerNotSetUp",
+            Self::KeysUnavailable(_) => "keysUnavailable",
             Self::IdentityChanged(_) => "identityChanged",
             Self::FingerprintMismatch(_) => "fingerprintMismatch",
             Self::InvalidRecord(_) => "invalidRecord",
@@ -198,6 +202,7 @@ impl Error {
     pub fn account(&self) -> Option<&str> {
         match self {
             Self::PeerNotSetUp(account)
+            | Self::KeysUnavailable(account)
             | Self::IdentityChanged(account)
             | Self::FingerprintMismatch(account)
             | Self::InvalidRecord(account)
@@ -214,7 +219,11 @@ impl Error {
     #[must_use]
     pub const fn is_transient(&self) -> bool {
         match self {
-            Self::Host(_) | Self::Contended | Self::OutdatedRecord(_) | Self::OutdatedMemberList(_) => true,
+            Self::Host(_)
+            | Self::Contended
+            | Self::KeysUnavailable(_)
+            | Self::OutdatedRecord(_)
+            | Self::OutdatedMemberList(_) => true,
             Self::Server { code, .. } => *code >= 5000,
             _ => false,
         }

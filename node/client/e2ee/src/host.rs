@@ -110,6 +110,7 @@ pub(crate) struct Response {
     pub founder: Option<String>,
     pub grants: Option<Vec<Grant>>,
     pub network: Option<Network>,
+    pub unavailable: Option<Vec<String>>,
 }
 
 #[derive(Deserialize)]
@@ -121,6 +122,7 @@ struct Refusal {
 #[derive(Deserialize)]
 pub(crate) struct SignedRecord {
     pub account: String,
+    /// Empty if the server could not fetch it.
     pub record: Bytes,
 }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::crypto::{Document, Olm, Signer};
+use crate::crypto::{Address, Document, Olm, Signer};
 use crate::encoding::{Bytes, Key};
 
 /// With 1,000 members, keeps a list below the server's 256 KiB.
@@ -21,6 +21,16 @@ pub(crate) struct MemberList {
     /// The last signed list of an earlier identity, or one that the founder could not trust. Each member verifies it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub previous: Option<Bytes>,
+    /// The readers of the members that are addresses, for senders that cannot reach their hosts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub readers: Vec<ListedReader>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct ListedReader {
+    pub account: String,
+    pub generation: u64,
+    pub reader: Address,
 }
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -52,6 +62,7 @@ impl MemberList {
             members: Vec::new(),
             former: Vec::new(),
             previous: None,
+            readers: Vec::new(),
         }
     }
 
@@ -59,7 +70,9 @@ impl MemberList {
     pub(crate) fn sign_to_fit(&mut self, device: &Olm) -> Vec<u8> {
         loop {
             let signed = device.sign(self);
-            if signed.len() <= SIGNED_BYTES_MAX || self.previous.take().is_none() {
+            if signed.len() <= SIGNED_BYTES_MAX
+                || (std::mem::take(&mut self.readers).is_empty() && self.previous.take().is_none())
+            {
                 return signed;
             }
         }

@@ -17,6 +17,8 @@ const VERSION: u8 = 1;
 const PADDING_BYTES: usize = 128;
 /// The server's retention keeps grants for a day longer.
 const LIFETIME_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+/// The lifetime of a session that was granted to a reader from the member list, which may be outdated.
+pub(crate) const SHORT_LIFETIME_MS: u64 = 10 * 60 * 1000;
 
 /// Binds a session to its sender, conversation and epoch.
 #[derive(Serialize, Deserialize)]
@@ -79,6 +81,17 @@ pub(crate) fn split(data: &[u8]) -> Result<(Key, &[u8]), Unreadable> {
     }
 }
 
+/// Returns the content of a grant's box, which nothing has authenticated yet.
+pub(crate) fn open_box(grant: &Grant, vault: &Vault) -> Result<Zeroizing<Vec<u8>>, Unreadable> {
+    let reader = crypto::box_recipient(&grant.data.0).ok_or(Unreadable::Malformed)?;
+    let reader = vault
+        .readers
+        .get(&reader)
+        .and_then(|pickle| Olm::from_pickle(pickle));
+    let key = reader.ok_or(Unreadable::NoKey)?.open_box(&grant.data.0);
+    key.ok_or(Unreadable::Malformed)
+}
+
 /// An account whose reader a session was granted to.
 pub(crate) struct Recipient {
     pub account: String,
@@ -89,6 +102,7 @@ pub(crate) struct Recipient {
 pub(crate) struct Outbound {
     megolm: GroupSession,
     started_ms: u64,
+    pub lifetime_ms: u64,
     pub header: Header,
     pub versions: Versions,
     pub recipients: Vec<Recipient>,
@@ -107,6 +121,7 @@ impl Outbound {
         Self {
             megolm,
             started_ms: now_ms,
+            lifetime_ms: LIFETIME_MS,
             header: Header {
                 signer,
                 sender: sender.to_owned(),
@@ -129,10 +144,10 @@ impl Outbound {
     pub(crate) fn is_usable(&self, vault: &Vault, now_ms: u64) -> bool {
         let is_current = |recipient: &Recipient| {
             let pin = vault.contacts.get(&recipient.account);
-            pin.is_some_and(|pin| pin.master == recipient.master && pin.generation == recipient.generation)
+            pin.is_some_and(|pin| pin.master == recipient.master && pin.generation <= recipient.generation)
         };
         let room = self.header.room.as_ref().and_then(|room| vault.rooms.get(room));
-        now_ms.abs_diff(self.started_ms) < LIFETIME_MS
+        now_ms.abs_diff(self.started_ms) < self.lifetime_ms
             && self.megolm.message_index() < u32::MAX
             && room.is_none_or(|room| room.version <= self.versions.list)
             && self.recipients.iter().all(is_current)
@@ -186,12 +201,7 @@ impl Inbound {
         receiver: &str,
         vault: &Vault,
     ) -> Result<Self, Unreadable> {
-        let reader = crypto::box_recipient(&grant.data.0).ok_or(Unreadable::Malformed)?;
-        let reader = vault
-            .readers
-            .get(&reader)
-            .and_then(|pickle| Olm::from_pickle(pickle));
-        let mut reader = reader.ok_or(Unreadable::NoKey)?;
+        let key = open_box(grant, vault)?;
         let header = Header::open(&grant.header.0).ok_or(Unreadable::UnknownDevice)?;
         if header.sender != id.sender
             || header.session != id.session
@@ -199,9 +209,8 @@ impl Inbound {
         {
             return Err(Unreadable::Misplaced);
         }
-        let megolm = reader
-            .open_box(&grant.data.0)
-            .and_then(|key| SessionKey::from_bytes(&key).ok())
+        let megolm = SessionKey::from_bytes(&key)
+            .ok()
             .map(|key| InboundGroupSession::new(&key, SessionConfig::version_1()))
             .filter(|megolm| megolm.session_id() == id.session.to_base64())
             .ok_or(Unreadable::Malformed)?;

@@ -7,10 +7,12 @@ use serde::{Deserialize, Serialize};
 use crate::Error;
 use crate::crypto::Olm;
 use crate::encoding::{Key, from_json, to_json};
+use crate::member_list::Entry;
 use crate::vault::Vault;
 
 const FORMAT: u32 = 1;
 const POSITIONS_MAX: usize = 256;
+const PENDING_GRANTS_MAX: usize = 2_048;
 
 /// A device's keys and its copy of the vault. Anyone who reads the bytes can read the account's encrypted history.
 #[derive(Clone, Serialize, Deserialize)]
@@ -28,6 +30,19 @@ pub struct State {
     pub(crate) must_sign_lists: bool,
     /// The highest live index and `mid` of the most recently used sessions, to detect replays after a restart.
     positions: Vec<Position>,
+    #[serde(default)]
+    pub(crate) pending_grants: Vec<PendingGrant>,
+}
+
+/// A session of this device that an admitted member has not received, because its keys were unavailable.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct PendingGrant {
+    pub room: String,
+    pub session: Key,
+    pub member: Entry,
+    pub since_ms: u64,
+    pub tried_ms: u64,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -50,6 +65,7 @@ impl State {
             pending_master: None,
             must_sign_lists: false,
             positions: Vec::new(),
+            pending_grants: Vec::new(),
         }
     }
 
@@ -70,6 +86,12 @@ impl State {
     #[must_use]
     pub fn device_id(&self) -> &str {
         &self.device_id
+    }
+
+    pub(crate) fn add_pending_grant(&mut self, grant: PendingGrant) {
+        self.pending_grants.push(grant);
+        self.pending_grants
+            .drain(..self.pending_grants.len().saturating_sub(PENDING_GRANTS_MAX));
     }
 
     pub(crate) fn position(&self, session: Key) -> Option<Position> {

@@ -57,8 +57,14 @@ impl Service {
         accounts: &[AccountId],
         bytes_max: usize,
     ) -> Result<TimResponse, Error> {
-        self.refresh(accounts, Part::KeyRecord).await?;
+        let failed = self.refresh(accounts, Part::KeyRecord).await?;
         let found = self.runtime.databases.key_records(accounts).await?;
+        let unavailable: Vec<String> = (accounts.iter().zip(&found))
+            .filter(|(account, record)| record.is_none() && failed.contains(account))
+            .map(|(account, _)| account.to_string())
+            .collect();
+        let unavailable_bytes: usize = unavailable.iter().map(|account| account.len() + 3).sum();
+        let bytes_max = bytes_max.saturating_sub(unavailable_bytes);
         let records = accounts.iter().zip(found);
         let records = records.filter_map(|(account, record)| Some(key_record(account, record?)));
         let mut records: Vec<_> = records.collect();
@@ -68,6 +74,7 @@ impl Service {
         Ok(TimResponse {
             records: Some(records),
             more: Some(more),
+            unavailable: (!unavailable.is_empty()).then_some(unavailable),
             ..TimResponse::default()
         })
     }

@@ -54,19 +54,23 @@ impl Service {
     }
 
     /// Updates the cached part of the foreign addresses among `accounts`. The cache stays as it is where no host responds in time.
+    ///
+    /// Returns the addresses for which that was the case.
     #[crate::boxed]
-    pub async fn refresh(&self, accounts: &[AccountId], part: Part) -> Result<(), Error> {
+    pub async fn refresh(&self, accounts: &[AccountId], part: Part) -> Result<Vec<AccountId>, Error> {
         let addresses: BTreeSet<Address> = accounts.iter().filter_map(|id| self.address_of(id)).collect();
         if addresses.is_empty() {
-            return Ok(());
+            return Ok(Vec::new());
         }
         Box::pin(self.refresh_addresses(&Vec::from_iter(addresses), part)).await
     }
 
-    async fn refresh_addresses(&self, addresses: &[Address], part: Part) -> Result<(), Error> {
+    async fn refresh_addresses(&self, addresses: &[Address], part: Part) -> Result<Vec<AccountId>, Error> {
         let (network, databases) = (self.require_network()?, &self.runtime.databases);
-        let records = self.foreign_records(network, addresses).await?;
-        let (addresses, values): (Vec<_>, Vec<_>) = fetch(network, &records, part).await.into_iter().unzip();
+        let mut failed = Vec::new();
+        let records = self.foreign_records(network, addresses, &mut failed).await?;
+        let fetched = fetch(network, &records, part, &mut failed).await;
+        let (addresses, values): (Vec<_>, Vec<_>) = fetched.into_iter().unzip();
         databases.create_address_accounts(&addresses).await?;
         let accounts: Vec<AccountId> = addresses.iter().map(Address::account).collect();
         let cached = self.stored_parts(&accounts, part).await?;
@@ -83,7 +87,7 @@ impl Service {
                 }
             }
         }
-        Ok(())
+        Ok(failed.iter().map(Address::account).collect())
     }
 
     /// Returns the records of the addresses that are not hosted here, as far as they are stored or can be found in time.
@@ -91,6 +95,7 @@ impl Service {
         &self,
         network: &Network,
         addresses: &[Address],
+        failed: &mut Vec<Address>,
     ) -> Result<Vec<Signed<HostRecord>>, Error> {
         let (mut records, mut lookups) = (Vec::new(), Vec::new());
         for (address, host) in addresses
@@ -100,13 +105,19 @@ impl Service {
             match host {
                 Some(host) if host.hosting.is_none() => records.push(host.record),
                 None if lookups.len() < LOOKUPS_MAX => {
-                    lookups.push(timeout(FETCH_TIMEOUT, network.resolve(address, None)));
+                    let lookup = timeout(FETCH_TIMEOUT, network.resolve(address, None));
+                    lookups.push(async move { (*address, lookup.await) });
                 }
-                _ => {}
+                None => failed.push(*address),
+                Some(_) => {}
             }
         }
-        let found = join_all(lookups).await;
-        records.extend(found.into_iter().filter_map(|found| found.ok()?.ok()?));
+        for (address, found) in join_all(lookups).await {
+            match found {
+                Ok(Ok(record)) => records.extend(record),
+                _ => failed.push(address),
+            }
+        }
         Ok(records)
     }
 
@@ -125,7 +136,12 @@ impl Service {
 }
 
 /// Requests a part from all hosts at once. Of two responses, that of the record's first host counts.
-async fn fetch(network: &Network, records: &[Signed<HostRecord>], part: Part) -> Vec<(Address, Bytes)> {
+async fn fetch(
+    network: &Network,
+    records: &[Signed<HostRecord>],
+    part: Part,
+    failed: &mut Vec<Address>,
+) -> Vec<(Address, Bytes)> {
     let mut by_host: BTreeMap<ClusterId, Vec<Address>> = BTreeMap::new();
     for record in records {
         for host in record.hosts.iter().filter(|host| **host != network.id()) {
@@ -138,28 +154,32 @@ async fn fetch(network: &Network, records: &[Signed<HostRecord>], part: Part) ->
             calls.push(fetch_from(network, *host, addresses, part));
         }
     }
-    let mut values: BTreeMap<_, _> = join_all(calls).await.into_iter().flatten().collect();
+    let values: BTreeMap<_, _> = join_all(calls).await.into_iter().flatten().collect();
     let mut fetched = Vec::new();
     for record in records {
-        match record
-            .hosts
-            .iter()
-            .find_map(|host| values.remove(&(*host, record.address)))
-        {
-            Some(value) => fetched.push((record.address, value)),
+        let hosts = record.hosts.iter();
+        let responses: Vec<&Option<Bytes>> = hosts
+            .filter_map(|host| values.get(&(*host, record.address)))
+            .collect();
+        match responses.iter().copied().flatten().next() {
+            Some(value) => fetched.push((record.address, value.clone())),
             // The address may have moved.
             None => network.refresh(&record.address),
+        }
+        if responses.is_empty() {
+            failed.push(record.address);
         }
     }
     fetched
 }
 
+/// Returns nothing if the host does not respond, and `None` for an address that lacks the part.
 async fn fetch_from(
     network: &Network,
     host: ClusterId,
     addresses: &[Address],
     part: Part,
-) -> Vec<((ClusterId, Address), Bytes)> {
+) -> Vec<((ClusterId, Address), Option<Bytes>)> {
     let request = FetchAccountsRequest {
         addresses: addresses
             .iter()
@@ -180,9 +200,9 @@ async fn fetch_from(
             return Vec::new();
         }
     };
-    let values = addresses.iter().zip(parts).filter_map(|(address, found)| {
-        let value = found.value.filter(|value| part.accepts(value))?;
-        Some(((host, *address), value))
+    let values = addresses.iter().zip(parts).map(|(address, found)| {
+        let value = found.value.filter(|value| part.accepts(value));
+        ((host, *address), value)
     });
     values.collect()
 }

@@ -5,12 +5,12 @@
 use crate::support::PATIENCE;
 use crate::support::databases::Databases;
 use crate::support::federation::users::Owner;
-use crate::support::federation::{ALPHA, BETA, Federation};
+use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::raw::DOMAIN;
 use tim_client::encryption::{Content, DeviceStore, Encryption, Protection, RecoveryKey};
 use tim_client::messenger::{Chat, MessengerOptions};
 use tim_client::network::{AddressLogin, Join, JoinMode};
-use tim_client::{Client, Credentials, Events, Options};
+use tim_client::{Client, Credentials, Event, Events, Options};
 use tim_core::id::{AccountId, Seq};
 use tim_core::placement;
 use tim_store::EntriesAfter;
@@ -71,6 +71,28 @@ impl Device {
             .await;
     }
 
+    async fn befriend(&mut self, other: &mut Self) {
+        let client = self.encryption.client();
+        assert!(client.find_address(&other.invitation).await.unwrap().is_some());
+        client.add_friend(&other.address, MARKER).await.unwrap();
+        other.notice(business::ADD_ROSTER).await;
+        let client = other.encryption.client();
+        client.add_friend(&self.address, MARKER).await.unwrap();
+        self.notice(business::FRIEND).await;
+    }
+
+    async fn create_room(&mut self) -> String {
+        self.encryption.client().create_room("plans", true).await.unwrap();
+        loop {
+            let event = tokio::time::timeout(PATIENCE, self.events.next()).await;
+            if let Event::Ack(ack) = event.unwrap().unwrap()
+                && ack.t == Some(business::NEW_ROOM.into())
+            {
+                return ack.n.unwrap();
+            }
+        }
+    }
+
     async fn tell(&self, recipient: &mut Self) {
         let chat = Chat::Peer(recipient.address.clone());
         let outcome = Box::pin(self.encryption.send(&chat, Content::text(MARKER))).await;
@@ -92,17 +114,7 @@ async fn content_is_unreadable_on_the_link_and_in_both_databases() {
     let net = Federation::start(&[1, 1]).await;
     let mut one = Box::pin(Device::join(&net, ALPHA)).await;
     let mut other = Box::pin(Device::join(&net, BETA)).await;
-    let client = one.encryption.client();
-    assert!(client.find_address(&other.invitation).await.unwrap().is_some());
-    client.add_friend(&other.address, MARKER).await.unwrap();
-    other.notice(business::ADD_ROSTER).await;
-    other
-        .encryption
-        .client()
-        .add_friend(&one.address, MARKER)
-        .await
-        .unwrap();
-    one.notice(business::FRIEND).await;
+    Box::pin(one.befriend(&mut other)).await;
     one.tell(&mut other).await;
     other.tell(&mut one).await;
 
@@ -128,4 +140,35 @@ async fn content_is_unreadable_on_the_link_and_in_both_databases() {
         }
         assert!(!net[site].log(0).contains(MARKER));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_whose_host_is_down_reads_a_sender_that_it_has_never_met() {
+    let net = Federation::start(&[1, 1, 1]).await;
+    let mut alice = Box::pin(Device::join(&net, ALPHA)).await;
+    let mut bob = Box::pin(Device::join(&net, BETA)).await;
+    let mut dave = Box::pin(Device::join(&net, GAMMA)).await;
+    let room = alice.create_room().await;
+    let chat = Chat::Room(room.clone());
+    Box::pin(alice.encryption.enable(&chat)).await.unwrap();
+    for member in [&mut bob, &mut dave] {
+        Box::pin(alice.befriend(member)).await;
+        let accounts = [member.address.clone()];
+        Box::pin(alice.encryption.add_members(&room, &accounts))
+            .await
+            .unwrap();
+        member.notice(business::PULL_ROOM).await;
+    }
+    net.nothing_owed().await;
+
+    net.isolate(GAMMA);
+    let contact = Box::pin(bob.encryption.device().await.contact(&dave.address)).await;
+    assert_eq!(contact.unwrap_err().code(), "keysUnavailable");
+    let sent = Box::pin(bob.encryption.send(&chat, Content::text(MARKER))).await;
+    assert_eq!(sent.unwrap().excluded, []);
+    net.reconnect(GAMMA);
+    let message = dave
+        .message_where(|message| message.od_type == operation::NORMAL)
+        .await;
+    assert_eq!(message.data_string.as_deref(), Some(MARKER));
 }

@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::Device;
 use crate::address::is_address;
 use crate::crypto;
-use crate::encoding::from_hex;
+use crate::encoding::{Bytes, from_hex};
 use crate::host::{Request, SignedRecord};
 use crate::record::Record;
 use crate::{Error, Host};
@@ -101,7 +101,12 @@ impl<H: Host> Device<H> {
             while !missing.is_empty() {
                 let response = self.call(&Request::Records { accounts: &missing }).await?;
                 let before = missing.len();
-                for signed in response.records.unwrap_or_default() {
+                let unavailable = response.unavailable.into_iter().flatten();
+                let unavailable = unavailable.map(|account| SignedRecord {
+                    account,
+                    record: Bytes::default(),
+                });
+                for signed in response.records.into_iter().flatten().chain(unavailable) {
                     if let Some(index) = missing.iter().position(|account| *account == signed.account) {
                         missing.remove(index);
                         records.push(signed);
@@ -121,12 +126,9 @@ impl<H: Host> Device<H> {
 
 /// Returns the record of `account` with its signature verified, but not yet checked against the pin.
 pub(super) fn find_record(records: &[SignedRecord], account: &str) -> Result<Record, Error> {
-    let signed = records.iter().find(|signed| signed.account == account);
-    Record::parse(
-        account,
-        &signed
-            .ok_or_else(|| Error::PeerNotSetUp(account.to_owned()))?
-            .record
-            .0,
-    )
+    match records.iter().find(|signed| signed.account == account) {
+        None => Err(Error::PeerNotSetUp(account.to_owned())),
+        Some(signed) if signed.record.0.is_empty() => Err(Error::KeysUnavailable(account.to_owned())),
+        Some(signed) => Record::parse(account, &signed.record.0),
+    }
 }

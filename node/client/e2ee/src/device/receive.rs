@@ -33,6 +33,7 @@ impl<H: Host> Device<H> {
         live: bool,
     ) -> Result<Vec<Decrypted>, Error> {
         self.evict();
+        self.grant_pending_if_due(chat).await;
         let mut sessions = Vec::new();
         for incoming in batch {
             if let Some(Ok((id, _))) = locate(chat, incoming)
@@ -140,7 +141,7 @@ impl<H: Host> Device<H> {
     }
 
     /// Returns the grants that exist, and their senders' records. An account that has lost access gets none.
-    async fn fetch_grants(
+    pub(super) async fn fetch_grants(
         &self,
         chat: &Chat,
         ids: &[InboundId],

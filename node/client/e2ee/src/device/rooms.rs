@@ -9,7 +9,8 @@ use crate::address::{founder_of, is_address};
 use crate::crypto::{self, Document as _, Signer};
 use crate::encoding::{Bytes, Key};
 use crate::host::{Request, Response};
-use crate::member_list::{Entry, MemberList};
+use crate::member_list::{Entry, ListedReader, MemberList};
+use crate::record::Record;
 use crate::vault::{RoomPin, Standing};
 use crate::{Chat, Error, Host};
 
@@ -36,6 +37,8 @@ pub enum Access {
     IdentityChanged,
     /// It has no valid record.
     NoKeys,
+    /// Its keys are unavailable for now. The sending device grants it the messages once they are back.
+    Pending,
 }
 
 /// A room as `conversationKeys` describes it.
@@ -125,7 +128,8 @@ impl<H: Host> Device<H> {
             && *founder != self.account
             && !is_address(founder)
             && !self.state.vault.contacts.contains_key(founder)
-            && let Some(record) = unless_permanent(self.fetch_record(founder).await)?
+            && let Ok(record) =
+                find_record(&self.fetch_records(std::slice::from_ref(founder)).await?, founder)
             && (record.master == list.signer.master || record.previous.contains(&list.signer.master))
         {
             self.state.vault.observe(&record).ok();
@@ -213,11 +217,21 @@ impl<H: Host> Device<H> {
             let access = match listed(account).filter(|_| standing == Standing::Current) {
                 None => Access::NotAdmitted,
                 Some(master) => match find_record(&records, account) {
+                    // The founder has seen a record, so a missing one is an outage.
+                    Err(Error::PeerNotSetUp(_) | Error::KeysUnavailable(_)) => {
+                        self.add_listed_reader(&mut audience, &keys, account, master)
+                    }
                     Err(_) => Access::NoKeys,
                     Ok(record) if record.master != master => Access::IdentityChanged,
                     Ok(record) => audience.add(&mut self.state.vault, record),
                 },
             };
+            if let (Access::Pending, Some(master)) = (access, listed(account)) {
+                audience.pending.push(Entry {
+                    account: account.clone(),
+                    master,
+                });
+            }
             audience.members.push(Member {
                 account: account.clone(),
                 access,
@@ -233,6 +247,58 @@ impl<H: Host> Device<H> {
             audience.obstacle.get_or_insert(Error::NotAdmitted);
         }
         Ok(audience)
+    }
+
+    /// Adds a member with its reader from the list, unless this device knows of a newer one.
+    fn add_listed_reader(
+        &mut self,
+        audience: &mut Audience,
+        keys: &RoomKeys,
+        account: &str,
+        master: Key,
+    ) -> Access {
+        let mut readers = keys.list.iter().flat_map(|(list, _)| &list.readers);
+        let Some(listed) = readers.find(|listed| listed.account == account) else {
+            return Access::Pending;
+        };
+        let pin = self.state.vault.pin(account, master);
+        let mut named = self.inbound.iter().filter(|(id, _)| id.sender == account);
+        if pin.master != master
+            || pin.generation > listed.generation
+            || named.any(|(_, session)| session.versions.generation > listed.generation)
+        {
+            return Access::Pending;
+        }
+        audience.has_listed_reader = true;
+        audience.records.push(Record {
+            account: account.to_owned(),
+            master,
+            generation: listed.generation,
+            reader: listed.reader,
+            ..Record::default()
+        });
+        Access::Granted
+    }
+
+    /// Lists the current reader of each member that is an address. One whose record is unavailable keeps its entry.
+    async fn list_readers(&mut self, list: &mut MemberList) -> Result<(), Error> {
+        let mut addresses: Vec<String> = list.members.iter().map(|entry| entry.account.clone()).collect();
+        addresses.retain(|account| is_address(account));
+        list.readers.retain(|listed| addresses.contains(&listed.account));
+        let records = self.fetch_records(&addresses).await?;
+        for account in addresses {
+            if let Ok(record) = find_record(&records, &account)
+                && self.state.vault.observe(&record).is_ok()
+            {
+                list.readers.retain(|listed| listed.account != account);
+                list.readers.push(ListedReader {
+                    account,
+                    generation: record.generation,
+                    reader: record.reader,
+                });
+            }
+        }
+        Ok(())
     }
 
     /// Uploads the next version of a room's list, if anything changes.
@@ -264,6 +330,12 @@ impl<H: Host> Device<H> {
                 list.previous = if continues { old.previous } else { Some(signed) };
                 if is_trusted {
                     (list.members, list.former) = (old.members, old.former);
+                    // The user cannot review readers, so those that a removed device has listed go.
+                    list.readers = if standing == Standing::Current {
+                        old.readers
+                    } else {
+                        Vec::new()
+                    };
                 } else if admitted.is_none() {
                     return Err(Error::InvalidMemberList);
                 }
@@ -271,6 +343,7 @@ impl<H: Host> Device<H> {
             if !list.update(&keys.members, &entries) && standing == Standing::Current {
                 return Ok(());
             }
+            self.list_readers(&mut list).await?;
             let signed = list.sign_to_fit(&self.olm);
             let (version, digest) = (list.version, Some(crypto::sha256(&signed)));
             let request = Request::PutMemberList {

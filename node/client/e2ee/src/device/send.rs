@@ -4,23 +4,29 @@ use super::{ATTEMPTS_MAX, Access, Device, Member, Own};
 use crate::address::is_address;
 use crate::encoding::Bytes;
 use crate::host::{KeyBox, Request, Response};
+use crate::member_list::Entry;
 use crate::record::Record;
-use crate::session::{Outbound, Recipient, Versions};
+use crate::session::{Outbound, Recipient, SHORT_LIFETIME_MS, Versions};
+use crate::state::PendingGrant;
 use crate::vault::{Standing, Vault};
 use crate::{Chat, Content, Encrypted, Error, Host};
 
 /// The server's limit per request.
-const BOXES_MAX: usize = 256;
+pub(super) const BOXES_MAX: usize = 256;
 /// Beyond this, all outbound sessions end. Each conversation then needs a new one.
 const OUTBOUND_MAX: usize = 1_024;
 
 /// The accounts that a new session would be granted to.
 pub(super) struct Audience {
-    epoch: String,
+    pub epoch: String,
     /// The version of the member list.
     pub list: u64,
     pub records: Vec<Record>,
     pub members: Vec<Member>,
+    /// The members with [`Access::Pending`].
+    pub pending: Vec<Entry>,
+    /// Whether any of `records` holds only the reader from the member list.
+    pub has_listed_reader: bool,
     /// The first reason not to send at all.
     pub obstacle: Option<Error>,
 }
@@ -32,6 +38,8 @@ impl Audience {
             list: 0,
             records: Vec::new(),
             members: Vec::new(),
+            pending: Vec::new(),
+            has_listed_reader: false,
             obstacle: None,
         }
     }
@@ -103,6 +111,7 @@ impl<H: Host> Device<H> {
             return Err(Error::InvalidContent);
         }
         self.save_if_due().await?;
+        self.grant_pending_if_due(chat).await;
         let now_ms = self.host.now_ms();
         let usable = self
             .outbound
@@ -169,10 +178,24 @@ impl<H: Host> Device<H> {
                 (Some(error), _) => return Err(error),
             }
             self.check_named_versions(chat, &audience)?;
+            let pending = std::mem::take(&mut audience.pending);
             let session = match self.grant(chat, &own, audience).await {
                 Err(error) if error.is_conflict() => continue,
                 result => result?,
             };
+            if let (Chat::Room(room), false) = (chat, pending.is_empty()) {
+                let now_ms = self.host.now_ms();
+                for member in pending {
+                    self.state.add_pending_grant(PendingGrant {
+                        room: room.clone(),
+                        session: session.header.session,
+                        member,
+                        since_ms: now_ms,
+                        tried_ms: now_ms,
+                    });
+                }
+                self.save().await?;
+            }
             // The pins are saved on this device, and the next session or `sync` uploads them if this fails.
             self.upload_vault(&own).await.ok();
             return Ok(session);
@@ -181,7 +204,7 @@ impl<H: Host> Device<H> {
     }
 
     /// Reads the epoch before any record, so that a record that changes afterwards also makes the epoch stale.
-    async fn audience(&mut self, chat: &Chat) -> Result<(Own, Audience), Error> {
+    pub(super) async fn audience(&mut self, chat: &Chat) -> Result<(Own, Audience), Error> {
         match chat {
             Chat::Peer(peer) => {
                 let mut audience = Audience::new(self.conversation_keys(chat).await?.0);
@@ -203,7 +226,7 @@ impl<H: Host> Device<H> {
     }
 
     /// Refuses keys that are older than those that a recipient's current device has named in a message.
-    fn check_named_versions(&self, chat: &Chat, audience: &Audience) -> Result<(), Error> {
+    pub(super) fn check_named_versions(&self, chat: &Chat, audience: &Audience) -> Result<(), Error> {
         for (id, session) in &self.inbound {
             let Some(record) = audience.records.iter().find(|record| record.account == id.sender) else {
                 continue;
@@ -235,6 +258,9 @@ impl<H: Host> Device<H> {
             generation: own.record.generation,
             list: audience.list,
         };
+        if audience.has_listed_reader {
+            session.lifetime_ms = SHORT_LIFETIME_MS;
+        }
         session.excluded.clone_from(&audience.members);
         session.excluded.retain(|member| member.access != Access::Granted);
         let key = session.key();

@@ -2,6 +2,7 @@
 
 use tim_e2ee::{Access, Status, Unreadable};
 
+use crate::addresses::address_user;
 use crate::user::{ROOM, User, failure, room, run, trio};
 
 pub(crate) fn access(user: &mut User) -> Vec<Access> {
@@ -131,4 +132,45 @@ fn room_outlives_its_founder_but_admits_no_one() {
         Ok("still here".into())
     );
     assert_eq!(failure(run(bob.device.admit(ROOM, &[]))), "notFounder");
+}
+
+#[test]
+fn member_without_a_record_is_granted_the_session_after_the_outage() {
+    let (server, _, mut bob, mut carol) = trio();
+    server.data().unavailable.insert("CAROL".into());
+    let during = bob.send(&room(), "during");
+    assert_eq!(
+        access(&mut bob),
+        [Access::Granted, Access::Granted, Access::Pending]
+    );
+    assert_eq!(failure(run(bob.device.contact("CAROL"))), "keysUnavailable");
+    server.take_requests();
+    let backing_off = bob.send(&room(), "backing off");
+    assert!(server.take_requests().is_empty());
+
+    server.data().unavailable.clear();
+    server.data().now_ms += 5_000;
+    let after = bob.send(&room(), "after");
+    for (message, text) in [(during, "during"), (backing_off, "backing off"), (after, "after")] {
+        assert_eq!(carol.receive(&room(), &message), Ok(text.into()));
+    }
+}
+
+#[test]
+fn listed_reader_stands_in_for_a_record_unless_it_is_known_to_be_outdated() {
+    let (server, mut alice, mut bob, _) = trio();
+    let (mut dave, address) = address_user(&server);
+    alice.admit(&[&address]);
+    server.data().unavailable.insert(address.clone());
+    assert_eq!(
+        dave.receive(&room(), &bob.send(&room(), "at once")),
+        Ok("at once".into())
+    );
+
+    server.data().unavailable.clear();
+    dave.add_device("stolen");
+    dave.remove_device("stolen").unwrap();
+    run(bob.device.contact(&address)).unwrap();
+    server.data().unavailable.insert(address);
+    assert_eq!(access(&mut bob).pop(), Some(Access::Pending));
 }

@@ -52,6 +52,8 @@ wire_struct! {
         optional 20 "push" push: TimPush,
         /// `network`, `findAddress`, `joinNetwork`, `leaveNetwork`: the network and the address.
         optional 21 "network" network: TimNetwork,
+        /// `records`: the addresses whose record is left out because no host responded.
+        optional 22 "unavailable" unavailable: Vec<String>,
     }
 }
 

@@ -133,6 +133,9 @@ impl Session<'_> {
         match error {
             Error::Keys(e2ee::Error::PeerNotSetUp(_)) => self.report_obstacle(self.waiting_for_peer()),
             Error::Keys(e2ee::Error::IdentityChanged(_)) => Box::pin(self.report_changed_identity()).await,
+            Error::Keys(error @ e2ee::Error::KeysUnavailable(_)) => {
+                self.report_obstacle(format!("Your messages wait: {error}"));
+            }
             _ => return false,
         }
         true
@@ -175,6 +178,9 @@ impl Session<'_> {
             let cause = match member.access {
                 Access::IdentityChanged => "its identity has changed; see /verify",
                 Access::NoKeys => "it has no keys",
+                Access::Pending => {
+                    "its keys are unavailable; this device grants it access once they are back"
+                }
                 _ => "the founder has not admitted it",
             };
             format!("{name} cannot read your messages: {cause}")
