@@ -3,6 +3,7 @@
 mod contacts;
 mod identity;
 mod late_grants;
+mod lost_removal;
 mod names;
 mod receive;
 mod rooms;
@@ -19,7 +20,7 @@ use crate::member_list::MemberList;
 use crate::record::Record;
 use crate::session::{Inbound, InboundId, Outbound};
 use crate::vault::Vault;
-use crate::{Chat, Error, Host, State};
+use crate::{Chat, Error, Host, RecoveryKey, State};
 
 pub use contacts::{Contact, Trust};
 pub use identity::DeviceInfo;
@@ -36,7 +37,7 @@ const SAVE_INTERVAL_MS: u64 = 1_000;
 pub enum Status {
     /// The account has no identity. Call [`Device::create`].
     NotSetUp,
-    /// The account's identity does not include this device. Call [`Device::add_device`].
+    /// The account's identity does not include this device, or [a removal was lost](Error::RemovalLost). Call [`Device::add_device`].
     NeedsRecoveryKey,
     /// The device can send and receive.
     Ready,
@@ -70,6 +71,8 @@ pub struct Device<H> {
     inbound: BTreeMap<InboundId, Inbound>,
     /// Verified member lists, by room.
     lists: BTreeMap<String, MemberList>,
+    /// The recovery key of the latest removal, and when that was.
+    held_key: Option<(RecoveryKey, u64)>,
 }
 
 /// The account's keys as the server stores them.
@@ -104,6 +107,7 @@ impl<H: Host> Device<H> {
             outbound: BTreeMap::new(),
             inbound: BTreeMap::new(),
             lists: BTreeMap::new(),
+            held_key: None,
         })
     }
 
@@ -122,6 +126,7 @@ impl<H: Host> Device<H> {
                 Ok(Status::Ready)
             }
             Err(Error::NotReady(status)) => Ok(status),
+            Err(Error::RemovalLost(_)) => Ok(Status::NeedsRecoveryKey),
             Err(error) => Err(error),
         };
         self.save().await?;
@@ -145,7 +150,12 @@ impl<H: Host> Device<H> {
     /// Uploads the vault if this device knows something that the server's copy lacks.
     async fn upload_vault(&self, own: &Own) -> Result<(), Error> {
         let mut vault = own.vault.clone();
-        vault.merge(&self.state.vault);
+        if self.state.vault.is_removal_lost(&own.record) {
+            // The removed device can open this vault, so it gets nothing but the removal.
+            vault.merge(&self.state.vault.only_pin(&self.account));
+        } else {
+            vault.merge(&self.state.vault);
+        }
         vault.shrink(&self.account);
         if vault != own.vault {
             let request = Request::PutKeys {
@@ -161,6 +171,20 @@ impl<H: Host> Device<H> {
 
     /// Reads the account's keys, and merges the vault into this device's copy.
     async fn refresh(&mut self) -> Result<Own, Error> {
+        let (stored, record) = self.read_record().await?;
+        let own = self.open_vault(stored, record.clone());
+        if self.is_removed() {
+            return Err(Error::NotReady(Status::Removed));
+        }
+        if self.state.vault.is_removal_lost(&record) {
+            return Box::pin(self.repeat_removal(own.ok())).await;
+        }
+        own
+    }
+
+    /// Reads the account's keys, and checks the record against the own pin.
+    async fn read_record(&mut self) -> Result<(Stored, Record), Error> {
+        self.expire_held_key();
         let stored = self
             .fetch_keys()
             .await?
@@ -178,9 +202,10 @@ impl<H: Host> Device<H> {
             return Err(Error::NotReady(Status::NeedsRecoveryKey));
         }
         self.state.vault.observe(&record)?;
-        if self.is_removed() {
-            return Err(Error::NotReady(Status::Removed));
-        }
+        Ok((stored, record))
+    }
+
+    fn open_vault(&mut self, stored: Stored, record: Record) -> Result<Own, Error> {
         let signer = record
             .signer(self.olm.signing_key())
             .ok_or(Error::NotReady(Status::NeedsRecoveryKey))?;
@@ -242,6 +267,7 @@ impl<H: Host> Device<H> {
     }
 
     async fn save_if_due(&mut self) -> Result<(), Error> {
+        self.expire_held_key();
         if self.host.now_ms().abs_diff(self.saved_ms) >= SAVE_INTERVAL_MS {
             self.save().await?;
         }

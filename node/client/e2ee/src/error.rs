@@ -82,6 +82,11 @@ pub enum Error {
     /// The server's record is older than one that was seen or named before.
     #[error("the server returned an outdated key record for account {0}; retry later")]
     OutdatedRecord(String),
+    /// The account's record lists a removed device, because two data centres have each removed another one.
+    #[error(
+        "a concurrent change has restored a removed device of account {0}; its owner must enter the recovery key"
+    )]
+    RemovalLost(String),
     /// The conversation is plain.
     #[error("this conversation is not encrypted; enable encryption first")]
     NotEncrypted,
@@ -175,6 +180,7 @@ impl Error {
             Self::FingerprintMismatch(_) => "fingerprintMismatch",
             Self::InvalidRecord(_) => "invalidRecord",
             Self::OutdatedRecord(_) => "outdatedRecord",
+            Self::RemovalLost(_) => "removalLost",
             Self::NotEncrypted => "notEncrypted",
             Self::Downgrade => "downgrade",
             Self::NotFounder => "notFounder",
@@ -207,6 +213,7 @@ impl Error {
             | Self::FingerprintMismatch(account)
             | Self::InvalidRecord(account)
             | Self::OutdatedRecord(account)
+            | Self::RemovalLost(account)
             | Self::NameTaken(account)
             | Self::InvalidHostRecord(account)
             | Self::OtherAddress(account)

@@ -97,6 +97,26 @@ impl Vault {
         self.pin(&record.account, record.master).observe(record)
     }
 
+    /// Whether a record lists a device that another record of its account has removed.
+    pub(crate) fn is_removal_lost(&self, record: &Record) -> bool {
+        let pin = self.contacts.get(&record.account);
+        pin.is_some_and(|pin| {
+            record
+                .devices
+                .iter()
+                .any(|device| pin.removed.contains(&device.key))
+        })
+    }
+
+    /// Returns a vault with nothing but the pin of `account`.
+    pub(crate) fn only_pin(&self, account: &str) -> Self {
+        let mut vault = Self::default();
+        if let Some(pin) = self.contacts.get(account) {
+            vault.contacts.insert(account.to_owned(), pin.clone());
+        }
+        vault
+    }
+
     pub(crate) fn mark_encrypted(&mut self, peer: &str, mid: Option<i64>) {
         let lowest = self.peers.entry(peer.to_owned()).or_default();
         *lowest = lowest.iter().copied().chain(mid).min();

@@ -432,3 +432,46 @@ async fn device_in_another_data_center_is_woken_and_reads_a_session_from_a_cut()
     bob.send(&alice.chat(), "answer").await;
     alice.expect("answer").await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn devices_removed_on_both_sides_of_a_cut_both_stay_removed() {
+    let mut deployment = Deployment::default();
+    for _ in [EAST, WEST] {
+        let mut cluster = TestCluster::prepare(1, &["d0"]);
+        SESSIONS.clone_into(&mut cluster.extra);
+        deployment.adopt(cluster);
+    }
+    deployment.run_all().await;
+    deployment[EAST].friends("alice", "bob").await;
+    let (key, mut devices) = (RecoveryKey::generate(), Vec::new());
+    for (site, name) in [
+        (EAST, "bob-east"),
+        (WEST, "bob-west"),
+        (EAST, "bob-1"),
+        (EAST, "bob-2"),
+    ] {
+        deployment.in_sync().await;
+        let cluster = &deployment[site];
+        devices.push(Device::set_up(cluster, &[cluster.nodes[0].client_port], name, &key).await);
+    }
+    deployment.in_sync().await;
+
+    deployment.cut(EAST, WEST);
+    for (index, remover) in devices[..2].iter().enumerate() {
+        let mut remover = remover.encryption.device().await;
+        let listed = Box::pin(remover.devices()).await.unwrap();
+        Box::pin(remover.remove_device(&key, &listed[2 + index].id))
+            .await
+            .unwrap();
+    }
+    deployment.heal(EAST, WEST);
+    eventually("both removals in both data centres", async || {
+        let mut counts = Vec::new();
+        for remover in &devices[..2] {
+            let listed = Box::pin(remover.encryption.device().await.devices()).await;
+            counts.extend(listed.map(|listed| listed.len()));
+        }
+        counts == [2, 2]
+    })
+    .await;
+}

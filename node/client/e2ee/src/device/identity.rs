@@ -133,7 +133,8 @@ impl<H: Host> Device<H> {
 
     /// Adds this device to the account's identity. It replaces a device with the same ID, or the oldest of 8.
     pub async fn add_device(&mut self, key: &RecoveryKey, name: &str) -> Result<(), Error> {
-        self.change_devices(key, name, None).await
+        self.publish_devices(key, name, None).await?;
+        self.sync().await.map(drop)
     }
 
     /// Lists the account's devices, oldest first.
@@ -154,16 +155,21 @@ impl<H: Host> Device<H> {
 
     /// Removes another device, so that it cannot read later messages, and logs it out.
     ///
-    /// The device can still log in with the password, so ask the user to change that.
+    /// The device can still log in with the password, so ask the user to change that. `key` stays in memory for an hour, to repeat
+    /// the removal if it loses to a concurrent one in another data centre.
     pub async fn remove_device(&mut self, key: &RecoveryKey, id: &str) -> Result<(), Error> {
         if id == self.state.device_id() {
             return Err(Error::CurrentDevice);
+        }
+        if self.own_master() == Some(key.master()) {
+            self.hold_key(key);
         }
         self.refresh().await?;
         if !self.state.vault.devices.values().any(|device| device.id == id) {
             return Err(Error::UnknownDevice);
         }
-        self.change_devices(key, "", Some(id)).await?;
+        self.publish_devices(key, "", Some(id)).await?;
+        self.sync().await?;
         // The server refuses the ID of a device that it has already logged out.
         unless_permanent(self.call(&Request::RemoveDevice { device: id }).await).map(drop)
     }
@@ -274,7 +280,7 @@ impl<H: Host> Device<H> {
     }
 
     /// Adds this device if it is not listed, and removes the devices with the ID `remove`.
-    async fn change_devices(
+    pub(super) async fn publish_devices(
         &mut self,
         key: &RecoveryKey,
         name: &str,
@@ -311,7 +317,7 @@ impl<H: Host> Device<H> {
                     result => result?,
                 }
             }
-            return self.sync().await.map(drop);
+            return Ok(());
         }
         Err(Error::Contended)
     }

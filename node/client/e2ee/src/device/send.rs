@@ -47,6 +47,9 @@ impl Audience {
     /// Adds a recipient if its record agrees with its pin.
     pub(super) fn add(&mut self, vault: &mut Vault, record: Record) -> Access {
         let Err(error) = vault.observe(&record) else {
+            if vault.is_removal_lost(&record) {
+                return Access::Pending;
+            }
             self.records.push(record);
             return Access::Granted;
         };
@@ -212,7 +215,9 @@ impl<H: Host> Device<H> {
                 audience.add(&mut self.state.vault, own.record.clone());
                 if *peer != self.account {
                     let record = self.fetch_record(peer).await?;
-                    audience.add(&mut self.state.vault, record);
+                    if audience.add(&mut self.state.vault, record) == Access::Pending {
+                        audience.obstacle = Some(Error::RemovalLost(peer.clone()));
+                    }
                 }
                 Ok((own, audience))
             }

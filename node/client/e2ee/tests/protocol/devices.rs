@@ -1,6 +1,6 @@
 //! Identities, devices and trust.
 
-use tim_e2ee::{Decrypted, Device, RecoveryKey, State, Status, Trust, Unreadable};
+use tim_e2ee::{Decrypted, Device, Incoming, RecoveryKey, State, Status, Trust, Unreadable};
 
 use crate::server::{Link, Server};
 use crate::user::{User, failure, pair, peer, run};
@@ -247,4 +247,69 @@ fn import_keeps_the_fingerprint_and_the_pins_and_is_repeatable() {
         failure(run(impostor.device.import_identity(&alice.key, "", &exported))),
         "alreadySetUp"
     );
+}
+
+/// Returns Alice, Bob's two own devices and his two stolen ones, after each own one has removed a stolen one in another data
+/// centre. The first removal has lost, and Alice has sent the message in its data centre.
+fn concurrent_removals() -> (Server, User, [User; 2], [User; 2], Incoming) {
+    let (server, mut alice, mut east) = pair();
+    let [mut west, lost, won] = ["west", "lost", "won"].map(|id| east.add_device(id));
+    let before = server.data().keys["BOB"].clone();
+    east.remove_device("lost").unwrap();
+    let during = alice.send(&peer("BOB"), "during");
+    server.data().keys.insert("BOB".into(), before);
+    west.remove_device("won").unwrap();
+    (server, alice, [east, west], [lost, won], during)
+}
+
+fn assert_both_removed(alice: &mut User, own: &mut [User; 2], stolen: &mut [User; 2], during: &Incoming) {
+    let after = alice.send(&peer("BOB"), "after");
+    for device in own.iter_mut() {
+        assert_eq!(device_ids(device), ["first", "west"]);
+        status(device);
+    }
+    for (message, text) in [(during, "during"), (&after, "after")] {
+        for device in own.iter_mut() {
+            assert_eq!(device.look_up(&peer("ALICE"), message), Ok(text.into()));
+        }
+    }
+    for device in stolen {
+        assert_eq!(
+            device.look_up(&peer("ALICE"), &after),
+            Err(Unreadable::DeviceNotReady)
+        );
+    }
+}
+
+#[test]
+fn removal_that_lost_to_a_concurrent_one_is_repeated() {
+    // The second time, only the winning device still holds the recovery key.
+    for restarts in [false, true] {
+        let (_, mut alice, mut own, mut stolen, during) = concurrent_removals();
+        assert_eq!(alice.send_failure(&peer("BOB")), "removalLost");
+        if restarts {
+            own[0].restart();
+        }
+        assert_eq!(status(&mut own[0]) == Status::Ready, !restarts);
+        assert_eq!(status(&mut own[1]), Status::Ready);
+        assert_both_removed(&mut alice, &mut own, &mut stolen, &during);
+    }
+}
+
+#[test]
+fn lost_removal_stops_every_device_until_the_recovery_key_is_entered() {
+    let (server, mut alice, mut own, mut stolen, during) = concurrent_removals();
+    server.data().now_ms += 3_600_000;
+    for device in &mut own {
+        assert_eq!(status(device), Status::NeedsRecoveryKey);
+        assert_eq!(device.send_failure(&peer("ALICE")), "removalLost");
+    }
+    assert_eq!(
+        stolen[0].look_up(&peer("ALICE"), &during),
+        Err(Unreadable::DeviceNotReady)
+    );
+
+    let west = &mut own[1];
+    run(west.device.add_device(&west.key, "")).unwrap();
+    assert_both_removed(&mut alice, &mut own, &mut stolen, &during);
 }
