@@ -24,6 +24,15 @@ test("a sent message appears once, whether its echo or a history page comes firs
   expect(texts(thread)).toEqual(["text 1", "text 2"]);
 });
 
+test("a message whose echo was lost is matched by its ID", async () => {
+  const thread = new Thread();
+  const [failed, sending] = [1, 2].map((mid) => thread.addUnsent({ from: "alice", text: `text ${mid}`, id: `${mid}` }));
+  thread.failed(failed, "timeout");
+  for (const mid of [1, 2]) thread.add({ ...message(mid), id: `${mid}` });
+  thread.failed(sending, "timeout");
+  expect(thread.items).toMatchObject([1, 2].map((mid) => ({ mid, state: "sent" })));
+});
+
 test("changes that overtake a history page are applied to it", async () => {
   const thread = new Thread();
   const loaded = thread.load(undefined, page([2, 1]));

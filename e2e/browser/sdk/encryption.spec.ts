@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { sameBytes } from "../../../node/sdk/src/device_store.ts";
-import type { Client, Conversation, DeviceStore } from "../../../node/sdk/src/index.ts";
+import { type Client, type Conversation, type DeviceStore, newMessageId } from "../../../node/sdk/src/index.ts";
 import { expect } from "../support/fixtures.ts";
 import { befriend, NodeWebSocket, record, test, texts } from "./steps.ts";
 
@@ -81,6 +81,26 @@ test("a direct conversation is encrypted, with edits, reactions, files and furth
   expect(await texts(alice.history(toBob))).toEqual(["marker 7", "marker 6", "marker 2", "plain"]);
   expect(sent).toContain("plain");
   expect(sent).not.toContain("marker");
+});
+
+test("a send that is repeated with its ID after a restart is stored once", async ({ logIn }) => {
+  const laptop = device("laptop");
+  let alice = await logIn("alice", undefined, laptop);
+  const bob = await logIn("bob", undefined, device("phone"));
+  const toBob = { account: bob.account };
+  await befriend(alice, bob);
+  await Promise.all([alice, bob].map(setUp));
+  await expect(alice.send(toBob, "x", { id: "9007199254740993" })).rejects.toThrow(RangeError);
+  for (const text of ["plain", "encrypted"]) {
+    if (text === "encrypted") await alice.encryption.enable(toBob);
+    const id = newMessageId();
+    const content = { text, attachment: await alice.upload(toBob, new Uint8Array(10)) };
+    const { mid } = await alice.send(toBob, content, { id });
+    alice.close();
+    alice = await logIn(credentials("alice"), undefined, laptop);
+    expect(await alice.send(toBob, content, { id })).toMatchObject({ id, mid, text });
+  }
+  expect(await texts(bob.history({ account: alice.account }))).toEqual(["encrypted", "plain"]);
 });
 
 test("full_ the founder admits members to an encrypted room, and removes them", async ({ logIn }) => {

@@ -377,11 +377,14 @@ impl Client {
     }
 }
 
+/// Returns an ID for a message that the application may send again.
+///
 /// Positive, as some servers take other numbers for "none".
 ///
 /// It counts upwards from the time of the first one, with some bits of chance below the milliseconds: servers keep ids in an
 /// index, which is written at one place that way.
-pub(crate) fn new_message_id() -> i64 {
+#[must_use]
+pub fn new_message_id() -> i64 {
     const CHANCE_BITS: u32 = 21;
     static NEXT: LazyLock<AtomicI64> = LazyLock::new(|| {
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

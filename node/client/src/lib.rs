@@ -42,7 +42,7 @@ mod trust;
 pub use account::{IssuedToken, ensure_account, register, token};
 pub use address::Address;
 pub use address::AddressError;
-pub use client::{Client, Receipt};
+pub use client::{Client, Receipt, new_message_id};
 pub use error::{AccountError, Advice, CloseReason, ConnectError, Rejection, RequestError, SendError};
 pub use event::{Confirmation, Event, Events, Sent};
 pub use options::{Confirm, Credentials, Limits, Options, ReconnectPolicy, Server};

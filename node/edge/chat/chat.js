@@ -4,7 +4,7 @@ import { describe } from "./errors.js";
 import { excerpt } from "./format.js";
 import { Keys } from "./keys.js";
 import { People } from "./people.js";
-import { conversationId, isNetworkId, TimError } from "./sdk/index.js";
+import { conversationId, isNetworkId, newMessageId, TimError } from "./sdk/index.js";
 import { joinRequests } from "./storage.js";
 import { CHAT_MESSAGE, Thread } from "./thread.js";
 
@@ -189,18 +189,43 @@ export class Chat {
    * @param {Conversation} conversation
    * @param {{text?: string, replyTo?: number, file?: File}} content
    */
-  async send(conversation, { text, replyTo, file }) {
-    const thread = this.thread(conversation);
+  send(conversation, { text, replyTo, file }) {
     const upload = file && { file, percent: 0, abort: new AbortController() };
-    const item = thread.addUnsent({ from: this.me, text, replyTo, upload });
+    return this.#submit(conversation, { id: newMessageId(), text, replyTo, upload });
+  }
+
+  /**
+   * Sends a failed message again. It keeps its ID and its uploaded file, because the server may have stored it.
+   * @param {Conversation} conversation
+   * @param {Item} item
+   */
+  async retry(conversation, item) {
+    const { id, text, replyTo, upload, state } = item;
+    if (state !== "failed") return;
+    this.thread(conversation).discard(item);
+    await this.#submit(conversation, { id, text, replyTo, upload });
+  }
+
+  /**
+   * @param {Conversation} conversation
+   * @param {Pick<Item, "id" | "text" | "replyTo" | "upload">} content
+   */
+  async #submit(conversation, content) {
+    const { id, text, replyTo, upload } = content;
+    const thread = this.thread(conversation);
+    const item = thread.addUnsent({ ...content, from: this.me });
     this.changed();
     try {
-      const attachment = upload && (await this.#upload(conversation, upload));
-      const echo = await this.client.send(conversation, { text, replyTo, attachment });
+      if (upload) upload.attachment ??= await this.#upload(conversation, upload);
+      const echo = await this.client.send(conversation, { text, replyTo, attachment: upload?.attachment }, { id });
       thread.stored(item, echo);
       if (echo.excluded?.length) this.on.notice("Some members cannot read this message. The room's details show why.");
     } catch (error) {
       if (error instanceof TimError && error.kind === "encryption") this.checkKeys(conversation);
+      // The upload may have expired, or predate the conversation's encryption.
+      if (upload && error instanceof TimError && (error.kind === "rejected" || error.reason === "plainAttachment")) {
+        upload.attachment = undefined;
+      }
       const note = describe(error, conversation.account === undefined ? "room" : "direct");
       if (upload?.abort.signal.aborted) thread.discard(item);
       else thread.failed(item, note);

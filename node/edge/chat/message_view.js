@@ -158,7 +158,7 @@ function names(chat, accounts) {
 
 /** @type {(host: Host, item: Item, anchor: HTMLElement) => void} */
 function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
-  const { text, replyTo, upload } = item;
+  const { text, upload } = item;
   if (item.state === "sending") {
     return showMenu(anchor, [{ label: "Cancel upload", run: () => upload?.abort.abort(), danger: true }]);
   }
@@ -167,12 +167,8 @@ function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
       chat.thread(conversation).discard(item);
       chat.changed();
     };
-    const retry = () => {
-      discard();
-      chat.send(conversation, { text, replyTo, file: upload?.file });
-    };
     return showMenu(anchor, [
-      { label: "Retry", run: retry },
+      { label: "Retry", run: () => chat.retry(conversation, item) },
       { label: "Discard", run: discard, danger: true },
     ]);
   }

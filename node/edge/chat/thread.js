@@ -11,6 +11,7 @@
  * @property {string} from
  * @property {number} timestamp
  * @property {Map<string, {text: string, timestamp: number}>} reactions By account.
+ * @property {string} [id] Of a message that this page has sent.
  * @property {string} [text]
  * @property {number} [replyTo]
  * @property {Attachment} [attachment]
@@ -18,7 +19,7 @@
  * @property {Protection["encrypted"]} [encrypted]
  * @property {Protection["unreadable"]} [unreadable]
  * @property {string} [note] Why it failed or was erased.
- * @property {{file: File, percent: number, abort: AbortController}} [upload]
+ * @property {{file: File, percent: number, abort: AbortController, attachment?: Attachment}} [upload]
  */
 
 /** The only `odType` that the page shows. */
@@ -78,9 +79,13 @@ export class Thread {
   }
 
   /** @param {Omit<Message, "conversation">} message */
-  add({ mid, from, timestamp, text, replyTo, attachment, odType, encrypted, unreadable }) {
+  add(message) {
+    const { id, mid, from, timestamp, text, replyTo, attachment, odType, encrypted, unreadable } = message;
     this.newest = Math.max(this.newest, mid);
     if (odType !== CHAT_MESSAGE || this.find(mid)) return;
+    // Its echo was lost, or is still on its way.
+    const unsent = id && this.items.find((item) => item.mid === 0 && item.id === id && item.from === from);
+    if (unsent) return this.stored(unsent, message);
     this.#insert({
       mid,
       position: mid,
@@ -95,17 +100,18 @@ export class Thread {
     });
   }
 
-  /** @param {Pick<Item, "from" | "text" | "replyTo" | "upload">} content */
+  /** @param {Pick<Item, "id" | "from" | "text" | "replyTo" | "upload">} content */
   addUnsent(content) {
     return this.#insert({ ...content, mid: 0, position: UNSENT, state: "sending", timestamp: Date.now() });
   }
 
   /**
    * @param {Item} item
-   * @param {Message} echo
+   * @param {Omit<Message, "conversation">} echo
    */
   stored(item, { mid, timestamp, attachment, encrypted }) {
     // A history page can arrive before the echo.
+    if (item.mid !== 0) return;
     const isKnown = this.find(mid) !== undefined;
     Object.assign(item, { mid, position: mid, state: "sent", timestamp, attachment, encrypted, upload: undefined });
     this.newest = Math.max(this.newest, mid);
@@ -118,6 +124,7 @@ export class Thread {
    * @param {string} note
    */
   failed(item, note) {
+    if (item.mid !== 0) return;
     Object.assign(item, { state: "failed", note, position: this.newest + 0.5 });
     this.#sort();
   }

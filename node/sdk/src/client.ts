@@ -56,9 +56,15 @@ export class Client extends Messenger {
     this.on("state", ({ state }) => state === "online" && this.#resubscribe());
   }
 
-  /** Resolves once the message is stored. It is resent after reconnects and temporary errors, and stored only once. */
-  send(to: Conversation, content: string | Content): Promise<Message> {
-    return this.submit(to, OdType.Message, asContent(content));
+  /**
+   * Resolves once the message is stored. It is resent after reconnects and temporary errors, and stored only once.
+   * With an `id`, such as `newMessageId()` returns, the same holds if you repeat the call with the same content.
+   */
+  async send(to: Conversation, content: string | Content, { id }: { id?: string | number } = {}): Promise<Message> {
+    if (id !== undefined && !(/^[1-9]\d*$/.test(String(id)) && Number.isSafeInteger(Number(id)))) {
+      throw new RangeError(`id must be an integer from 1 to ${Number.MAX_SAFE_INTEGER}; got ${id}`);
+    }
+    return this.submit(to, { odType: OdType.Message, content: asContent(content), id: id ? Number(id) : undefined });
   }
 
   /** Sends a message to online devices only, without storing it. Returns false if this client is offline. */

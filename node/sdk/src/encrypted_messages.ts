@@ -12,6 +12,7 @@ import {
   type Member,
   type Message,
   OdType,
+  type Outgoing,
   type Protection,
 } from "./model.ts";
 import { isNetworkId } from "./network.ts";
@@ -107,10 +108,11 @@ export class EncryptedMessages {
    */
   send(
     to: Conversation,
-    { odType, content, mid }: { odType: number; content: Content; mid?: number },
+    outgoing: Outgoing,
     submit: (content: Content) => Promise<Message>,
     original: () => Promise<Message | undefined>,
   ): Promise<Message> {
+    const { odType, content } = outgoing;
     return this.inLane(conversationId(to), async () => {
       if (!(await this.isEncrypted(to))) {
         try {
@@ -121,7 +123,7 @@ export class EncryptedMessages {
         }
       }
       const { replyTo, attachment } = odType === OdType.Edit ? ((await original()) ?? {}) : content;
-      return this.#sendEncrypted(to, odType, { ...content, replyTo, attachment }, mid, submit);
+      return this.#sendEncrypted(to, { ...outgoing, content: { ...content, replyTo, attachment } }, submit);
     });
   }
 
@@ -177,17 +179,16 @@ export class EncryptedMessages {
 
   async #sendEncrypted(
     to: Conversation,
-    odType: number,
-    content: Content,
-    mid: number | undefined,
+    { odType, content, mid, id }: Outgoing,
     submit: (content: Content) => Promise<Message>,
   ): Promise<Message> {
     const [chat, plaintext] = [toTarget(to), toPlaintext(odType, content, mid)];
     const attachment = odType === OdType.Edit ? undefined : content.attachment;
+    const fields = { chat, content: plaintext, messageId: id };
     for (let attempt = 1; ; attempt++) {
       const { data, epoch, excluded } = await this.#keys.run<{ data: string; epoch: string; excluded: Member[] }>(
         "encrypt",
-        { chat, content: plaintext },
+        fields,
       );
       try {
         const frame = { text: PLACEHOLDER, data: fromBase64(data), extend: { [KEY_EPOCH]: epoch } };
@@ -198,7 +199,7 @@ export class EncryptedMessages {
         return { ...echo, ...toBody(echo, { decrypted }), excluded };
       } catch (error) {
         if (!hasCode(error, STALE_KEY_EPOCH) || attempt >= ATTEMPTS_MAX) throw error;
-        await this.#keys.run("invalidate", { chat });
+        await this.#keys.run("invalidate", fields);
       }
     }
   }

@@ -27,6 +27,7 @@ export {
   type Member,
   type Message,
   type Notice,
+  newMessageId,
   type Presence,
   type Profile,
   type Protection,

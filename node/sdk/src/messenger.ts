@@ -31,7 +31,9 @@ import {
   type Edit,
   type Event,
   type Message,
+  newMessageId,
   OdType,
+  type Outgoing,
   type ReactionChange,
   toEdit,
   toMessage,
@@ -277,15 +279,15 @@ export class Messenger extends Session {
   }
 
   /** Sends a stored message, an edit or a reaction, and returns its echo. */
-  protected async submit(to: Conversation, odType: number, content: Content, mid?: number): Promise<Message> {
+  protected async submit(to: Conversation, outgoing: Outgoing): Promise<Message> {
+    const { odType, content, mid, id } = outgoing;
     const submit = async (frame: Content) => {
-      // The ID has to be unique, not secret. It stays below 2^53.
-      const payload = { ...toWire(to, odType, frame), mid, id: 1 + Math.floor(Math.random() * 2 ** 52) };
+      const payload = { ...toWire(to, odType, frame), mid, id: id ?? Number(newMessageId()) };
       const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
       return toMessage(echo, this.account);
     };
     const original = () => this.#message(to, mid ?? 0);
-    const message = await (this.e2ee?.messages.send(to, { odType, content, mid }, submit, original) ?? submit(content));
+    const message = await (this.e2ee?.messages.send(to, outgoing, submit, original) ?? submit(content));
     this.#synchronizer.message(message, this.account);
     return message;
   }
@@ -346,7 +348,7 @@ export class Messenger extends Session {
   #annotate(to: Conversation, odType: number, content: Content, mid: number): Promise<Message> {
     if (!this.#hasExtensions) throw new TimError("unsupported", "edits and reactions need the option extensions: true");
     requireIntegers({ mid });
-    return this.submit(to, odType, content, mid);
+    return this.submit(to, { odType, content, mid });
   }
 
   async #request(op: string, fields: object = {}): Promise<Response> {

@@ -54,6 +54,14 @@ export interface Content {
   attachment?: { id: string };
 }
 
+/** A message, edit or reaction on its way out. `mid` is its target, and `id` the one that the application has chosen. */
+export interface Outgoing {
+  odType: number;
+  content: Content;
+  mid?: number;
+  id?: number;
+}
+
 export interface Message extends Content, Protection {
   attachment?: Attachment;
   /** In the result of an encrypted `send`: the members that cannot read it. */
@@ -186,6 +194,9 @@ const Key = {
   MediaType: "tim.attachment_type",
   Size: "tim.attachment_size",
 } as const;
+
+/** Returns an ID for `send`. It has to be unique, not secret, and stays below 2^53. */
+export const newMessageId = (): string => String(1 + Math.floor(Math.random() * 2 ** 52));
 
 export const asContent = (content: string | Content): Content =>
   typeof content === "string" ? { text: content } : content;

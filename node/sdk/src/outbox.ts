@@ -83,8 +83,10 @@ export class Outbox {
   flush(now: number): Bytes[] {
     const lanes = new Set<string>();
     return this.#jobs.flatMap((job) => {
-      const isFirst = !lanes.has(job.lane);
-      lanes.add(job.lane);
+      // A rejection names only the ID, so messages that share one are not in flight together.
+      const keys = job.kind === "message" ? [job.lane, `message ${job.id}`] : [job.lane];
+      const isFirst = !keys.some((key) => lanes.has(key));
+      for (const key of keys) lanes.add(key);
       if (!isFirst || job.sent || job.notBefore > now) return [];
       Object.assign(job, { sent: true, responses: [], error: undefined });
       if (job.kind === "silentWrite") return [job.bytes, FLUSH, BARRIER];

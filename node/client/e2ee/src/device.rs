@@ -6,6 +6,7 @@ mod late_grants;
 mod lost_removal;
 mod names;
 mod receive;
+mod resend;
 mod rooms;
 mod send;
 

@@ -83,7 +83,7 @@ impl Content {
 }
 
 /// A message that is ready to send.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Encrypted {
     /// The value of `dataBinary`.
     #[serde(with = "padded")]

@@ -103,6 +103,8 @@ pub(crate) struct Outbound {
     megolm: GroupSession,
     started_ms: u64,
     pub lifetime_ms: u64,
+    /// The last message may yet be sent again. Stored after a later one of this session, it would look like a replay.
+    pub awaits_echo: bool,
     pub header: Header,
     pub versions: Versions,
     pub recipients: Vec<Recipient>,
@@ -122,6 +124,7 @@ impl Outbound {
             megolm,
             started_ms: now_ms,
             lifetime_ms: LIFETIME_MS,
+            awaits_echo: false,
             header: Header {
                 signer,
                 sender: sender.to_owned(),
@@ -148,6 +151,7 @@ impl Outbound {
         };
         let room = self.header.room.as_ref().and_then(|room| vault.rooms.get(room));
         now_ms.abs_diff(self.started_ms) < self.lifetime_ms
+            && !self.awaits_echo
             && self.megolm.message_index() < u32::MAX
             && room.is_none_or(|room| room.version <= self.versions.list)
             && self.recipients.iter().all(is_current)

@@ -4,11 +4,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Error;
 use crate::crypto::Olm;
 use crate::encoding::{Key, from_json, to_json};
 use crate::member_list::Entry;
 use crate::vault::Vault;
+use crate::{Encrypted, Error};
 
 const FORMAT: u32 = 1;
 const POSITIONS_MAX: usize = 256;
@@ -32,6 +32,17 @@ pub struct State {
     positions: Vec<Position>,
     #[serde(default)]
     pub(crate) pending_grants: Vec<PendingGrant>,
+    #[serde(default)]
+    pub(crate) ciphertexts: Vec<Ciphertext>,
+}
+
+/// A message that the application may send again under the same ID.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Ciphertext {
+    pub id: i64,
+    /// The hash of its conversation and content.
+    pub digest: Key,
+    pub encrypted: Encrypted,
 }
 
 /// A session of this device that an admitted member has not received, because its keys were unavailable.
@@ -66,6 +77,7 @@ impl State {
             must_sign_lists: false,
             positions: Vec::new(),
             pending_grants: Vec::new(),
+            ciphertexts: Vec::new(),
         }
     }
 

@@ -40,7 +40,26 @@ impl Encryption {
     /// # Errors
     /// [`Error::Keys`] if the conversation is not encrypted, or the peer's identity has changed.
     pub async fn send(&self, chat: &Chat, content: Content) -> Result<EncryptedSent, Error> {
-        Box::pin(self.send_with_upload(chat, content, None)).await
+        Box::pin(self.send_with_upload(chat, content, None, None)).await
+    }
+
+    /// Like [`Self::send`], with an optional result of [`Self::upload`], under an `id` such as [`new_message_id`] returns.
+    ///
+    /// Repeating the call on this device stores the message once, also after a restart, while it is among the last 100.
+    ///
+    /// # Errors
+    /// As [`Self::send`].
+    pub async fn send_with_id(
+        &self,
+        chat: &Chat,
+        id: i64,
+        mut content: Content,
+        file: Option<&UploadedFile>,
+    ) -> Result<EncryptedSent, Error> {
+        if let Some(file) = file {
+            content.attachment = Some(file.attachment.clone());
+        }
+        Box::pin(self.send_with_upload(chat, content, file.map(|file| file.id.as_str()), Some(id))).await
     }
 
     /// Sends the result of [`Self::upload`] with a text, which may be empty.
@@ -57,7 +76,7 @@ impl Encryption {
             attachment: Some(file.attachment.clone()),
             ..Content::text(text)
         };
-        Box::pin(self.send_with_upload(chat, content, Some(&file.id))).await
+        Box::pin(self.send_with_upload(chat, content, Some(&file.id), None)).await
     }
 
     /// Replaces the text of this account's message, as returned by [`Self::fetch_message`].
@@ -89,6 +108,7 @@ impl Encryption {
         chat: &Chat,
         content: Content,
         upload: Option<&str>,
+        id: Option<i64>,
     ) -> Result<EncryptedSent, Error> {
         let _sending = self.lock_sender(chat).await;
         let od_type = match content.kind {
@@ -100,15 +120,18 @@ impl Encryption {
         let (name, mut retries) = (chat.into(), Retries::new());
         loop {
             self.end_sessions_after_failover().await;
-            let encrypted = self.device().await.encrypt(&name, &content).await?;
+            let encrypted = match id {
+                Some(id) => Box::pin(self.device().await.encrypt_with_id(&name, &content, id)).await?,
+                None => Box::pin(self.device().await.encrypt(&name, &content)).await?,
+            };
             let mut message = message::outgoing(chat, od_type, content.target, &encrypted);
-            message.id = Some(new_message_id());
+            message.id = Some(id.unwrap_or_else(new_message_id));
             let upload = upload.map(|id| (keys::ATTACHMENT.to_owned(), id.to_owned()));
             message.extend.get_or_insert_default().extend(upload);
             let frame_bytes = self.client().frame(tim_wire::Command::Message, &message)?.len();
             let error = match self.submit(&message, &mut retries).await {
                 Ok(sent) => {
-                    if let (operation::NORMAL, Some(mid)) = (od_type, sent.mid) {
+                    if let (None, Some(mid)) = (content.target, sent.mid) {
                         self.device().await.sent(&name, mid);
                     }
                     return Ok(EncryptedSent {
@@ -123,7 +146,10 @@ impl Encryption {
             if !matches!(&error, SendError::Rejected(why) if why.info.starts_with(STALE_KEY_EPOCH)) {
                 return Err(error.into());
             }
-            self.device().await.invalidate(&name);
+            match id {
+                Some(id) => self.device().await.invalidate_with_id(&name, &content, id),
+                None => self.device().await.invalidate(&name),
+            }
             if !retries.wait().await {
                 return Err(error.into());
             }

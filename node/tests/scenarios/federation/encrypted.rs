@@ -95,8 +95,15 @@ impl Device {
 
     async fn tell(&self, recipient: &mut Self) {
         let chat = Chat::Peer(recipient.address.clone());
-        let outcome = Box::pin(self.encryption.send(&chat, Content::text(MARKER))).await;
-        assert_eq!(outcome.unwrap().excluded, []);
+        let send = || {
+            Box::pin(
+                self.encryption
+                    .send_with_id(&chat, 7, Content::text(MARKER), None),
+            )
+        };
+        let outcome = send().await.unwrap();
+        assert_eq!(outcome.excluded, []);
+        assert_eq!(send().await.unwrap().sent.mid, outcome.sent.mid, "a retry");
         let message = recipient
             .message_where(|message| message.od_type == operation::NORMAL)
             .await;

@@ -1,6 +1,6 @@
 //! Member lists: checking them as a member, and signing them as the founder.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::contacts::find_record;
 use super::send::Audience;
@@ -15,7 +15,7 @@ use crate::vault::{RoomPin, Standing};
 use crate::{Chat, Error, Host};
 
 /// An account that the server lists as a member of an encrypted room.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// Its ID.
     pub account: String,
@@ -26,7 +26,7 @@ pub struct Member {
 }
 
 /// Whether a member receives the keys of new messages.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Access {
     /// It does.

@@ -144,6 +144,9 @@ impl<H: Host> Device<H> {
 
     /// Records the `mid` of an encrypted message that this device has sent, so that later plain ones are refused.
     pub fn sent(&mut self, chat: &Chat, mid: i64) {
+        if let Some(session) = self.outbound.get_mut(chat) {
+            session.awaits_echo = false;
+        }
         if let Chat::Peer(peer) = chat {
             self.state.vault.mark_encrypted(peer, Some(mid));
         }

@@ -186,3 +186,36 @@ fn outage_is_an_error_and_a_bad_message_blocks_no_other() {
     ];
     assert_eq!(results.into_iter().map(describe).collect::<Vec<_>>(), expected);
 }
+
+#[test]
+fn retry_with_an_id_has_the_same_bytes_and_is_no_replay() {
+    let (_, mut alice, mut bob) = pair();
+    let chat = peer("BOB");
+    let encrypt = |user: &mut User, text: &str, id| {
+        run(user.device.encrypt_with_id(&chat, &Content::text(text), id)).unwrap()
+    };
+    let first = encrypt(&mut alice, "late", 1);
+    let next = alice.send(&chat, "next");
+    bob.receive(&peer("ALICE"), &next).unwrap();
+    bob.restart();
+    alice.restart();
+    assert_eq!(encrypt(&mut alice, "late", 1), first);
+    let late = Incoming {
+        mid: next.mid + 1,
+        data: Some(first.data.clone()),
+        ..next
+    };
+    assert_eq!(bob.receive(&peer("ALICE"), &late), Ok("late".into()));
+
+    let other = encrypt(&mut alice, "other", 1);
+    assert_ne!(other, first);
+    alice.device.sent(&chat, 3);
+    assert_eq!(
+        encrypt(&mut alice, "late", 2).data[..33],
+        other.data[..33],
+        "one session"
+    );
+    alice.device.invalidate_with_id(&chat, &Content::text("late"), 1);
+    assert_ne!(encrypt(&mut alice, "late", 1), first);
+    assert_eq!(encrypt(&mut alice, "other", 1), other);
+}

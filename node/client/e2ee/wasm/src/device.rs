@@ -57,6 +57,7 @@ struct Arguments {
     incoming: Vec<Incoming>,
     live: bool,
     mid: i64,
+    message_id: Option<i64>,
     mode: JoinMode,
     invitation: Option<String>,
     source: Option<Vec<u8>>,
@@ -114,7 +115,13 @@ impl Device {
             ("members", _) => return Ok(to_string(&device.members(&it.room).await?)?),
             ("isEncrypted", Some(chat)) => return Ok(to_string(&device.is_encrypted(chat).await?)?),
             ("knownEncrypted", Some(chat)) => return Ok(to_string(&device.known_encrypted(chat))?),
-            ("encrypt", Some(chat)) => return Ok(to_string(&device.encrypt(chat, &it.content).await?)?),
+            ("encrypt", Some(chat)) => {
+                let encrypted = match it.message_id {
+                    Some(id) => device.encrypt_with_id(chat, &it.content, id).await?,
+                    None => device.encrypt(chat, &it.content).await?,
+                };
+                return Ok(to_string(&encrypted)?);
+            }
             ("decrypt", Some(chat)) => {
                 let results = device.decrypt(chat, &it.incoming, it.live).await?;
                 let results: Vec<Explained> = results.into_iter().map(Explained::from).collect();
@@ -143,7 +150,10 @@ impl Device {
             ("accept", _) => device.accept(&it.account, &it.fingerprint).await?,
             ("admit", _) => device.admit(&it.room, &it.accounts).await?,
             ("enable", Some(chat)) => device.enable(chat).await?,
-            ("invalidate", Some(chat)) => device.invalidate(chat),
+            ("invalidate", Some(chat)) => match it.message_id {
+                Some(id) => device.invalidate_with_id(chat, &it.content, id),
+                None => device.invalidate(chat),
+            },
             ("sent", Some(chat)) => device.sent(chat, it.mid),
             _ => {
                 return Err(Failure::invalid_argument(format!(
