@@ -8,6 +8,7 @@ mod accounts;
 mod command;
 mod conversation;
 mod export;
+mod kept;
 mod keys;
 mod network;
 mod opening;
@@ -82,11 +83,16 @@ fn file_name(name: &str) -> String {
 /// # Errors
 /// No server answers, or it refuses the account.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments) -> Outcome {
-    if arguments.network || network::is_meant_as_address(&arguments.peer) {
+    if arguments.network
+        || arguments
+            .peer
+            .as_deref()
+            .is_some_and(network::is_meant_as_address)
+    {
         return Box::pin(session::run_as_address(terminal, global, arguments)).await;
     }
     let login = &arguments.login;
-    if login.account == arguments.peer {
+    if arguments.peer.as_ref() == Some(&login.account) {
         return Err(Failure::usage("--as and PEER must be different accounts"));
     }
     let place = place(global, login).await?;

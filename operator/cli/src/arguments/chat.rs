@@ -32,9 +32,9 @@ pub struct LoginArguments {
 /// `tim chat`.
 #[derive(Debug, Clone, Args)]
 pub struct ChatArguments {
-    /// Account, address or invitation to chat with
+    /// Account, address or invitation to chat with; without one, /requests lists friend requests and /chat selects a peer
     #[arg(value_name = "PEER")]
-    pub peer: String,
+    pub peer: Option<String>,
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
     pub login: LoginArguments,
@@ -44,7 +44,7 @@ pub struct ChatArguments {
     /// Replace a lost recovery key; earlier encrypted messages become unreadable for you, and contacts are warned
     #[arg(long, requires = "encrypt")]
     pub reset_identity: bool,
-    /// Chat as your address, with the address that you have given the name PEER with /name
+    /// Chat as your address; PEER can then be a name that you have given with /name
     #[arg(long)]
     pub network: bool,
 }

@@ -124,6 +124,7 @@ Examples
   tim chat --as bob alice              reply from a second terminal (or use a browser)
   tim chat --as alice bob --encrypt    use end-to-end encryption; bob needs it too
   tim chat --as alice ADDRESS          chat with a user of any cluster, after tim network join
+  tim chat --as alice --network        read messages and answer friend requests, without a peer
   tim chat --as alice bob --url ws://127.0.0.1:5080/tim
   tim chat --as alice bob --url wss://chat.example:5080/tim --ca ca.crt
 Each line is sent as a message; Ctrl-D exits. If the account was created elsewhere, such as

@@ -8,12 +8,17 @@ pub(super) const HISTORY_MAX: u32 = 100;
 const ROOM_USAGE: &str = "/room new [--encrypt] TOPIC, join ID, add ACCOUNT, remove ACCOUNT, leave, or list";
 
 /// What `/help` says, a line each.
-pub(super) const HELP: [&str; 22] = [
+pub(super) const HELP: [&str; 27] = [
     "/back [NUMBER]        revoke one of your messages (default: the last one)",
     "/burn NUMBER          erase a message on both sides",
     "/history [COUNT]      show recent messages in this conversation (default: 10)",
     "/archive [ID]         list the imported conversations, or show one's last 100 messages",
     "/friends              list your friends",
+    "/requests             list the open friend requests",
+    "/chat ACCOUNT         chat with an account; this sends a friend request, or accepts one",
+    "/decline ACCOUNT      decline a friend request, or withdraw yours and discard the waiting lines",
+    "/block [ACCOUNT]      block an account",
+    "/unblock ACCOUNT      remove a block",
     "/name [ACCOUNT] NAME  name a contact or room, for your devices only; the name - removes it",
     "/name                 list those names",
     "/status TEXT          send your status to online friends, for example: /status at lunch",
@@ -56,6 +61,8 @@ pub(super) enum Line {
     DeleteAccount,
     /// List the friends.
     Friends,
+    /// Manage requests and blocks, or change the peer.
+    Contact(ContactLine),
     /// Rooms.
     Room(RoomLine),
     /// Tell friends.
@@ -66,6 +73,31 @@ pub(super) enum Line {
     Quit,
     /// Not understood, and why.
     Wrong(String),
+}
+
+impl Line {
+    /// Whether the line applies to the peer.
+    pub(super) fn needs_peer(&self, is_in_room: bool) -> bool {
+        match self {
+            Self::Text(_) | Self::Back(_) | Self::Burn(_) | Self::History(_) => !is_in_room,
+            Self::Keys(KeysLine::Verify(None) | KeysLine::Verified(None) | KeysLine::Accept(None))
+            | Self::Name(NameLine::Set { account: None, .. })
+            | Self::Contact(ContactLine::Block(None))
+            | Self::Room(RoomLine::Back) => true,
+            _ => false,
+        }
+    }
+}
+
+/// A command about another account.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum ContactLine {
+    Requests,
+    Chat(String),
+    Decline(String),
+    /// Without an account it applies to the peer.
+    Block(Option<String>),
+    Unblock(String),
 }
 
 /// A command that needs encryption keys. Without an account it applies to the peer.
@@ -150,6 +182,14 @@ pub(super) fn read(line: &str) -> Line {
         ("password", "") => Line::Password,
         ("delete-account", "") => Line::DeleteAccount,
         ("friends", "") => Line::Friends,
+        ("requests", "") => Line::Contact(ContactLine::Requests),
+        ("block", _) => Line::Contact(ContactLine::Block(argument)),
+        ("chat" | "decline" | "unblock", "") => {
+            Line::Wrong(format!("/{verb} requires an account, for example: /{verb} bob"))
+        }
+        ("chat", account) => Line::Contact(ContactLine::Chat(account.to_owned())),
+        ("decline", account) => Line::Contact(ContactLine::Decline(account.to_owned())),
+        ("unblock", account) => Line::Contact(ContactLine::Unblock(account.to_owned())),
         ("room", rest) => room(rest),
         ("status", "") => Line::Wrong("/status requires text, for example: /status at lunch".to_owned()),
         ("status", text) => Line::Status(text.to_owned()),

@@ -11,6 +11,27 @@ pub(super) type Conversation = Option<String>;
 pub(super) struct Typed {
     pub(super) conversation: Conversation,
     pub(super) text: String,
+    pub(super) id: i64,
+    /// Set if it goes to another account than the current peer.
+    pub(super) recipient: Option<String>,
+    /// It was typed in an earlier run with `--encrypt`.
+    pub(super) must_encrypt: bool,
+    pub(super) keeping: Keeping,
+}
+
+/// Whether a line is on disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Keeping {
+    #[default]
+    No,
+    Kept,
+    Failed,
+}
+
+impl Typed {
+    fn is_for_peer(&self) -> bool {
+        self.conversation.is_none() && self.recipient.is_none()
+    }
 }
 
 /// Lines without an outcome.
@@ -30,7 +51,55 @@ pub(super) struct Outbox {
 impl Outbox {
     /// A line was typed.
     pub(super) fn push(&mut self, conversation: Conversation, text: String) {
-        self.lines.push_back(Typed { conversation, text });
+        self.lines.push_back(Typed {
+            conversation,
+            text,
+            id: tim_client::new_message_id(),
+            ..Typed::default()
+        });
+    }
+
+    /// Queues a kept line, unless it is queued.
+    pub(super) fn restore(&mut self, line: Typed) {
+        if self.lines.iter().all(|queued| queued.id != line.id) {
+            self.lines.push_back(line);
+        }
+    }
+
+    /// Returns the lines to an account, or to the peer.
+    pub(super) fn lines_to(&mut self, recipient: Option<&str>) -> impl Iterator<Item = &mut Typed> {
+        let lines = self.lines.iter_mut();
+        lines.filter(move |line| line.conversation.is_none() && line.recipient.as_deref() == recipient)
+    }
+
+    /// Removes the lines to an account other than the peer, except one in flight.
+    pub(super) fn remove_lines_to(&mut self, recipient: &str) {
+        let in_flight = self.in_flight().map(|line| line.id);
+        self.lines
+            .retain(|line| line.recipient.as_deref() != Some(recipient) || Some(line.id) == in_flight);
+        self.on_its_way = self.lines.iter().position(|line| Some(line.id) == in_flight);
+    }
+
+    /// Makes `new` the peer. Every line keeps its recipient.
+    pub(super) fn change_peer(&mut self, old: &str, new: &str) {
+        self.lines_to(None)
+            .for_each(|line| line.recipient = Some(old.to_owned()));
+        self.lines_to(Some(new)).for_each(|line| line.recipient = None);
+        (self.waits_for_friend, self.is_told) = (false, false);
+    }
+
+    pub(super) fn in_flight(&self) -> Option<&Typed> {
+        self.lines.get(self.on_its_way?)
+    }
+
+    /// Whether the peer has refused a line, and has taken none since.
+    pub(super) fn is_held(&self) -> bool {
+        self.is_told
+    }
+
+    /// Whether nothing is lost by exiting now.
+    pub(super) fn is_kept(&self) -> bool {
+        self.lines.iter().all(|line| line.keeping == Keeping::Kept)
     }
 
     /// The line to send now; it is on its way then.
@@ -38,7 +107,7 @@ impl Outbox {
         if self.on_its_way.is_some() {
             return None;
         }
-        let may_go = |line: &Typed| line.conversation.is_some() || !self.waits_for_friend;
+        let may_go = |line: &Typed| !line.is_for_peer() || !self.waits_for_friend;
         let place = self.lines.iter().position(may_go)?;
         (self.on_its_way, self.is_outdated) = (Some(place), false);
         self.lines.get(place).cloned()
@@ -46,14 +115,13 @@ impl Outbox {
 
     /// Whether the line on its way goes to the other side.
     pub(super) fn is_for_peer(&self) -> bool {
-        let line = self.on_its_way.and_then(|place| self.lines.get(place));
-        line.is_some_and(|line| line.conversation.is_none())
+        self.in_flight().is_some_and(Typed::is_for_peer)
     }
 
     /// The line on its way has its outcome; gives it.
     pub(super) fn finished(&mut self) -> Option<Typed> {
         let line = self.lines.remove(self.on_its_way.take()?)?;
-        self.is_told &= line.conversation.is_some();
+        self.is_told &= !line.is_for_peer();
         Some(line)
     }
 

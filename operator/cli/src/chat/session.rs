@@ -8,17 +8,20 @@
 mod account;
 mod address;
 mod arrived;
+mod contacts;
 mod encrypted;
 mod history;
 mod typed;
+mod waiting;
 
 pub(super) use address::run as run_as_address;
 
-use super::conversation::{Conversation, Outbox};
+use super::conversation::{Conversation, Keeping, Outbox};
+use super::kept::KeptLines;
 use super::keys::KeyFiles;
 use super::opening::{self, Login, Password, Purpose};
 use super::people::People;
-use super::{Place, ended};
+use super::{Place, ended, file_name};
 use crate::arguments::ChatArguments;
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
@@ -36,7 +39,7 @@ use tim_client::encryption::{self, Member};
 use tim_client::messenger::Chat;
 use tim_client::wire::structs::operation;
 use tim_client::wire::{ErrorCode, TimMessage};
-use tim_client::{Client, Event, Events, Sent};
+use tim_client::{Client, Event, Events, SendError, Sent};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 /// The echo of a line, and the members that cannot decrypt it.
@@ -49,12 +52,15 @@ const FRIEND_INTERVAL: Duration = Duration::from_secs(2);
 const FINISH_MAX: Duration = Duration::from_secs(30);
 /// The time limit for storing read positions, and for storing keys before the exit.
 const MARK_READ_MAX: Duration = Duration::from_secs(2);
+const KEPT: &str =
+    "your lines are kept; run tim chat again on this machine to send them once the peer has accepted";
 
 /// What the session knows.
 struct Session<'a> {
     terminal: &'a Terminal,
     client: Client,
     people: People<'a>,
+    /// Empty without a peer, as is `peer_node`.
     peer: String,
     peer_node: String,
     /// The other side has no account yet.
@@ -67,6 +73,7 @@ struct Session<'a> {
     joining: Option<String>,
     accounts: Names,
     outbox: Outbox,
+    kept: KeptLines,
     on_its_way: InFlight,
     /// Set if this device uses end-to-end encryption.
     keys: Option<Keys>,
@@ -87,6 +94,8 @@ struct Session<'a> {
     /// The newest `mid` shown in each conversation since the read positions were last stored.
     shown: HashMap<Chat, i64>,
     input_ended: Option<Instant>,
+    /// The input has ended with `/quit`.
+    has_quit: bool,
     offline_shown: bool,
     friends_said: bool,
     missing_said: bool,
@@ -123,7 +132,7 @@ impl Names {
 
 /// Runs until the input ends or the connection does for good.
 pub(super) async fn run(terminal: &Terminal, place: Place, arguments: &ChatArguments) -> Outcome {
-    let (account, peer) = (arguments.login.account.as_str(), arguments.peer.as_str());
+    let (account, peer) = (arguments.login.account.as_str(), arguments.peer.as_deref());
     let key_files = KeyFiles::of(&place, &arguments.login);
     let must_set_up = arguments.encrypt || key_files.are_named;
     let purpose = if must_set_up || key_files.device.exists() {
@@ -143,10 +152,11 @@ pub(super) async fn run(terminal: &Terminal, place: Place, arguments: &ChatArgum
         }
         keys = Some(Keys::new(encryption, arguments.encrypt));
     }
+    let people = People::seen_from(&place, account, login.client.node());
     let start = Start {
         name: account,
-        peer: peer.to_owned(),
-        peer_node: People::seen_from(&place, account, login.client.node()).id(peer),
+        peer: peer.unwrap_or_default().to_owned(),
+        peer_node: peer.map(|peer| people.id(peer)).unwrap_or_default(),
         login,
         key_files,
         keys,
@@ -177,6 +187,10 @@ impl<'a> Session<'a> {
             private: Vec::new(),
         };
         let chat_page = place.server.addresses.first().map(servers::chat_page);
+        let kept = place
+            .account_directory(name)
+            .join("outbox")
+            .join(file_name(login.client.node()));
         let session = Self {
             terminal,
             people: People::seen_from(place, name, login.client.node()),
@@ -189,6 +203,7 @@ impl<'a> Session<'a> {
             joining: None,
             accounts,
             outbox: Outbox::default(),
+            kept: KeptLines(kept),
             on_its_way: None,
             keys: start.keys,
             key_files: start.key_files,
@@ -202,6 +217,7 @@ impl<'a> Session<'a> {
             last_own: HashMap::new(),
             shown: HashMap::new(),
             input_ended: None,
+            has_quit: false,
             offline_shown: false,
             friends_said: false,
             missing_said: false,
@@ -214,6 +230,10 @@ impl<'a> Session<'a> {
 impl Session<'_> {
     async fn run(mut self, mut events: Events) -> Outcome {
         self.load_names().await;
+        self.queue_kept();
+        if !self.has_peer() {
+            self.note(contacts::NO_PEER);
+        }
         self.befriend().await;
         // What waited is asked for before anything is typed, so that it is read first.
         self.client.request_offline().await.ok();
@@ -224,6 +244,9 @@ impl Session<'_> {
             if self.is_logged_out {
                 self.client.close().await;
                 return Ok(Exit::Done);
+            }
+            if self.outbox.is_held() {
+                self.keep_lines(None);
             }
             self.send_next().await;
             if let Some(exit) = self.is_over() {
@@ -281,7 +304,14 @@ impl Session<'_> {
         if is_idle && (self.offline_shown || since.elapsed() > FRIEND_INTERVAL) {
             return Some(Ok(Exit::Done));
         }
-        if since.elapsed() < FINISH_MAX {
+        let is_kept = self.outbox.is_held() && self.outbox.is_kept() && !self.is_changing_password;
+        let is_late = since.elapsed() >= FINISH_MAX;
+        // A script's peer may be just starting, so only a person does not wait for it.
+        if is_kept && self.has_quit && (is_late || self.terminal.can_ask()) {
+            self.note(KEPT);
+            return Some(Ok(Exit::Done));
+        }
+        if !is_late {
             return None;
         }
         let observed = format!(
@@ -289,9 +319,8 @@ impl Session<'_> {
             self.outbox.len(),
             FINISH_MAX.as_secs()
         );
-        Some(Err(
-            Failure::new(&command_line::WAIT_RAN_OUT, observed).exit(Exit::TimedOut)
-        ))
+        let failure = Failure::new(&command_line::WAIT_RAN_OUT, observed).exit(Exit::TimedOut);
+        Some(Err(if is_kept { failure.remedy(KEPT) } else { failure }))
     }
 
     /// Who was not there, or has not agreed, may be and may have now.
@@ -337,6 +366,9 @@ impl Session<'_> {
     }
 
     async fn befriend(&mut self) {
+        if !self.has_peer() {
+            return;
+        }
         // A friend request to another cluster cannot carry text.
         let greeting = if self.address.is_some() { "" } else { "hello" };
         // Without a connection it is asked for again by the timer, or after the next connection.
@@ -357,12 +389,14 @@ impl Session<'_> {
         let Some(line) = self.outbox.next() else {
             return;
         };
-        let (chat, started) = (self.chat(line.conversation), Instant::now());
+        let chat = (line.recipient.clone()).map_or_else(|| self.chat(line.conversation.clone()), Chat::Peer);
+        let started = Instant::now();
         if let Some(keys) = &self.keys {
-            self.on_its_way = Some((started, keys.send(chat, line.text)));
+            self.on_its_way = Some((started, keys.send(chat, line)));
             return;
         }
         let message = TimMessage {
+            id: Some(line.id),
             data_string: Some(line.text),
             ..chat.message(operation::NORMAL)
         };
@@ -391,16 +425,21 @@ impl Session<'_> {
         self.on_its_way = None;
         match outcome {
             Ok((stored, excluded)) => {
-                let line = self.outbox.finished().unwrap_or_default();
+                let line = self.finish_line();
+                let to = line
+                    .recipient
+                    .as_deref()
+                    .map(|account| format!(" (to {})", of_others(self.accounts.of(account))));
                 let number = stored.mid.map_or_else(String::new, |mid| format!(" #{mid}"));
                 let state = format!("sent → stored{number} ({} ms)", sent.elapsed().as_millis());
                 self.terminal.result(format!(
-                    "you: {}   {}",
+                    "you{}: {}   {}",
+                    to.unwrap_or_default(),
                     of_others(&line.text),
                     Painted::new(state, Colour::Quiet)
                 ));
                 self.report_excluded(&line.conversation, excluded);
-                if let Some(mid) = stored.mid {
+                if let (Some(mid), None) = (stored.mid, line.recipient) {
                     self.last_own.insert(line.conversation, mid);
                 }
             }
@@ -418,9 +457,19 @@ impl Session<'_> {
             self.outbox.not_friends();
             return;
         }
-        match rejection.and_then(|rejection| rejection.code()) {
+        let code = rejection.and_then(|rejection| rejection.code());
+        let line = self.outbox.in_flight().cloned().unwrap_or_default();
+        let is_final = code.is_some_and(|code| {
+            !code.is_temporary() && !matches!(code, ErrorCode::Account | ErrorCode::PermissionDenied)
+        }) || matches!(error, encryption::Error::Send(SendError::TooLarge { .. }));
+        if let (Some(recipient), false) = (&line.recipient, is_final) {
+            self.keep_lines(Some(recipient));
+            self.outbox.finished();
+            return self.outbox.remove_lines_to(recipient);
+        }
+        match code {
             _ if needs_keys => {
-                let line = self.outbox.finished().unwrap_or_default();
+                self.finish_line();
                 self.note(&format!(
                     "not sent: {} (this conversation is encrypted; restart tim chat with --encrypt)",
                     line.text
@@ -438,8 +487,12 @@ impl Session<'_> {
                     ));
                 }
             }
+            _ if line.keeping == Keeping::Kept && !is_final => {
+                self.outbox.finished();
+                self.note(&format!("kept for the next run: {} ({error})", line.text));
+            }
             _ => {
-                let line = self.outbox.finished().unwrap_or_default();
+                self.finish_line();
                 self.note(&format!("not sent: {} ({error})", line.text));
             }
         }

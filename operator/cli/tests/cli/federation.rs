@@ -162,3 +162,42 @@ fn recover(place: &Place, bob: &mut Running, room: &str) {
     alice.await_output("Bob: welcome back");
     assert_eq!(bob.output().matches("Alice: ").count(), 4, "{}", bob.output());
 }
+
+#[test]
+fn first_message_is_kept_until_the_request_is_accepted_in_a_chat_without_a_peer() {
+    ensure_node_program();
+    let place = Place::empty();
+    let port = tim_test_support::free_port().unwrap();
+    run(&place, &format!("up {EXAMPLE} --detach --port {port}"), 0);
+    let [alice_address, bob_address] = ["alpha --as alice", "beta --as bob"].map(|login| {
+        word_after(
+            &run(&place, &format!("network join --cluster {login}"), 0),
+            "Address ",
+        )
+    });
+    let mut alice = chat(&place, &format!("--cluster alpha --as alice {bob_address}"));
+    alice.type_line("before we are friends");
+    await_note(&alice, "kept on this machine");
+    alice.signal("KILL");
+    alice.await_end();
+
+    let mut bob = chat(&place, "--cluster beta --as bob --network");
+    await_note(&bob, "sent a friend request");
+    bob.type_line("/requests");
+    await_note(&bob, &format!("request from {alice_address}"));
+    bob.type_line(&format!("/chat {alice_address}"));
+    await_note(&bob, "are friends");
+    let mut alice = chat(&place, "--cluster alpha --as alice --network");
+    bob.await_output("before we are friends");
+    assert!(alice.finish().success(), "{}", alice.errors());
+
+    for (line, note) in [
+        (format!("/decline {alice_address}"), "there is no friend request"),
+        ("/block".to_owned(), "/unblock undoes it"),
+        (format!("/unblock {alice_address}"), "removed the block"),
+    ] {
+        bob.type_line(&line);
+        await_note(&bob, note);
+    }
+    assert_eq!(bob.output().matches("before we are friends").count(), 1);
+}

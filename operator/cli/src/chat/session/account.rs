@@ -94,6 +94,7 @@ impl Session<'_> {
         }
         self.is_logged_out = true;
         self.note("your account was deleted");
+        self.report(self.kept.remove_all());
         if let Err(error) = remove_file(&self.key_files.device) {
             self.note(&crate::failure::chain(&error));
         }

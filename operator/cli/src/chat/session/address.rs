@@ -23,8 +23,8 @@ pub(super) struct AddressChat {
 }
 
 pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments) -> Outcome {
-    let (login, text) = (&arguments.login, arguments.peer.as_str());
-    if network::is_meant_as_address(text) && parse_address(text).is_none() {
+    let (login, text) = (&arguments.login, arguments.peer.as_deref());
+    if text.is_some_and(|text| network::is_meant_as_address(text) && parse_address(text).is_none()) {
         return Err(network::failure(e2ee::Error::MalformedAddress));
     }
     if arguments.reset_identity {
@@ -51,12 +51,20 @@ pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments
     ))
     .await?;
 
-    let target = target(&encryption, text).await?;
-    let peer_node = parse_address(&target).unwrap_or_default().to_owned();
-    if peer_node == session.client.node() {
-        return Err(network::failed("PEER is your own address").remedy("give a contact's address"));
+    let (mut peer_node, mut peer_hosts) = (String::new(), 0);
+    if let Some(text) = text {
+        let target = target(&encryption, text).await?;
+        parse_address(&target)
+            .unwrap_or_default()
+            .clone_into(&mut peer_node);
+        if peer_node == session.client.node() {
+            return Err(network::failed("PEER is your own address").remedy("give a contact's address"));
+        }
+        peer_hosts = Box::pin(network::look_up(&session.client, &target))
+            .await?
+            .hosts
+            .len();
     }
-    let found = Box::pin(network::look_up(&session.client, &target)).await?;
     let own = abbreviate(session.client.node());
     terminal.message(format!("{} · you are {own} · /help lists commands", place.shown));
     let start = Start {
@@ -68,7 +76,7 @@ pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments
         keys: Some(Keys::new(encryption, true)),
         address: Some(AddressChat {
             hosts,
-            peer_hosts: found.hosts.len(),
+            peer_hosts,
             has_asked: false,
         }),
     };
@@ -93,7 +101,7 @@ async fn target(encryption: &Encryption, text: &str) -> Outcome<String> {
 }
 
 /// Keeps 60 bits of an address.
-fn abbreviate(address: &str) -> String {
+pub(super) fn abbreviate(address: &str) -> String {
     let (start, end) = (address.get(..12), address.get(52..));
     start
         .zip(end)

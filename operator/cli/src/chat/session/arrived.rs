@@ -176,11 +176,14 @@ impl Session<'_> {
                 self.befriend().await;
                 self.outbox.try_again();
             }
-            business::ADD_ROSTER => self.note(&format!("{name} sent a friend request")),
+            business::ADD_ROSTER => self.note(&format!(
+                "{name} sent a friend request; answer with /chat, /decline or /block"
+            )),
             business::FRIEND => {
-                if !std::mem::replace(&mut self.friends_said, true) {
+                if from != self.peer_node || !std::mem::replace(&mut self.friends_said, true) {
                     self.note(&format!("you and {name} are friends"));
                 }
+                self.queue_kept();
                 self.outbox.try_again();
             }
             _ => {}

@@ -3,7 +3,7 @@
 use super::account::Question;
 use super::{MARK_READ_MAX, SendResult, Session};
 use crate::chat::command::KeysLine;
-use crate::chat::conversation::Conversation;
+use crate::chat::conversation::{Conversation, Keeping, Typed};
 use futures::future::{BoxFuture, FutureExt as _};
 use std::collections::{HashMap, VecDeque};
 use tim_client::SendError;
@@ -49,20 +49,32 @@ impl Keys {
         }
     }
 
+    pub(super) fn change_peer(&mut self) {
+        self.is_started = false;
+        self.obstacle.clear();
+    }
+
     /// Sends in a task of its own, which releases the device's lock even while the session waits for it.
-    pub(super) fn send(&self, chat: Chat, text: String) -> BoxFuture<'static, SendResult> {
-        let (encryption, is_required) = (self.encryption.clone(), self.is_required);
-        let must_enable = is_required && !self.is_started && matches!(chat, Chat::Peer(_));
+    pub(super) fn send(&self, chat: Chat, line: Typed) -> BoxFuture<'static, SendResult> {
+        let (encryption, is_required) = (self.encryption.clone(), self.is_required || line.must_encrypt);
+        let is_started = self.is_started && line.recipient.is_none();
+        let must_enable = is_required && !is_started && matches!(chat, Chat::Peer(_));
         let task = tokio::spawn(async move {
             if must_enable {
                 encryption.enable(&chat).await?;
             }
             if is_required || encryption.is_encrypted(&chat).await? {
-                let outcome = encryption.send(&chat, Content::text(&text)).await?;
+                let outcome = match (Content::text(line.text), line.keeping) {
+                    (content, Keeping::Kept) => {
+                        encryption.send_with_id(&chat, line.id, content, None).await?
+                    }
+                    (content, _) => encryption.send(&chat, content).await?,
+                };
                 return Ok((outcome.sent, outcome.excluded));
             }
             let message = TimMessage {
-                data_string: Some(text),
+                id: Some(line.id),
+                data_string: Some(line.text),
                 ..chat.message(operation::NORMAL)
             };
             Ok((encryption.client().send_message(message).await?, Vec::new()))
@@ -82,7 +94,7 @@ impl Session<'_> {
         let Some(keys) = &self.keys else {
             return;
         };
-        if keys.is_started || !self.client.is_connected() {
+        if keys.is_started || !self.has_peer() || !self.client.is_connected() {
             return;
         }
         let (encryption, chat) = (&keys.encryption, self.chat(None));

@@ -1,6 +1,7 @@
 //! What a typed line does.
 
 use super::Session;
+use super::contacts::NO_PEER;
 use super::encrypted::NO_KEYS;
 use crate::chat::command::{self, Line, RoomLine};
 use std::time::Instant;
@@ -11,6 +12,7 @@ impl Session<'_> {
     pub(super) async fn typed(&mut self, line: &str) {
         let peer = self.peer_node.clone();
         let outcome = match command::read(line) {
+            line if !self.has_peer() && line.needs_peer(self.room.is_some()) => return self.note(NO_PEER),
             Line::Text(text) => return self.outbox.push(self.room.clone(), text),
             Line::Back(number) => match (number.or(self.last_own.get(&self.room).copied()), &self.room) {
                 (Some(number), None) => self.client.revoke(&peer, number).await.map(|_| ()),
@@ -38,11 +40,12 @@ impl Session<'_> {
             Line::Password => return self.ask_new_password(),
             Line::DeleteAccount => return self.ask_deletion(),
             Line::Friends => self.client.request_roster().await,
+            Line::Contact(line) => return Box::pin(self.contact_command(line)).await,
             Line::Room(line) => return Box::pin(self.rooms(line)).await,
             Line::Status(text) => self.client.tell_status(None, &text).await,
             Line::Help => return command::HELP.iter().for_each(|line| self.note(line)),
             Line::Quit => {
-                self.input_ended = Some(Instant::now());
+                (self.input_ended, self.has_quit) = (Some(Instant::now()), true);
                 return;
             }
             Line::Wrong(why) => return self.note(&why),
