@@ -45,7 +45,9 @@ impl Feature {
             | Self::Messenger
             | Self::Privacy
             | Self::Federation => FeatureLevel(2),
-            Self::UnchangedRequests | Self::Convergence | Self::WebhookReferences | Self::DiskFullRefusal => FeatureLevel(3),
+            Self::UnchangedRequests | Self::Convergence | Self::WebhookReferences | Self::DiskFullRefusal => {
+                FeatureLevel(3)
+            }
         }
     }
 }

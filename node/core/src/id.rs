@@ -261,6 +261,22 @@ bytes16_type!(
 );
 
 impl MessageKey {
+    /// It follows the time, with which keys begin.
+    const ADMINISTRATOR: [u8; 4] = *b"admn";
+
+    /// Marks the key of an administrator's moderation. The mark reaches other data centres in the stamps of registers.
+    #[must_use]
+    pub fn by_administrator(mut self) -> Self {
+        self.0[6..10].copy_from_slice(&Self::ADMINISTRATOR);
+        self
+    }
+
+    /// See [`Self::by_administrator`].
+    #[must_use]
+    pub fn is_by_administrator(&self) -> bool {
+        self.0[6..10] == Self::ADMINISTRATOR
+    }
+
     /// The `id` clients see for a message that brought none: positive, never zero.
     #[must_use]
     pub fn wire_id(&self) -> i64 {

@@ -79,7 +79,8 @@ impl Service {
         }
         let sealed = (body, ContentHash::default());
         let draft = Draft::in_room(principal, (room.clone(), target.clone()), operation, sealed);
-        Box::pin(self.commit(draft)).await.map(drop)
+        let key = (principal.account == AccountId::system()).then(|| draft.submission.key.by_administrator());
+        Box::pin(self.commit(draft.with_key(key))).await.map(drop)
     }
 
     /// Erases a message for an administrator, as if its author had revoked it. `account` is the other side of a [`Chat::Peer`].

@@ -55,6 +55,14 @@ impl Register<()> {
             (*own, self.stamp) = (value, stamp);
         }
     }
+
+    /// [`Self::set_in`] for a setting and its lock.
+    fn set_setting(&mut self, (own, is_locked): (&mut bool, &mut bool), stamp: EventRef, value: bool) {
+        self.set_in(own, stamp, value);
+        if self.stamp != EventRef::default() {
+            *is_locked = *own && self.stamp.id.is_by_administrator();
+        }
+    }
 }
 
 /// An account's participation in a room, apart from bans and blocks.
@@ -416,6 +424,10 @@ impl Registers {
             if member != MemberRegisters::of(row) {
                 (row.registers, row.standing) = (Some(member), member.standing());
                 row.muted_until_ms = member.muted.value;
+                if member.muted.stamp != EventRef::default() {
+                    row.is_mute_locked =
+                        member.muted.value > 0 && member.muted.stamp.id.is_by_administrator();
+                }
             }
             self.absent.remove(&row.account);
             if !row.standing.is_member() && self.leaders.value.accounts().any(|one| *one == row.account) {
@@ -457,14 +469,15 @@ impl Registers {
                 (room.private, room.created_ns) = own;
             }
             (Write::Closed(value), Some(room)) => {
-                self.settings
-                    .closed
-                    .set_in(&mut room.settings.closed, stamp, *value);
+                let setting = (&mut room.settings.closed, &mut room.settings.locks.closed);
+                self.settings.closed.set_setting(setting, stamp, *value);
             }
             (Write::HistoryHidden(value), Some(room)) => {
-                self.settings
-                    .history_hidden
-                    .set_in(&mut room.settings.history_hidden, stamp, *value);
+                let setting = (
+                    &mut room.settings.history_hidden,
+                    &mut room.settings.locks.history_hidden,
+                );
+                self.settings.history_hidden.set_setting(setting, stamp, *value);
             }
             _ => {}
         }

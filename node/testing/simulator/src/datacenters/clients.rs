@@ -203,6 +203,13 @@ impl World {
             database.counter += 1;
             submission.key = MessageKey((u128::from(database.counter) << 8 | site as u128).to_be_bytes());
         }
+        let moderates = matches!(
+            submission.operation,
+            Operation::Room(RoomOperation::Mute | RoomOperation::Configure)
+        );
+        if moderates && submission.sender == AccountId::system() {
+            submission.key = submission.key.by_administrator();
+        }
         if self.options.mutation == Some(Mutation::SkipEpochCheck) {
             let log = database.logs.get(&submission.conversation);
             submission.key_epoch = submission.key_epoch.and(log.map(|log| log.state.key_epoch));
