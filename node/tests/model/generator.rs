@@ -1,7 +1,7 @@
 //! Generates a history from a seed.
 
 use crate::action::{
-    Action, Call, Chat, Device, Marker, Request, Role, RoomRequest, Setting, Step, Text, USERS, User,
+    Action, Call, Chat, Device, Marker, PRIVATE, Request, Role, RoomRequest, Setting, Step, Text, USERS, User,
 };
 use crate::rules::Denial;
 use crate::state::Model;
@@ -27,6 +27,8 @@ pub(crate) fn history(seed: u64) -> Vec<Step> {
         match generator.model.after(marker, action) {
             Ok(next) => generator.model = next,
             Err(Denial::NoSuchMessage) => {}
+            Err(Denial::Refused)
+                if matches!(action, Action::Api(..)) && generator.random.random_bool(REFUSALS_KEPT) => {}
             Err(Denial::Refused) if generator.random.random_bool(REFUSALS_KEPT) => {}
             Err(_) => continue,
         }
@@ -114,19 +116,19 @@ impl Generator {
     fn room_request(&mut self, other: User) -> RoomRequest {
         let (setting, on) = self.setting();
         match self.below(100) {
-            0..16 => RoomRequest::Join(self.text()),
-            16..36 => RoomRequest::Add(other, self.text()),
-            36..46 => {
+            0..12 => RoomRequest::Join(self.text()),
+            12..38 => RoomRequest::Add(other, self.text()),
+            38..44 => {
                 let applicant = self.model.rooms[PRIVATE].applicants.first();
                 RoomRequest::Reject(applicant.copied().unwrap_or(other))
             }
-            46..52 => RoomRequest::Remove(other),
+            44..52 => RoomRequest::Remove(other),
             52..56 => RoomRequest::Ban(other),
             56..61 => RoomRequest::Leave,
-            61..66 => RoomRequest::BlockRoom,
-            66..69 => RoomRequest::Dissolve,
-            69..76 => RoomRequest::Mute(other, self.below(2) == 0),
-            76..83 => RoomRequest::Configure(setting, on),
+            61..63 => RoomRequest::BlockRoom,
+            63..66 => RoomRequest::Dissolve,
+            66..74 => RoomRequest::Mute(other, self.below(2) == 0),
+            74..83 => RoomRequest::Configure(setting, on),
             83..89 => RoomRequest::SetManager((self.below(4) > 0).then_some(other)),
             89..94 => RoomRequest::Transfer(other),
             _ => RoomRequest::Describe(self.below(2) == 0),
@@ -136,7 +138,7 @@ impl Generator {
     /// Deletions come late, because little can happen after them.
     fn call(&mut self, user: User, marker: Marker) -> Call {
         let (room, (setting, on)) = (self.below(2), self.setting());
-        match self.below(if marker > STEPS / 2 { 20 } else { 16 }) {
+        match self.below(if marker > STEPS / 2 { 21 } else { 16 }) {
             0..2 => Call::Greet(user, self.below(USERS)),
             2..5 => Call::AddMember(room, user),
             5 => Call::HandOver(room, user),
@@ -144,7 +146,7 @@ impl Generator {
             9..12 => Call::Set(room, setting, on),
             12..14 => Call::ReadMessages(self.chat(user)),
             14..16 => Call::DeleteMessage(self.message()),
-            16 => Call::DeleteRoom(room),
+            16..18 => Call::DeleteRoom(room),
             _ => Call::DeleteAccount(user),
         }
     }
