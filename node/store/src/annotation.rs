@@ -122,14 +122,15 @@ impl Transaction {
     }
 
     /// Removes a deleted account's reactions to the messages after `after` and up to `until`, and all annotations of the `erased`
-    /// ones among them.
+    /// ones among them. Returns the places of the latter annotations' entries.
     pub(crate) async fn scrub_annotations(
         &mut self,
         (slot, conversation): (Slot, &RowKey),
         (mut after, until): (Seq, Seq),
         deletion: &Deletion,
         erased: &[Seq],
-    ) -> Result<(), StoreError> {
+    ) -> Result<Vec<Seq>, StoreError> {
+        let mut orphans = Vec::new();
         loop {
             let mut values = vec![(slot.0 as i32).into(), conversation.to_vec().into()];
             values.extend([signed(after.0), signed(until.0)].map(sea_orm::Value::from));
@@ -140,7 +141,7 @@ impl Transaction {
                 let mut row = self.database.decode_annotation_row(row)?;
                 after = row.seq;
                 if erased.contains(&row.seq) {
-                    row.annotations = Annotations::default();
+                    orphans.extend(std::mem::take(&mut row.annotations).places());
                     changed.push(row);
                 } else if let Some(left) = row.annotations.without_account(&deletion.account, deletion.sent) {
                     row.annotations = left;
@@ -149,7 +150,7 @@ impl Transaction {
             }
             self.write_annotations(changed).await?;
             if piece.last {
-                return Ok(());
+                return Ok(orphans);
             }
         }
     }

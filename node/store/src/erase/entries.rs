@@ -1,8 +1,8 @@
 //! Erasing what a deleted account has sent, a bounded piece of a conversation at a time.
 
 use sea_orm::QueryResult;
-use tim_core::conversation::SentMessages;
-use tim_core::id::{AccountId, ConversationId, Epoch, Seq};
+use tim_core::conversation::{Entry, EntryKind, SentMessages};
+use tim_core::id::{AccountId, ConversationId, Epoch, Seq, Version};
 use tim_core::placement;
 
 use super::Deletion;
@@ -19,6 +19,8 @@ const PAGE_ENTRIES: u32 = 256;
 
 /// Most sealed bytes that one step looks at; a single larger entry still makes a step.
 const PAGE_BYTES: i64 = 4 << 20;
+/// Reactions that one query looks up.
+const REACTIONS_PER_QUERY: usize = 64;
 
 /// The index of `seq` among the columns of [`MESSAGE`].
 const SEQ: usize = 3;
@@ -82,29 +84,58 @@ impl Transaction {
         let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
         let mut changed = Vec::new();
         for row in &rows {
-            changed.extend(self.erased_row(
-                conversation,
-                deletion,
-                row,
-                (state.version.0 as i64, is_room),
-            )?);
+            let change = |entry: &Entry| entry.without_account(&deletion.account, deletion.sent, is_room);
+            changed.extend(self.erased_row(conversation, row, state.version, change)?);
         }
+        let mut orphans = Vec::new();
         if deletion.sent == SentMessages::Erased {
             let seq = |row: &Row| Seq(row[SEQ].as_number().unsigned_abs());
             let erased: Vec<Seq> = changed.iter().map(seq).collect();
             let key = self.database.keys().conversation(conversation);
             let of = (placement::slot(&conversation.0), &key);
-            self.scrub_annotations(of, (behind, until), deletion, &erased)
+            orphans = self
+                .scrub_annotations(of, (behind, until), deletion, &erased)
                 .await?;
         }
         if !changed.is_empty() {
             self.upsert(&MESSAGE, changed).await?;
         }
+        self.erase_reactions(conversation, &orphans, state.version)
+            .await?;
         if state.replica.is_some() {
             self.scrub_events(conversation, &deletion.account, (behind, until))
                 .await?;
         }
         Ok(Some(until))
+    }
+
+    /// Erases the reactions among the entries at `places`.
+    async fn erase_reactions(
+        &mut self,
+        conversation: &ConversationId,
+        places: &[Seq],
+        version: Version,
+    ) -> Result<(), StoreError> {
+        let kinds = [EntryKind::Reaction, EntryKind::RoomReaction].map(EntryKind::to_code);
+        for places in places.chunks(REACTIONS_PER_QUERY) {
+            let text = format!(
+                "SELECT {ENTRY_COLUMNS}, m.client_key, m.version FROM tim_message m \
+                 WHERE m.slot = ? AND m.conversation = ? AND m.lane = {LANE} AND m.kind IN ({}, {}) AND m.seq IN ({})",
+                kinds[0],
+                kinds[1],
+                ["?"; REACTIONS_PER_QUERY].join(", "),
+            );
+            let mut values = self.conversation_key(conversation);
+            // Repeating places keeps the statement's text constant.
+            let places = places.iter().cycle().take(REACTIONS_PER_QUERY);
+            values.extend(places.map(|seq| sea_orm::Value::from(seq.0 as i64)));
+            let mut erased = Vec::new();
+            for row in self.rows(summary("SELECT", MESSAGE.name), &text, values).await? {
+                erased.extend(self.erased_row(conversation, &row, version, |entry| Some(entry.erased()))?);
+            }
+            self.upsert(&MESSAGE, erased).await?;
+        }
+        Ok(())
     }
 
     async fn scrub_events(
@@ -178,13 +209,13 @@ impl Transaction {
     fn erased_row(
         &self,
         id: &ConversationId,
-        deletion: &Deletion,
         row: &QueryResult,
-        (conversation_version, is_room): (i64, bool),
+        conversation_version: Version,
+        change: impl Fn(&Entry) -> Option<Entry>,
     ) -> Result<Option<Row>, StoreError> {
         let conversation = self.database.keys().conversation(id);
         let (entry, content_hash) = self.database.hashed_entry(&conversation, row, 0)?;
-        let Some(left) = entry.without_account(&deletion.account, deletion.sent, is_room) else {
+        let Some(left) = change(&entry) else {
             return Ok(None);
         };
         // What recognises a retry holds its sender.
@@ -213,7 +244,7 @@ impl Transaction {
             Cell::Number(i64::from(left.kind.to_code())),
             Cell::Number(left.timestamp_ns),
             Cell::Bytes(sealed),
-            Cell::Number(conversation_version.max(version + 1)),
+            Cell::Number((conversation_version.0 as i64).max(version + 1)),
         ]))
     }
 }
