@@ -275,7 +275,7 @@ function __wbg_get_imports() {
             const ret = arg0.call(arg1, arg2);
             return ret;
         }, arguments); },
-        __wbg_call_bc3070c9f3c2d076: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_call_59106bc1e93b8cfd: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = arg0.call(getStringFromWasm0(arg1, arg2));
             return ret;
         }, arguments); },
@@ -304,7 +304,7 @@ function __wbg_get_imports() {
             const ret = new Function(getStringFromWasm0(arg0, arg1));
             return ret;
         },
-        __wbg_now_41299853867c2362: function() {
+        __wbg_now_44cb978ae1329f61: function() {
             const ret = Date.now();
             return ret;
         },
@@ -319,7 +319,7 @@ function __wbg_get_imports() {
             const ret = Promise.resolve(arg0);
             return ret;
         },
-        __wbg_save_2cd6ad3e026c147e: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_save_240c7fcf2fc258cc: function() { return handleError(function (arg0, arg1, arg2) {
             var v0 = getArrayU8FromWasm0(arg1, arg2).slice();
             wasm.__wbindgen_free(arg1, arg2 * 1, 1);
             const ret = arg0.save(v0);

@@ -34,8 +34,11 @@ export class Client extends Messenger {
 		super(options);
 		this.on("state", ({ state }) => state === "online" && this.#resubscribe());
 	}
-	send(to, content) {
-		return this.submit(to, OdType.Message, asContent(content));
+	async send(to, content, { id } = {}) {
+		if (id !== undefined && !(/^[1-9]\d*$/.test(String(id)) && Number.isSafeInteger(Number(id)))) {
+			throw new RangeError(`id must be an integer from 1 to ${Number.MAX_SAFE_INTEGER}; got ${id}`);
+		}
+		return this.submit(to, { odType: OdType.Message, content: asContent(content), id: id ? Number(id) : undefined });
 	}
 	sendTransient(to, content) {
 		return this.post(Command.Message, toWire(to, OdType.Transient, asContent(content)));

@@ -41,7 +41,8 @@ export class EncryptedMessages {
 			await this.#keys.run("isEncrypted", { chat }).catch(() => { });
 		return true;
 	}
-	send(to, { odType, content, mid }, submit, original) {
+	send(to, outgoing, submit, original) {
+		const { odType, content } = outgoing;
 		return this.inLane(conversationId(to), async () => {
 			if (!(await this.isEncrypted(to))) {
 				try {
@@ -54,7 +55,7 @@ export class EncryptedMessages {
 				}
 			}
 			const { replyTo, attachment } = odType === OdType.Edit ? ((await original()) ?? {}) : content;
-			return this.#sendEncrypted(to, odType, { ...content, replyTo, attachment }, mid, submit);
+			return this.#sendEncrypted(to, { ...outgoing, content: { ...content, replyTo, attachment } }, submit);
 		});
 	}
 	async decryptEvent(event) {
@@ -101,11 +102,12 @@ export class EncryptedMessages {
 			this.markEncrypted(conversation);
 		return items.map(({ body }, index) => toBody(body, results[index] ?? NOT_READY));
 	}
-	async #sendEncrypted(to, odType, content, mid, submit) {
+	async #sendEncrypted(to, { odType, content, mid, id }, submit) {
 		const [chat, plaintext] = [toTarget(to), toPlaintext(odType, content, mid)];
 		const attachment = odType === OdType.Edit ? undefined : content.attachment;
+		const fields = { chat, content: plaintext, messageId: id };
 		for (let attempt = 1;; attempt++) {
-			const { data, epoch, excluded } = await this.#keys.run("encrypt", { chat, content: plaintext });
+			const { data, epoch, excluded } = await this.#keys.run("encrypt", fields);
 			try {
 				const frame = { text: PLACEHOLDER, data: fromBase64(data), extend: { [KEY_EPOCH]: epoch } };
 				const echo = await submit({ ...frame, udtype: content.udtype, attachment });
@@ -117,7 +119,7 @@ export class EncryptedMessages {
 			catch (error) {
 				if (!hasCode(error, STALE_KEY_EPOCH) || attempt >= ATTEMPTS_MAX)
 					throw error;
-				await this.#keys.run("invalidate", { chat });
+				await this.#keys.run("invalidate", fields);
 			}
 		}
 	}

@@ -7,7 +7,7 @@ import { Encryption } from "./encryption.js";
 import { TimError } from "./errors.js";
 import { toHistoryMessage, toSummary, toTarget, } from "./extension.js";
 import { httpUrl } from "./http.js";
-import { asContent, conversationId, OdType, toEdit, toMessage, toReactionChange, toWire, } from "./model.js";
+import { asContent, conversationId, newMessageId, OdType, toEdit, toMessage, toReactionChange, toWire, } from "./model.js";
 import { Network } from "./network.js";
 import { Session } from "./session.js";
 import { Synchronizer } from "./synchronizer.js";
@@ -169,14 +169,15 @@ export class Messenger extends Session {
 		const bytes = await decryptFile(attachment, size, () => get(url, size, { signal: options.signal }, this.timeoutMs));
 		return range[1] - range[0] === bytes.length ? bytes : bytes.slice(...range);
 	}
-	async submit(to, odType, content, mid) {
+	async submit(to, outgoing) {
+		const { odType, content, mid, id } = outgoing;
 		const submit = async (frame) => {
-			const payload = { ...toWire(to, odType, frame), mid, id: 1 + Math.floor(Math.random() * 2 ** 52) };
+			const payload = { ...toWire(to, odType, frame), mid, id: id ?? Number(newMessageId()) };
 			const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
 			return toMessage(echo, this.account);
 		};
 		const original = () => this.#message(to, mid ?? 0);
-		const message = await (this.e2ee?.messages.send(to, { odType, content, mid }, submit, original) ?? submit(content));
+		const message = await (this.e2ee?.messages.send(to, outgoing, submit, original) ?? submit(content));
 		this.#synchronizer.message(message, this.account);
 		return message;
 	}
@@ -237,7 +238,7 @@ export class Messenger extends Session {
 		if (!this.#hasExtensions)
 			throw new TimError("unsupported", "edits and reactions need the option extensions: true");
 		requireIntegers({ mid });
-		return this.submit(to, odType, content, mid);
+		return this.submit(to, { odType, content, mid });
 	}
 	async #request(op, fields = {}) {
 		requireIntegers(fields);

@@ -21,6 +21,7 @@ const Key = {
 	MediaType: "tim.attachment_type",
 	Size: "tim.attachment_size",
 };
+export const newMessageId = () => String(1 + Math.floor(Math.random() * 2 ** 52));
 export const asContent = (content) => typeof content === "string" ? { text: content } : content;
 export function toWire({ account, room }, odType, content = {}) {
 	let { extend } = content;

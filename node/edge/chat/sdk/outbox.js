@@ -39,8 +39,10 @@ export class Outbox {
 	flush(now) {
 		const lanes = new Set();
 		return this.#jobs.flatMap((job) => {
-			const isFirst = !lanes.has(job.lane);
-			lanes.add(job.lane);
+			const keys = job.kind === "message" ? [job.lane, `message ${job.id}`] : [job.lane];
+			const isFirst = !keys.some((key) => lanes.has(key));
+			for (const key of keys)
+				lanes.add(key);
 			if (!isFirst || job.sent || job.notBefore > now)
 				return [];
 			Object.assign(job, { sent: true, responses: [], error: undefined });
