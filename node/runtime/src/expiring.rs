@@ -66,6 +66,11 @@ impl<K: Hash + Eq + Send + Sync + 'static, V: Clone + Send + Sync + 'static> Exp
             .insert(key, (value, Instant::now() + self.time_to_live));
     }
 
+    /// Removes all values.
+    pub fn clear(&self) {
+        self.entries.invalidate_all();
+    }
+
     /// Removes the key's value.
     pub fn invalidate(&self, key: &K) {
         self.entries.invalidate(key);

@@ -153,6 +153,7 @@ mod messenger {
 mod privacy {
     //! End-to-end encryption, push notifications, export and key rotation.
     mod client;
+    mod erasure;
     mod keys;
     mod libolm;
     mod push;

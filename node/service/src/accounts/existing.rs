@@ -54,6 +54,7 @@ impl Accounts {
         self.existing.deleted.insert(account.clone(), ());
         self.existing.there.invalidate(account);
         self.existing.deletions.invalidate(account);
+        self.users.evict_permissions();
     }
 
     /// Returns the deleted ones among `accounts`, with what becomes of their messages. An account that has not arrived from

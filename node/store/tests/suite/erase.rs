@@ -24,6 +24,8 @@ on_every_engine!(
     what_was_said_to_a_deleted_account_goes_with_who_said_it,
     a_room_goes_to_whoever_is_in_it_longest,
     successor_of_a_deleted_founder_can_send,
+    only_entries_with_content_in_a_room_that_exists_are_live,
+    only_blocks_in_force_are_found,
     the_task_is_found_by_others_and_begins_once,
     rows_go_only_where_nobody_copies_them,
     a_database_of_the_version_before_gets_its_tables,
@@ -454,6 +456,52 @@ async fn successor_of_a_deleted_founder_can_send(engine: Engine) {
         let speakers: Vec<_> = speakers.into_iter().map(|member| member.account).collect();
         assert_eq!(speakers, [successor]);
     }
+}
+
+async fn only_entries_with_content_in_a_room_that_exists_are_live(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    let mut room = room_of(&database, "f", &[]).await;
+    let kept = room
+        .ask(&database, "f", "f", RoomOperation::Message)
+        .await
+        .unwrap();
+    let revoked = room
+        .ask(&database, "f", "f", RoomOperation::Message)
+        .await
+        .unwrap();
+    let revoke = RoomOperation::Revoke(revoked.into());
+    room.ask(&database, "f", "f", revoke).await.unwrap();
+    let wanted = [revoked, kept, Seq(99)].map(|seq| ((room.conversation, seq), EPOCH));
+    let live = async || {
+        let entries = database.live_entries(&wanted).await.unwrap().into_iter();
+        let entries: Vec<_> = entries
+            .map(|entry| entry.unwrap().map(|entry| entry.seq))
+            .collect();
+        let are_live: Vec<_> = entries.iter().map(|entry| Ok(entry.is_some())).collect();
+        assert_eq!(database.are_live(&wanted).await.unwrap(), are_live);
+        entries
+    };
+    assert_eq!(live().await, [None, Some(kept), None]);
+    room.ask(&database, "f", "f", RoomOperation::Cancel)
+        .await
+        .unwrap();
+    assert_eq!(live().await, [None; 3]);
+}
+
+async fn only_blocks_in_force_are_found(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    for (name, until_ms) in [("ended", 10), ("blocked", 11)] {
+        let account = account(name);
+        let block = Block { account, until_ms };
+        database.block_account(EPOCH, &block, 1).await.unwrap();
+    }
+    let accounts = ["ended", "blocked", "never"].map(|name| (account(name), EPOCH));
+    assert_eq!(
+        database.are_blocked(&accounts, 10).await.unwrap(),
+        [false, true, false].map(Ok)
+    );
 }
 
 async fn the_task_is_found_by_others_and_begins_once(engine: Engine) {

@@ -17,6 +17,7 @@ use tim_core::push::{Provider, Registration};
 use tim_store::Database;
 use tim_test_support::push::{Push, PushReceiver};
 use tim_wire::extension::{TimRequest, message, op};
+use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding, TimMessage};
 
 const SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
@@ -229,6 +230,54 @@ async fn registration_follows_its_device_and_the_responses_of_its_provider() {
     assert_eq!(listed().await, "2 true");
     let log = cluster.log(0);
     assert!(log.contains("push_rejected") && !log.contains(&receiver.endpoint("phone")));
+}
+
+async fn revoke(client: &mut Raw, to: &str, mid: Option<i64>) {
+    let revoke = TimMessage {
+        mid,
+        ..TimMessage::direct(to, operation::REVOKE)
+    };
+    client.send_struct(Command::Message, &revoke).await;
+    client.message().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn erased_messages_and_blocked_accounts_wake_no_device() {
+    let receiver = PushReceiver::start().await.unwrap();
+    let more = config(&receiver, 3_000) + "\n[accounts]\nallow_non_friend_messages = true\n";
+    let it = Administered::start_on(TestCluster::prepare(1, &["d0"]), &more).await;
+    let cluster = &it.cluster;
+    it.register("alice").await;
+    let mut alice = caught_up(cluster, "alice", "sender").await;
+    // Each name says which of its messages are revoked (r) and kept (k).
+    for name in ["r", "k", "rk", "kr", "rr", "rkr", "rrr", "k-blocked"] {
+        let id = it.register(name).await;
+        register(cluster, &receiver, name, name).await;
+        if name.ends_with("blocked") {
+            let block = ("PUT", &*format!("/accounts/{id}/block"));
+            assert!(it.call(0, &it.admin, block, json!({"seconds": 600})).await.0 < 300);
+        }
+        for fate in name.chars().take_while(|fate| *fate != '-') {
+            let mid = send(&mut alice, &id, 1).await;
+            if fate == 'r' {
+                revoke(&mut alice, &id, mid).await;
+            }
+        }
+    }
+    assert_eq!(settled(cluster, &receiver, 0).await, ["k", "kr", "rk", "rkr"]);
+
+    // A retry is cancelled once all the messages that it stands for are revoked.
+    let id = it.register("retried").await;
+    register(cluster, &receiver, "retried", "retried").await;
+    receiver.respond("retried", 503, "");
+    let mids = [send(&mut alice, &id, 1).await, send(&mut alice, &id, 1).await];
+    next(&receiver).await;
+    revoke(&mut alice, &id, mids[0]).await;
+    for _ in 0..2 {
+        next(&receiver).await;
+    }
+    revoke(&mut alice, &id, mids[1]).await;
+    settled(cluster, &receiver, 0).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -156,6 +156,13 @@ impl Users {
         Some(known.map_or(Ok(()), Err))
     }
 
+    /// Evicts the cached permissions after a deletion. They imply a listed conversation, which the ID's next owner lacks.
+    pub(super) fn evict_permissions(&self) {
+        if let Self::Anyone(permissions) | Self::Database(_, permissions, _) = self {
+            permissions.0.clear();
+        }
+    }
+
     /// Whether there is such an account, as far as they say.
     pub(super) async fn exists(&self, account: &AccountId) -> Result<bool, Error> {
         match self {
