@@ -443,6 +443,7 @@ async fn devices_removed_on_both_sides_of_a_cut_both_stay_removed() {
     }
     deployment.run_all().await;
     deployment[EAST].friends("alice", "bob").await;
+    deployment.in_sync().await;
     let (key, mut devices) = (RecoveryKey::generate(), Vec::new());
     for (site, name) in [
         (EAST, "bob-east"),
@@ -450,11 +451,19 @@ async fn devices_removed_on_both_sides_of_a_cut_both_stay_removed() {
         (EAST, "bob-1"),
         (EAST, "bob-2"),
     ] {
-        deployment.in_sync().await;
         let cluster = &deployment[site];
-        devices.push(Device::set_up(cluster, &[cluster.nodes[0].client_port], name, &key).await);
+        let device = Box::pin(Device::connect(cluster, &[cluster.nodes[0].client_port], name)).await;
+        eventually("the identity", async || {
+            let status = Box::pin(device.encryption.device().await.sync()).await;
+            devices.is_empty() || status.unwrap() != Status::NotSetUp
+        })
+        .await;
+        Box::pin(device.encryption.device().await.create(&key, name))
+            .await
+            .unwrap();
+        devices.push(device);
+        until_all_list(&devices, devices.len()).await;
     }
-    deployment.in_sync().await;
 
     deployment.cut(EAST, WEST);
     for (index, remover) in devices[..2].iter().enumerate() {
@@ -465,13 +474,17 @@ async fn devices_removed_on_both_sides_of_a_cut_both_stay_removed() {
             .unwrap();
     }
     deployment.heal(EAST, WEST);
-    eventually("both removals in both data centres", async || {
-        let mut counts = Vec::new();
-        for remover in &devices[..2] {
-            let listed = Box::pin(remover.encryption.device().await.devices()).await;
-            counts.extend(listed.map(|listed| listed.len()));
+    until_all_list(&devices[..2], 2).await;
+}
+
+async fn until_all_list(devices: &[Device], count: usize) {
+    eventually("the same number of devices everywhere", async || {
+        let mut agreeing = 0;
+        for device in devices {
+            let listed = Box::pin(device.encryption.device().await.devices()).await;
+            agreeing += usize::from(listed.is_ok_and(|listed| listed.len() == count));
         }
-        counts == [2, 2]
+        agreeing == devices.len()
     })
     .await;
 }

@@ -178,7 +178,7 @@ fn first_message_is_kept_until_the_request_is_accepted_in_a_chat_without_a_peer(
     let mut alice = chat(&place, &format!("--cluster alpha --as alice {bob_address}"));
     alice.type_line("before we are friends");
     await_note(&alice, "kept on this machine");
-    alice.signal("KILL");
+    alice.signal("-KILL");
     alice.await_end();
 
     let mut bob = chat(&place, "--cluster beta --as bob --network");
