@@ -292,7 +292,7 @@ impl Model {
             // A manager's wish is ignored, because upstream clients send back the details that they have read.
             RoomRequest::Transfer(target) if user != room.founder || target == user => require(rank > 0)?,
             RoomRequest::Transfer(target) => {
-                require(room.members.contains(&target))?;
+                require(room.members.contains(&target) && room.muted[target] == Switch::Off)?;
                 room.managers.remove(&target);
                 room.managers.insert(std::mem::replace(&mut room.founder, target));
             }

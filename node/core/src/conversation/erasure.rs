@@ -140,7 +140,7 @@ impl Room {
 }
 
 impl RoomMember {
-    /// Returns the row of a member who inherits a room, or `None` if nothing changes. Its mute ends, because no leader outranks it.
+    /// Returns the row of a member who inherits a room, or `None` if nothing changes. A leader's mute ends, because no leader outranks it.
     #[must_use]
     pub fn as_successor(&self) -> Option<Self> {
         let mut row = self.clone();
@@ -148,7 +148,7 @@ impl RoomMember {
         if let Some(registers) = &mut row.registers {
             registers.muted.value = 0;
         }
-        (row != *self).then_some(row)
+        (!self.is_mute_locked && row != *self).then_some(row)
     }
 }
 

@@ -491,6 +491,10 @@ impl Operation<'_> {
             if self.found.is_encrypted {
                 return Err(Refusal::FounderOnly);
             }
+            // No leader could end the new founder's mute.
+            if self.row(&founder).muted_until_ms > self.found.now_ns / 1_000_000 {
+                return Err(Refusal::Muted);
+            }
             room.managers.retain(|manager| *manager != founder);
             room.managers.push(std::mem::replace(&mut room.founder, founder));
             room.managers.sort();
