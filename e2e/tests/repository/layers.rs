@@ -95,6 +95,8 @@ impl Crate {
             let path = format!("crate::{}", file.trim_end_matches("/mod").replace('/', "::"));
             // `source.text` ends at the first `#[cfg(test)]`, which may precede the imports.
             let text = std::fs::read_to_string(repository_root().join(&source.path)).ok()?;
+            // This attribute is another crate's macro.
+            let text = text.replace("#[crate::boxed]", "");
             Some((path.trim_end_matches("::lib").to_owned(), Module::parse(&text)))
         });
         Self(modules.collect())
