@@ -116,19 +116,19 @@ impl Generator {
     fn room_request(&mut self, other: User) -> RoomRequest {
         let (setting, on) = self.setting();
         match self.below(100) {
-            0..12 => RoomRequest::Join(self.text()),
-            12..38 => RoomRequest::Add(other, self.text()),
-            38..44 => {
+            0..16 => RoomRequest::Join(self.text()),
+            16..36 => RoomRequest::Add(other, self.text()),
+            36..46 => {
                 let applicant = self.model.rooms[PRIVATE].applicants.first();
                 RoomRequest::Reject(applicant.copied().unwrap_or(other))
             }
-            44..52 => RoomRequest::Remove(other),
+            46..52 => RoomRequest::Remove(other),
             52..56 => RoomRequest::Ban(other),
             56..61 => RoomRequest::Leave,
-            61..63 => RoomRequest::BlockRoom,
-            63..66 => RoomRequest::Dissolve,
-            66..74 => RoomRequest::Mute(other, self.below(2) == 0),
-            74..83 => RoomRequest::Configure(setting, on),
+            61..66 => RoomRequest::BlockRoom,
+            66..69 => RoomRequest::Dissolve,
+            69..76 => RoomRequest::Mute(other, self.below(2) == 0),
+            76..83 => RoomRequest::Configure(setting, on),
             83..89 => RoomRequest::SetManager((self.below(4) > 0).then_some(other)),
             89..94 => RoomRequest::Transfer(other),
             _ => RoomRequest::Describe(self.below(2) == 0),
