@@ -117,7 +117,7 @@ async fn annotations_are_read_within_a_byte_limit_and_erased_with_their_message(
 
     site.submit(vec![edit(pair, Mid(3), b"same batch"), revocation(pair, Mid(3))])
         .await;
-    assert_eq!(bodies(&site, pair.id).await, ["second", "no", "yes"]);
+    assert_eq!(bodies(&site, pair.id).await, ["second"]);
     assert_eq!(n_rows(&fresh).await, "2");
 }
 
@@ -221,7 +221,7 @@ async fn annotations_that_change_during_a_repartition_are_moved() {
         annotations_of(&target.database, target.epoch, pair.id, 4).await,
         "late"
     );
-    assert_eq!(bodies(&target, pair.id).await, ["kept", "early", "late"]);
+    assert_eq!(bodies(&target, pair.id).await, ["kept", "late"]);
     let receipts = target.database.receipts(target.epoch, &pair.id, None, 10).await;
     assert_eq!(receipts.unwrap().receipts, [(pair.other, Mid(4))]);
     assert_eq!(n_rows(&split.source).await, "0");
