@@ -1,107 +1,107 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
 import { TimError } from "./errors.js";
 export async function put(url, blob, options, stallMs) {
-	try {
-		await transfer(options.signal, stallMs, async (signal, progressed) => {
-			const onSent = (sent) => {
-				progressed();
-				options.onProgress?.(sent, blob.size);
-			};
-			const send = typeof XMLHttpRequest === "undefined" ? putWithFetch : putWithXhr;
-			const { status, text } = await send(url, blob, signal, onSent);
-			if (status < 200 || status > 299)
-				throw httpError(status, text);
-		});
-	}
-	catch (error) {
-		fetch(url, { method: "DELETE", redirect: "error", signal: AbortSignal.timeout(stallMs) }).catch(() => { });
-		throw error;
-	}
+try {
+await transfer(options.signal, stallMs, async (signal, progressed) => {
+const onSent = (sent) => {
+progressed();
+options.onProgress?.(sent, blob.size);
+};
+const send = typeof XMLHttpRequest === "undefined" ? putWithFetch : putWithXhr;
+const { status, text } = await send(url, blob, signal, onSent);
+if (status < 200 || status > 299)
+throw httpError(status, text);
+});
+}
+catch (error) {
+fetch(url, { method: "DELETE", redirect: "error", signal: AbortSignal.timeout(stallMs) }).catch(() => { });
+throw error;
+}
 }
 export function rangeOf({ start = 0, end }, size) {
-	end ??= size;
-	if (!(Number.isSafeInteger(start) && Number.isSafeInteger(end) && start >= 0 && end >= 0)) {
-		throw new RangeError(`start and end must be byte offsets; got ${start} and ${end}`);
-	}
-	return [start, Math.max(Math.min(end, size), start)];
+end ??= size;
+if (!(Number.isSafeInteger(start) && Number.isSafeInteger(end) && start >= 0 && end >= 0)) {
+throw new RangeError(`start and end must be byte offsets; got ${start} and ${end}`);
+}
+return [start, Math.max(Math.min(end, size), start)];
 }
 export async function get(url, size, options, stallMs) {
-	const [start, end] = rangeOf(options, size);
-	const bytes = new Uint8Array(end - start);
-	if (bytes.length === 0)
-		return bytes;
-	const headers = bytes.length < size ? { range: `bytes=${start}-${start + bytes.length - 1}` } : undefined;
-	return transfer(options.signal, stallMs, async (signal, progressed) => {
-		const response = await fetch(url, { headers, signal, redirect: "error" });
-		if (!response.ok)
-			throw httpError(response.status, await response.text());
-		const reader = response.body?.getReader();
-		let position = response.status === 206 ? 0 : -start;
-		while (position < bytes.length) {
-			const chunk = (await reader?.read())?.value;
-			if (!chunk)
-				throw new Error("the response ended early");
-			progressed();
-			bytes.set(chunk.subarray(Math.max(-position, 0), bytes.length - position), Math.max(position, 0));
-			position += chunk.length;
-		}
-		await reader?.cancel();
-		return bytes;
-	});
+const [start, end] = rangeOf(options, size);
+const bytes = new Uint8Array(end - start);
+if (bytes.length === 0)
+return bytes;
+const headers = bytes.length < size ? { range: `bytes=${start}-${start + bytes.length - 1}` } : undefined;
+return transfer(options.signal, stallMs, async (signal, progressed) => {
+const response = await fetch(url, { headers, signal, redirect: "error" });
+if (!response.ok)
+throw httpError(response.status, await response.text());
+const reader = response.body?.getReader();
+let position = response.status === 206 ? 0 : -start;
+while (position < bytes.length) {
+const chunk = (await reader?.read())?.value;
+if (!chunk)
+throw new Error("the response ended early");
+progressed();
+bytes.set(chunk.subarray(Math.max(-position, 0), bytes.length - position), Math.max(position, 0));
+position += chunk.length;
+}
+await reader?.cancel();
+return bytes;
+});
 }
 async function transfer(outer, stallMs, run) {
-	outer?.throwIfAborted();
-	const controller = new AbortController();
-	const abort = () => controller.abort(outer?.reason);
-	const stall = () => controller.abort(new TimError("timeout", `the transfer stalled for ${stallMs} ms`));
-	let timer = setTimeout(stall, stallMs);
-	outer?.addEventListener("abort", abort);
-	try {
-		return await run(controller.signal, () => {
-			clearTimeout(timer);
-			timer &&= setTimeout(stall, stallMs);
-		});
-	}
-	catch (cause) {
-		controller.signal.throwIfAborted();
-		throw cause instanceof TimError ? cause : new TimError("disconnected", `the transfer failed: ${cause}`, { cause });
-	}
-	finally {
-		clearTimeout(timer);
-		timer = undefined;
-		outer?.removeEventListener("abort", abort);
-	}
+outer?.throwIfAborted();
+const controller = new AbortController();
+const abort = () => controller.abort(outer?.reason);
+const stall = () => controller.abort(new TimError("timeout", `the transfer stalled for ${stallMs} ms`));
+let timer = setTimeout(stall, stallMs);
+outer?.addEventListener("abort", abort);
+try {
+return await run(controller.signal, () => {
+clearTimeout(timer);
+timer &&= setTimeout(stall, stallMs);
+});
+}
+catch (cause) {
+controller.signal.throwIfAborted();
+throw cause instanceof TimError ? cause : new TimError("disconnected", `the transfer failed: ${cause}`, { cause });
+}
+finally {
+clearTimeout(timer);
+timer = undefined;
+outer?.removeEventListener("abort", abort);
+}
 }
 const putWithXhr = (url, blob, signal, onSent) => new Promise((resolve, reject) => {
-	const request = new XMLHttpRequest();
-	request.upload.onprogress = ({ loaded }) => onSent(loaded);
-	request.onload = () => resolve({ status: request.status, text: request.responseText });
-	request.onerror = request.onabort = () => reject(new Error("network error"));
-	signal.addEventListener("abort", () => request.abort());
-	request.open("PUT", url);
-	request.send(blob);
+const request = new XMLHttpRequest();
+request.upload.onprogress = ({ loaded }) => onSent(loaded);
+request.onload = () => resolve({ status: request.status, text: request.responseText });
+request.onerror = request.onabort = () => reject(new Error("network error"));
+signal.addEventListener("abort", () => request.abort());
+request.open("PUT", url);
+request.send(blob);
 });
 const putWithFetch = async (url, blob, signal, onSent) => {
-	let sent = 0;
-	const counter = new TransformStream({
-		transform(chunk, output) {
-			output.enqueue(chunk);
-			sent += chunk.length;
-			onSent(sent);
-		},
-	});
-	const init = { method: "PUT", body: blob.stream().pipeThrough(counter), duplex: "half", signal };
-	const response = await fetch(url, { ...init, redirect: "error" });
-	return { status: response.status, text: await response.text() };
+let sent = 0;
+const counter = new TransformStream({
+transform(chunk, output) {
+output.enqueue(chunk);
+sent += chunk.length;
+onSent(sent);
+},
+});
+const init = { method: "PUT", body: blob.stream().pipeThrough(counter), duplex: "half", signal };
+const response = await fetch(url, { ...init, redirect: "error" });
+return { status: response.status, text: await response.text() };
 };
 function httpError(status, body) {
-	let text = `the transfer failed with HTTP ${status}`;
-	try {
-		const { code, message } = JSON.parse(body);
-		if (code && message)
-			text = `${code} ${message}`;
-	}
-	catch {
-	}
-	return new TimError("rejected", text, { status });
+let text = `the transfer failed with HTTP ${status}`;
+try {
+const { code, message } = JSON.parse(body);
+if (code && message)
+text = `${code} ${message}`;
+}
+catch {
+}
+return new TimError("rejected", text, { status });
 }

@@ -7,212 +7,212 @@ import { isNetworkId, parseAddress } from "./network.js";
 import { CHANGE_PASSWORD } from "./outbox.js";
 import { Command, toBase64 } from "./wire.js";
 const Business = {
-	Friends: 1,
-	Rooms: 2,
-	Members: 3,
-	AddFriend: 4,
-	RemoveFriend: 6,
-	Block: 7,
-	CreateRoom: 8,
-	Join: 9,
-	RejectJoin: 11,
-	AddMember: 12,
-	RemoveMember: 13,
-	BlockRoom: 14,
-	Ban: 15,
-	Leave: 16,
-	Dissolve: 17,
-	Blocked: 18,
-	BlockedRooms: 19,
-	Banned: 20,
+Friends: 1,
+Rooms: 2,
+Members: 3,
+AddFriend: 4,
+RemoveFriend: 6,
+Block: 7,
+CreateRoom: 8,
+Join: 9,
+RejectJoin: 11,
+AddMember: 12,
+RemoveMember: 13,
+BlockRoom: 14,
+Ban: 15,
+Leave: 16,
+Dissolve: 17,
+Blocked: 18,
+BlockedRooms: 19,
+Banned: 20,
 };
 const Nodes = { Profiles: 4, Rooms: 5, UpdateProfile: 6, UpdateRoom: 7 };
 const VirtualRoom = { Create: 1, Remove: 2, Allow: 3, Disallow: 4, Subscribe: 5, Unsubscribe: 6 };
 export class Client extends Messenger {
-	#subscriptions = new Set();
-	constructor(options) {
-		super(options);
-		this.on("state", ({ state }) => state === "online" && this.#resubscribe());
-	}
-	async send(to, content, { id } = {}) {
-		if (id !== undefined && !(/^[1-9]\d*$/.test(String(id)) && Number.isSafeInteger(Number(id)))) {
-			throw new RangeError(`id must be an integer from 1 to ${Number.MAX_SAFE_INTEGER}; got ${id}`);
-		}
-		return this.submit(to, { odType: OdType.Message, content: asContent(content), id: id ? Number(id) : undefined });
-	}
-	sendTransient(to, content) {
-		return this.post(Command.Message, toWire(to, OdType.Transient, asContent(content)));
-	}
-	async revoke(conversation, mid) {
-		await this.call({
-			kind: "write",
-			command: Command.Revoke,
-			payload: { ...toWire(conversation, OdType.Revoke), mid },
-		});
-	}
-	async burn(conversation, mid) {
-		await this.call({ kind: "write", command: Command.Burn, payload: { ...toWire(conversation, OdType.Burn), mid } });
-	}
-	async *history(conversation, { before = Infinity, pageSize = 50 } = {}) {
-		const { account, room } = conversation;
-		const of = account === undefined ? { rtype: 2, node: room } : { rtype: 1, node: account };
-		for (;;) {
-			const payload = {
-				...of,
-				reqInt: before === Infinity ? 0 : before,
-				reqInt2: Math.min(Math.max(pageSize, 1) + 1, 100),
-			};
-			const frames = await this.call({ kind: "query", command: Command.History, payload });
-			const page = frames.flatMap((frame) => frame.messageList ?? []).map((wire) => toMessage(wire, this.account));
-			const older = page.filter(({ mid }) => mid < before);
-			if (older.length === 0)
-				return;
-			before = Math.min(...older.map(({ mid }) => mid));
-			yield* (await this.e2ee?.messages.decryptPage(conversation, older)) ?? older;
-		}
-	}
-	exportAccount(name) {
-		return exportLines(this, name, this.e2ee?.keys);
-	}
-	sendPresence(presence, to) {
-		return this.post(to ? Command.Presence : Command.Broadcast, { ...presence, toList: to });
-	}
-	friends() {
-		return this.#list(Business.Friends);
-	}
-	async addFriend(account, greeting = "") {
-		const invited = account.startsWith("tim:") ? parseAddress(account) : undefined;
-		if (invited)
-			await this.network.find(account);
-		await this.#business("silentWrite", Business.AddFriend, { node: invited ?? account, reqStr: greeting });
-	}
-	removeFriend(account) {
-		return this.#change(Business.RemoveFriend, account);
-	}
-	block(account) {
-		return this.#change(Business.Block, account);
-	}
-	blocked() {
-		return this.#list(Business.Blocked);
-	}
-	profiles(accounts) {
-		return this.#details(Nodes.Profiles, accounts);
-	}
-	async updateProfile(profile) {
-		const payload = { ntype: Nodes.UpdateProfile, usermap: { [this.account]: profile } };
-		await this.call({ kind: "write", command: Command.Nodes, payload });
-	}
-	async changePassword(oldPassword, newPassword) {
-		await this.#business("write", CHANGE_PASSWORD, { reqStr: oldPassword, reqStr2: newPassword });
-		this.updatePassword(newPassword);
-	}
-	async createRoom(topic, { open = false } = {}) {
-		const [ack] = await this.#business("write", Business.CreateRoom, { node: topic, reqInt: open ? 2 : 1 });
-		const room = ack?.n ?? "";
-		if (isNetworkId(room))
-			await this.encryption.enable({ room });
-		return room;
-	}
-	async joinRoom(room, text = "") {
-		await this.#business("silentWrite", Business.Join, { node: room, reqStr: text });
-	}
-	leaveRoom(room, { block = false } = {}) {
-		return this.#change(block ? Business.BlockRoom : Business.Leave, room);
-	}
-	dissolveRoom(room) {
-		return this.#change(Business.Dissolve, room);
-	}
-	async addMember(room, account) {
-		await this.#changeMembers(room, async (isEncrypted) => {
-			if (isEncrypted)
-				await this.encryption.admit(room, [account]);
-			await this.#change(Business.AddMember, room, account);
-		});
-	}
-	rejectJoin(room, account) {
-		return this.#change(Business.RejectJoin, room, account);
-	}
-	async removeMember(room, account, { ban = false } = {}) {
-		await this.#changeMembers(room, async (isEncrypted) => {
-			await this.#change(ban ? Business.Ban : Business.RemoveMember, room, account);
-			if (!isEncrypted)
-				return;
-			await this.encryption.admit(room, []).catch((error) => {
-				if (error.reason !== "notFounder" && error.reason !== "notReady")
-					throw error;
-			});
-		});
-	}
-	rooms() {
-		return this.#list(Business.Rooms);
-	}
-	blockedRooms() {
-		return this.#list(Business.BlockedRooms);
-	}
-	members(room) {
-		return this.#list(Business.Members, room);
-	}
-	banned(room) {
-		return this.#list(Business.Banned, room);
-	}
-	roomDetails(rooms) {
-		return this.#details(Nodes.Rooms, rooms);
-	}
-	async updateRoom(room, details) {
-		const payload = { ntype: Nodes.UpdateRoom, roommap: { [room]: details } };
-		await this.call({ kind: "write", command: Command.Nodes, payload });
-	}
-	async createVirtualRoom() {
-		return (await this.#virtualRoom(VirtualRoom.Create))[0]?.n ?? "";
-	}
-	async removeVirtualRoom(room) {
-		await this.#virtualRoom(VirtualRoom.Remove, room);
-	}
-	async allowPush(room, account, allowed = true) {
-		await this.#virtualRoom(allowed ? VirtualRoom.Allow : VirtualRoom.Disallow, room, account);
-	}
-	async subscribe(room) {
-		await this.#virtualRoom(VirtualRoom.Subscribe, room);
-		this.#subscriptions.add(room);
-	}
-	async unsubscribe(room) {
-		this.#subscriptions.delete(room);
-		await this.#virtualRoom(VirtualRoom.Unsubscribe, room);
-		this.#subscriptions.delete(room);
-	}
-	pushStream(room, data, dtype = 0) {
-		return this.post(Command.Stream, { id: 0, VNode: room, dtype, body: toBase64(data), fromNode: "" });
-	}
-	#resubscribe() {
-		for (const room of this.#subscriptions) {
-			this.#virtualRoom(VirtualRoom.Subscribe, room).catch((error) => {
-				if (!(error instanceof TimError) || (error.kind !== "rejected" && error.kind !== "queueFull"))
-					return;
-				this.#subscriptions.delete(room);
-				this.notify(["error", error]);
-			});
-		}
-	}
-	#changeMembers(room, change) {
-		const run = async () => change(await this.isEncrypted({ room }));
-		return this.e2ee?.messages.inLane(`members of ${room}`, run) ?? change(false);
-	}
-	#virtualRoom(rtype, node, node2) {
-		return this.call({ kind: "write", command: Command.VirtualRoom, payload: { rtype, node, node2 } });
-	}
-	#business(kind, rtype, fields) {
-		return this.call({ kind, command: Command.Business, payload: { rtype, ...fields } });
-	}
-	async #change(rtype, node, node2) {
-		await this.#business("write", rtype, { node, node2 });
-	}
-	async #list(rtype, node) {
-		return (await this.#business("query", rtype, { node })).flatMap((frame) => frame.nodelist ?? []);
-	}
-	async #details(ntype, nodelist) {
-		if (nodelist.length === 0)
-			return new Map();
-		const frames = await this.call({ kind: "query", command: Command.Nodes, payload: { ntype, nodelist } });
-		return new Map(frames.flatMap((frame) => Object.entries(frame.usermap ?? frame.roommap ?? {})));
-	}
+#subscriptions = new Set();
+constructor(options) {
+super(options);
+this.on("state", ({ state }) => state === "online" && this.#resubscribe());
+}
+async send(to, content, { id } = {}) {
+if (id !== undefined && !(/^[1-9]\d*$/.test(String(id)) && Number.isSafeInteger(Number(id)))) {
+throw new RangeError(`id must be an integer from 1 to ${Number.MAX_SAFE_INTEGER}; got ${id}`);
+}
+return this.submit(to, { odType: OdType.Message, content: asContent(content), id: id ? Number(id) : undefined });
+}
+sendTransient(to, content) {
+return this.post(Command.Message, toWire(to, OdType.Transient, asContent(content)));
+}
+async revoke(conversation, mid) {
+await this.call({
+kind: "write",
+command: Command.Revoke,
+payload: { ...toWire(conversation, OdType.Revoke), mid },
+});
+}
+async burn(conversation, mid) {
+await this.call({ kind: "write", command: Command.Burn, payload: { ...toWire(conversation, OdType.Burn), mid } });
+}
+async *history(conversation, { before = Infinity, pageSize = 50 } = {}) {
+const { account, room } = conversation;
+const of = account === undefined ? { rtype: 2, node: room } : { rtype: 1, node: account };
+for (;;) {
+const payload = {
+...of,
+reqInt: before === Infinity ? 0 : before,
+reqInt2: Math.min(Math.max(pageSize, 1) + 1, 100),
+};
+const frames = await this.call({ kind: "query", command: Command.History, payload });
+const page = frames.flatMap((frame) => frame.messageList ?? []).map((wire) => toMessage(wire, this.account));
+const older = page.filter(({ mid }) => mid < before);
+if (older.length === 0)
+return;
+before = Math.min(...older.map(({ mid }) => mid));
+yield* (await this.e2ee?.messages.decryptPage(conversation, older)) ?? older;
+}
+}
+exportAccount(name) {
+return exportLines(this, name, this.e2ee?.keys);
+}
+sendPresence(presence, to) {
+return this.post(to ? Command.Presence : Command.Broadcast, { ...presence, toList: to });
+}
+friends() {
+return this.#list(Business.Friends);
+}
+async addFriend(account, greeting = "") {
+const invited = account.startsWith("tim:") ? parseAddress(account) : undefined;
+if (invited)
+await this.network.find(account);
+await this.#business("silentWrite", Business.AddFriend, { node: invited ?? account, reqStr: greeting });
+}
+removeFriend(account) {
+return this.#change(Business.RemoveFriend, account);
+}
+block(account) {
+return this.#change(Business.Block, account);
+}
+blocked() {
+return this.#list(Business.Blocked);
+}
+profiles(accounts) {
+return this.#details(Nodes.Profiles, accounts);
+}
+async updateProfile(profile) {
+const payload = { ntype: Nodes.UpdateProfile, usermap: { [this.account]: profile } };
+await this.call({ kind: "write", command: Command.Nodes, payload });
+}
+async changePassword(oldPassword, newPassword) {
+await this.#business("write", CHANGE_PASSWORD, { reqStr: oldPassword, reqStr2: newPassword });
+this.updatePassword(newPassword);
+}
+async createRoom(topic, { open = false } = {}) {
+const [ack] = await this.#business("write", Business.CreateRoom, { node: topic, reqInt: open ? 2 : 1 });
+const room = ack?.n ?? "";
+if (isNetworkId(room))
+await this.encryption.enable({ room });
+return room;
+}
+async joinRoom(room, text = "") {
+await this.#business("silentWrite", Business.Join, { node: room, reqStr: text });
+}
+leaveRoom(room, { block = false } = {}) {
+return this.#change(block ? Business.BlockRoom : Business.Leave, room);
+}
+dissolveRoom(room) {
+return this.#change(Business.Dissolve, room);
+}
+async addMember(room, account) {
+await this.#changeMembers(room, async (isEncrypted) => {
+if (isEncrypted)
+await this.encryption.admit(room, [account]);
+await this.#change(Business.AddMember, room, account);
+});
+}
+rejectJoin(room, account) {
+return this.#change(Business.RejectJoin, room, account);
+}
+async removeMember(room, account, { ban = false } = {}) {
+await this.#changeMembers(room, async (isEncrypted) => {
+await this.#change(ban ? Business.Ban : Business.RemoveMember, room, account);
+if (!isEncrypted)
+return;
+await this.encryption.admit(room, []).catch((error) => {
+if (error.reason !== "notFounder" && error.reason !== "notReady")
+throw error;
+});
+});
+}
+rooms() {
+return this.#list(Business.Rooms);
+}
+blockedRooms() {
+return this.#list(Business.BlockedRooms);
+}
+members(room) {
+return this.#list(Business.Members, room);
+}
+banned(room) {
+return this.#list(Business.Banned, room);
+}
+roomDetails(rooms) {
+return this.#details(Nodes.Rooms, rooms);
+}
+async updateRoom(room, details) {
+const payload = { ntype: Nodes.UpdateRoom, roommap: { [room]: details } };
+await this.call({ kind: "write", command: Command.Nodes, payload });
+}
+async createVirtualRoom() {
+return (await this.#virtualRoom(VirtualRoom.Create))[0]?.n ?? "";
+}
+async removeVirtualRoom(room) {
+await this.#virtualRoom(VirtualRoom.Remove, room);
+}
+async allowPush(room, account, allowed = true) {
+await this.#virtualRoom(allowed ? VirtualRoom.Allow : VirtualRoom.Disallow, room, account);
+}
+async subscribe(room) {
+await this.#virtualRoom(VirtualRoom.Subscribe, room);
+this.#subscriptions.add(room);
+}
+async unsubscribe(room) {
+this.#subscriptions.delete(room);
+await this.#virtualRoom(VirtualRoom.Unsubscribe, room);
+this.#subscriptions.delete(room);
+}
+pushStream(room, data, dtype = 0) {
+return this.post(Command.Stream, { id: 0, VNode: room, dtype, body: toBase64(data), fromNode: "" });
+}
+#resubscribe() {
+for (const room of this.#subscriptions) {
+this.#virtualRoom(VirtualRoom.Subscribe, room).catch((error) => {
+if (!(error instanceof TimError) || (error.kind !== "rejected" && error.kind !== "queueFull"))
+return;
+this.#subscriptions.delete(room);
+this.notify(["error", error]);
+});
+}
+}
+#changeMembers(room, change) {
+const run = async () => change(await this.isEncrypted({ room }));
+return this.e2ee?.messages.inLane(`members of ${room}`, run) ?? change(false);
+}
+#virtualRoom(rtype, node, node2) {
+return this.call({ kind: "write", command: Command.VirtualRoom, payload: { rtype, node, node2 } });
+}
+#business(kind, rtype, fields) {
+return this.call({ kind, command: Command.Business, payload: { rtype, ...fields } });
+}
+async #change(rtype, node, node2) {
+await this.#business("write", rtype, { node, node2 });
+}
+async #list(rtype, node) {
+return (await this.#business("query", rtype, { node })).flatMap((frame) => frame.nodelist ?? []);
+}
+async #details(ntype, nodelist) {
+if (nodelist.length === 0)
+return new Map();
+const frames = await this.call({ kind: "query", command: Command.Nodes, payload: { ntype, nodelist } });
+return new Map(frames.flatMap((frame) => Object.entries(frame.usermap ?? frame.roommap ?? {})));
+}
 }

@@ -11,167 +11,167 @@ const STALE_KEY_EPOCH = "TIM-P118";
 const ATTEMPTS_MAX = 8;
 const APPLICATION_TYPE_MIN = 31;
 const NOT_READY = {
-	decrypted: { result: "unreadable", reason: "deviceNotReady" },
-	explanation: "This device cannot read encrypted messages. Enter the recovery key.",
+decrypted: { result: "unreadable", reason: "deviceNotReady" },
+explanation: "This device cannot read encrypted messages. Enter the recovery key.",
 };
 export class EncryptedMessages {
-	#keys;
-	#host;
-	#encrypted = new Set();
-	#lanes = new Map();
-	#pending = 0;
-	constructor(keys, host) {
-		this.#keys = keys;
-		this.#host = host;
-	}
-	markEncrypted(conversation) {
-		this.#encrypted.add(conversationId(conversation));
-	}
-	async isEncrypted(conversation) {
-		if (isNetworkId(this.#host.account()) || this.#encrypted.has(conversationId(conversation)))
-			return true;
-		const chat = toTarget(conversation);
-		const listed = this.#host.account() ? this.#host.listedAsEncrypted(conversation) : undefined;
-		const isReported = listed ?? (await this.#host.request("conversationKeys", chat)).epoch !== undefined;
-		const isPinned = (await this.#keys.exist()) && (await this.#keys.run("knownEncrypted", { chat }));
-		if (!isReported && !isPinned)
-			return false;
-		this.markEncrypted(conversation);
-		if (!isPinned && (await this.#keys.exist()))
-			await this.#keys.run("isEncrypted", { chat }).catch(() => { });
-		return true;
-	}
-	send(to, outgoing, submit, original) {
-		const { odType, content } = outgoing;
-		return this.inLane(conversationId(to), async () => {
-			if (!(await this.isEncrypted(to))) {
-				try {
-					return await submit(content);
-				}
-				catch (error) {
-					if (!hasCode(error, ENCRYPTION_REQUIRED))
-						throw error;
-					this.markEncrypted(to);
-				}
-			}
-			const { replyTo, attachment } = odType === OdType.Edit ? ((await original()) ?? {}) : content;
-			return this.#sendEncrypted(to, { ...outgoing, content: { ...content, replyTo, attachment } }, submit);
-		});
-	}
-	async decryptEvent(event) {
-		const [name, body] = event;
-		if (name === "reaction") {
-			const { conversation, account, mid } = body;
-			const [result] = await this.#decrypt(conversation, [{ sender: account, mid, kind: "reaction", body }], true);
-			return result?.unreadable ? undefined : [name, { ...body, ...result, text: result?.text ?? "" }];
-		}
-		if (name !== "message" && name !== "edited")
-			return event;
-		const kind = name === "edited" ? "edit" : kindOf(body.odType);
-		if (!kind)
-			return event;
-		const [result] = await this.#decrypt(body.conversation, [{ sender: body.from, mid: body.mid, kind, body }], true);
-		return [name, { ...body, ...result }];
-	}
-	async decryptPage(conversation, page) {
-		const incoming = page.flatMap((message) => {
-			const { from, mid, odType, reactions = [] } = message;
-			const kind = kindOf(odType);
-			return [
-				...(kind ? [{ sender: from, mid, kind, body: message }] : []),
-				...reactions.map((body) => ({ sender: body.account, mid, kind: "reaction", body })),
-			];
-		});
-		const results = await this.#decrypt(conversation, incoming, false);
-		const byBody = new Map(incoming.map(({ body }, index) => [body, results[index]]));
-		return page.map((message) => {
-			const reactions = message.reactions?.map((body) => ({ ...body, ...byBody.get(body) })).filter(({ text }) => text);
-			return { ...message, ...byBody.get(message), ...(reactions && { reactions }) };
-		});
-	}
-	async #decrypt(conversation, items, live) {
-		const incoming = items.map(({ body: { text, data, extend }, ...rest }) => {
-			const epoch = extend?.[KEY_EPOCH];
-			const isCiphertext = text === PLACEHOLDER && data && (epoch !== undefined || rest.kind === "reaction");
-			return isCiphertext ? { ...rest, epoch, data: toBase64(data) } : { ...rest, data: undefined };
-		});
-		const results = (await this.#keys.exist())
-			? await this.#keys.run("decrypt", { chat: toTarget(conversation), incoming, live })
-			: incoming.map(({ data }) => (data === undefined ? { decrypted: { result: "plain" } } : NOT_READY));
-		if (results.some(({ decrypted }) => decrypted.result === "content"))
-			this.markEncrypted(conversation);
-		return items.map(({ body }, index) => toBody(body, results[index] ?? NOT_READY));
-	}
-	async #sendEncrypted(to, { odType, content, mid, id }, submit) {
-		const [chat, plaintext] = [toTarget(to), toPlaintext(odType, content, mid)];
-		const attachment = odType === OdType.Edit ? undefined : content.attachment;
-		const fields = { chat, content: plaintext, messageId: id };
-		for (let attempt = 1;; attempt++) {
-			const { data, epoch, excluded } = await this.#keys.run("encrypt", fields);
-			try {
-				const frame = { text: PLACEHOLDER, data: fromBase64(data), extend: { [KEY_EPOCH]: epoch } };
-				const echo = await submit({ ...frame, udtype: content.udtype, attachment });
-				if (odType === OdType.Message)
-					await this.#keys.run("sent", { chat, mid: echo.mid }).catch(() => { });
-				const decrypted = { result: "content", content: plaintext, verified: true, retired: false };
-				return { ...echo, ...toBody(echo, { decrypted }), excluded };
-			}
-			catch (error) {
-				if (!hasCode(error, STALE_KEY_EPOCH) || attempt >= ATTEMPTS_MAX)
-					throw error;
-				await this.#keys.run("invalidate", fields);
-			}
-		}
-	}
-	async inLane(lane, send) {
-		const { outboxSize, timeoutMs } = this.#host;
-		if (this.#pending >= outboxSize) {
-			throw new TimError("queueFull", `${outboxSize} calls are pending; await some, or raise outboxSize`);
-		}
-		const deadline = performance.now() + timeoutMs;
-		const result = (this.#lanes.get(lane) ?? Promise.resolve()).then(() => {
-			if (performance.now() < deadline)
-				return send();
-			throw new TimError("timeout", `not sent within ${timeoutMs} ms; check the connection`);
-		});
-		const settled = result.catch(() => { });
-		this.#lanes.set(lane, settled);
-		this.#pending++;
-		await settled;
-		this.#pending--;
-		if (this.#lanes.get(lane) === settled)
-			this.#lanes.delete(lane);
-		return result;
-	}
+#keys;
+#host;
+#encrypted = new Set();
+#lanes = new Map();
+#pending = 0;
+constructor(keys, host) {
+this.#keys = keys;
+this.#host = host;
+}
+markEncrypted(conversation) {
+this.#encrypted.add(conversationId(conversation));
+}
+async isEncrypted(conversation) {
+if (isNetworkId(this.#host.account()) || this.#encrypted.has(conversationId(conversation)))
+return true;
+const chat = toTarget(conversation);
+const listed = this.#host.account() ? this.#host.listedAsEncrypted(conversation) : undefined;
+const isReported = listed ?? (await this.#host.request("conversationKeys", chat)).epoch !== undefined;
+const isPinned = (await this.#keys.exist()) && (await this.#keys.run("knownEncrypted", { chat }));
+if (!isReported && !isPinned)
+return false;
+this.markEncrypted(conversation);
+if (!isPinned && (await this.#keys.exist()))
+await this.#keys.run("isEncrypted", { chat }).catch(() => { });
+return true;
+}
+send(to, outgoing, submit, original) {
+const { odType, content } = outgoing;
+return this.inLane(conversationId(to), async () => {
+if (!(await this.isEncrypted(to))) {
+try {
+return await submit(content);
+}
+catch (error) {
+if (!hasCode(error, ENCRYPTION_REQUIRED))
+throw error;
+this.markEncrypted(to);
+}
+}
+const { replyTo, attachment } = odType === OdType.Edit ? ((await original()) ?? {}) : content;
+return this.#sendEncrypted(to, { ...outgoing, content: { ...content, replyTo, attachment } }, submit);
+});
+}
+async decryptEvent(event) {
+const [name, body] = event;
+if (name === "reaction") {
+const { conversation, account, mid } = body;
+const [result] = await this.#decrypt(conversation, [{ sender: account, mid, kind: "reaction", body }], true);
+return result?.unreadable ? undefined : [name, { ...body, ...result, text: result?.text ?? "" }];
+}
+if (name !== "message" && name !== "edited")
+return event;
+const kind = name === "edited" ? "edit" : kindOf(body.odType);
+if (!kind)
+return event;
+const [result] = await this.#decrypt(body.conversation, [{ sender: body.from, mid: body.mid, kind, body }], true);
+return [name, { ...body, ...result }];
+}
+async decryptPage(conversation, page) {
+const incoming = page.flatMap((message) => {
+const { from, mid, odType, reactions = [] } = message;
+const kind = kindOf(odType);
+return [
+...(kind ? [{ sender: from, mid, kind, body: message }] : []),
+...reactions.map((body) => ({ sender: body.account, mid, kind: "reaction", body })),
+];
+});
+const results = await this.#decrypt(conversation, incoming, false);
+const byBody = new Map(incoming.map(({ body }, index) => [body, results[index]]));
+return page.map((message) => {
+const reactions = message.reactions?.map((body) => ({ ...body, ...byBody.get(body) })).filter(({ text }) => text);
+return { ...message, ...byBody.get(message), ...(reactions && { reactions }) };
+});
+}
+async #decrypt(conversation, items, live) {
+const incoming = items.map(({ body: { text, data, extend }, ...rest }) => {
+const epoch = extend?.[KEY_EPOCH];
+const isCiphertext = text === PLACEHOLDER && data && (epoch !== undefined || rest.kind === "reaction");
+return isCiphertext ? { ...rest, epoch, data: toBase64(data) } : { ...rest, data: undefined };
+});
+const results = (await this.#keys.exist())
+? await this.#keys.run("decrypt", { chat: toTarget(conversation), incoming, live })
+: incoming.map(({ data }) => (data === undefined ? { decrypted: { result: "plain" } } : NOT_READY));
+if (results.some(({ decrypted }) => decrypted.result === "content"))
+this.markEncrypted(conversation);
+return items.map(({ body }, index) => toBody(body, results[index] ?? NOT_READY));
+}
+async #sendEncrypted(to, { odType, content, mid, id }, submit) {
+const [chat, plaintext] = [toTarget(to), toPlaintext(odType, content, mid)];
+const attachment = odType === OdType.Edit ? undefined : content.attachment;
+const fields = { chat, content: plaintext, messageId: id };
+for (let attempt = 1;; attempt++) {
+const { data, epoch, excluded } = await this.#keys.run("encrypt", fields);
+try {
+const frame = { text: PLACEHOLDER, data: fromBase64(data), extend: { [KEY_EPOCH]: epoch } };
+const echo = await submit({ ...frame, udtype: content.udtype, attachment });
+if (odType === OdType.Message)
+await this.#keys.run("sent", { chat, mid: echo.mid }).catch(() => { });
+const decrypted = { result: "content", content: plaintext, verified: true, retired: false };
+return { ...echo, ...toBody(echo, { decrypted }), excluded };
+}
+catch (error) {
+if (!hasCode(error, STALE_KEY_EPOCH) || attempt >= ATTEMPTS_MAX)
+throw error;
+await this.#keys.run("invalidate", fields);
+}
+}
+}
+async inLane(lane, send) {
+const { outboxSize, timeoutMs } = this.#host;
+if (this.#pending >= outboxSize) {
+throw new TimError("queueFull", `${outboxSize} calls are pending; await some, or raise outboxSize`);
+}
+const deadline = performance.now() + timeoutMs;
+const result = (this.#lanes.get(lane) ?? Promise.resolve()).then(() => {
+if (performance.now() < deadline)
+return send();
+throw new TimError("timeout", `not sent within ${timeoutMs} ms; check the connection`);
+});
+const settled = result.catch(() => { });
+this.#lanes.set(lane, settled);
+this.#pending++;
+await settled;
+this.#pending--;
+if (this.#lanes.get(lane) === settled)
+this.#lanes.delete(lane);
+return result;
+}
 }
 const hasCode = (error, timCode) => error instanceof TimError && error.timCode === timCode;
 function kindOf(odType) {
-	if (odType >= APPLICATION_TYPE_MIN)
-		return "application";
-	return { [OdType.Message]: "message", [OdType.Edit]: "edit", [OdType.Reaction]: "reaction" }[odType];
+if (odType >= APPLICATION_TYPE_MIN)
+return "application";
+return { [OdType.Message]: "message", [OdType.Edit]: "edit", [OdType.Reaction]: "reaction" }[odType];
 }
 function toPlaintext(odType, { text, data, extend, replyTo, attachment }, target) {
-	if (attachment && !("key" in attachment)) {
-		const message = "the attachment was uploaded without encryption; upload it again and send a new message";
-		throw new TimError("encryption", message, { reason: "plainAttachment" });
-	}
-	const description = attachment;
-	return { kind: kindOf(odType), target, text, data: data && toBase64(data), extend, replyTo, attachment: description };
+if (attachment && !("key" in attachment)) {
+const message = "the attachment was uploaded without encryption; upload it again and send a new message";
+throw new TimError("encryption", message, { reason: "plainAttachment" });
+}
+const description = attachment;
+return { kind: kindOf(odType), target, text, data: data && toBase64(data), extend, replyTo, attachment: description };
 }
 function toBody(frame, { decrypted, explanation = "" }) {
-	if (decrypted.result === "plain")
-		return frame;
-	const empty = { text: undefined, data: undefined, extend: undefined, replyTo: undefined, attachment: undefined };
-	if (decrypted.result === "unreadable") {
-		return { ...empty, unreadable: { reason: decrypted.reason, explanation } };
-	}
-	const { content, verified, retired } = decrypted;
-	return {
-		text: content.text || undefined,
-		data: content.data ? fromBase64(content.data) : undefined,
-		extend: Object.keys(content.extend ?? {}).length > 0 ? content.extend : undefined,
-		replyTo: content.replyTo,
-		attachment: content.attachment ? { ...content.attachment, id: frame.attachment?.id ?? "" } : undefined,
-		encrypted: { verified, retired },
-	};
+if (decrypted.result === "plain")
+return frame;
+const empty = { text: undefined, data: undefined, extend: undefined, replyTo: undefined, attachment: undefined };
+if (decrypted.result === "unreadable") {
+return { ...empty, unreadable: { reason: decrypted.reason, explanation } };
+}
+const { content, verified, retired } = decrypted;
+return {
+text: content.text || undefined,
+data: content.data ? fromBase64(content.data) : undefined,
+extend: Object.keys(content.extend ?? {}).length > 0 ? content.extend : undefined,
+replyTo: content.replyTo,
+attachment: content.attachment ? { ...content.attachment, id: frame.attachment?.id ?? "" } : undefined,
+encrypted: { verified, retired },
+};
 }

@@ -5,59 +5,59 @@ const SEEN_MAX = 10_000;
 const BACKLOG_MAX = 10_000;
 const TARGETING = new Set([OdType.Revoke, OdType.Burn, OdType.Edit, OdType.Reaction]);
 export function identity(wire) {
-	if (wire.odType === OdType.Transient)
-		return undefined;
-	const mid = wire.id === undefined || TARGETING.has(wire.odType) ? wire.mid : 0;
-	const parties = wire.msType === MsType.System ? [] : [wire.fromTid?.node, wire.toTid?.node, wire.roomTid?.node];
-	const content = JSON.stringify([wire.dataString, wire.dataBinary, wire.udtype, wire.extend]);
-	let hash = 0x811c9dc5;
-	for (let i = 0; i < content.length; i++)
-		hash = Math.imul(hash ^ content.charCodeAt(i), 0x01000193);
-	return [wire.id, mid, wire.odType, wire.bnType, hash, ...parties].join();
+if (wire.odType === OdType.Transient)
+return undefined;
+const mid = wire.id === undefined || TARGETING.has(wire.odType) ? wire.mid : 0;
+const parties = wire.msType === MsType.System ? [] : [wire.fromTid?.node, wire.toTid?.node, wire.roomTid?.node];
+const content = JSON.stringify([wire.dataString, wire.dataBinary, wire.udtype, wire.extend]);
+let hash = 0x811c9dc5;
+for (let i = 0; i < content.length; i++)
+hash = Math.imul(hash ^ content.charCodeAt(i), 0x01000193);
+return [wire.id, mid, wire.odType, wire.bnType, hash, ...parties].join();
 }
 export class Inbox {
-	#seen = new Set();
-	#tail = Promise.resolve();
-	#backlog = 0;
-	#closed = false;
-	#handle;
-	#report;
-	constructor(handle, report) {
-		this.#handle = handle;
-		this.#report = report;
-	}
-	markSeen(key) {
-		if (key !== undefined)
-			this.#seen.add(key);
-		if (this.#seen.size > SEEN_MAX)
-			this.#seen.delete(this.#seen.values().next().value);
-	}
-	push(deliveries, confirm) {
-		if (this.#backlog >= BACKLOG_MAX) {
-			this.#report(new TimError("queueFull", `dropped a delivery: ${BACKLOG_MAX} are waiting for a slow handler`));
-			return;
-		}
-		this.#backlog++;
-		this.#tail = this.#tail.then(async () => {
-			let handled = true;
-			for (const { event, key } of deliveries) {
-				if (this.#closed || (key !== undefined && this.#seen.has(key)))
-					continue;
-				try {
-					await this.#handle(event);
-					this.markSeen(key);
-				}
-				catch (cause) {
-					handled = false;
-					this.#report(new TimError("handler", `a handler of "${event[0]}" failed: ${cause}`, { cause }));
-				}
-			}
-			this.#backlog--;
-			if (handled && !this.#closed)
-				confirm();
-		});
-	}
-	close() {
-		this.#closed = true;
-	}
+#seen = new Set();
+#tail = Promise.resolve();
+#backlog = 0;
+#closed = false;
+#handle;
+#report;
+constructor(handle, report) {
+this.#handle = handle;
+this.#report = report;
+}
+markSeen(key) {
+if (key !== undefined)
+this.#seen.add(key);
+if (this.#seen.size > SEEN_MAX)
+this.#seen.delete(this.#seen.values().next().value);
+}
+push(deliveries, confirm) {
+if (this.#backlog >= BACKLOG_MAX) {
+this.#report(new TimError("queueFull", `dropped a delivery: ${BACKLOG_MAX} are waiting for a slow handler`));
+return;
+}
+this.#backlog++;
+this.#tail = this.#tail.then(async () => {
+let handled = true;
+for (const { event, key } of deliveries) {
+if (this.#closed || (key !== undefined && this.#seen.has(key)))
+continue;
+try {
+await this.#handle(event);
+this.markSeen(key);
+}
+catch (cause) {
+handled = false;
+this.#report(new TimError("handler", `a handler of "${event[0]}" failed: ${cause}`, { cause }));
+}
+}
+this.#backlog--;
+if (handled && !this.#closed)
+confirm();
+});
+}
+close() {
+this.#closed = true;
+}
 }

@@ -17,258 +17,258 @@ const TYPING_INTERVAL_MS = 3000;
 const CONTENT_WITHHELD = "tim.content_withheld";
 const BINARY = "application/octet-stream";
 export class Messenger extends Session {
-	#hasExtensions;
-	#synchronizer;
-	#lastRequestId = 0;
-	#lastTyping;
-	e2ee;
-	constructor({ sync, encryption, ...options }) {
-		const extensions = Boolean(options.extensions || sync || encryption);
-		super({ ...options, extensions });
-		this.#hasExtensions = extensions;
-		this.#synchronizer = new Synchronizer({
-			fetch: (token) => this.#request("conversations", { token, limit: PAGE_SIZE }),
-			changed: (items) => this.notify(["conversations", items]),
-			failed: (error) => this.notify(["error", error]),
-		}, typeof sync === "object" ? sync : undefined);
-		this.on("state", ({ state }) => state === "online" && this.#synchronizer.setAccount(this.account));
-		if (sync)
-			this.#syncOnEvents(this.#synchronizer);
-		if (encryption)
-			this.e2ee = this.#setUpEncryption(encryption, options.device?.id, Boolean(sync));
-	}
-	get encryption() {
-		if (!this.e2ee)
-			throw new TimError("unsupported", "end-to-end encryption needs the option encryption");
-		return this.e2ee.api;
-	}
-	get network() {
-		if (!this.e2ee)
-			throw new TimError("unsupported", "the network needs the option encryption");
-		return this.e2ee.network;
-	}
-	async isEncrypted(conversation) {
-		return (await this.e2ee?.messages.isEncrypted(conversation)) ?? false;
-	}
-	get conversations() {
-		return this.#synchronizer.list.items;
-	}
-	syncConversations() {
-		return this.#synchronizer.sync();
-	}
-	exportConversations() {
-		return this.#synchronizer.list.save();
-	}
-	async conversationPage({ token, limit } = {}) {
-		const page = await this.#request("conversations", { token, limit });
-		const conversations = (page.conversations ?? []).map((wire) => toSummary(wire, this.account));
-		return { conversations, removed: page.removed ?? [], token: page.token ?? "", more: page.more ?? false };
-	}
-	async historyPage(conversation, { before, limit } = {}) {
-		const { messages = [], more = false } = await this.#request("history", {
-			...toTarget(conversation),
-			mid: before,
-			limit,
-		});
-		const page = messages.map((item) => toHistoryMessage(item, this.account));
-		return { messages: (await this.e2ee?.messages.decryptPage(conversation, page)) ?? page, more };
-	}
-	async edit(conversation, mid, content) {
-		const { text, data, extend } = asContent(content);
-		const edit = toEdit(await this.#annotate(conversation, OdType.Edit, { text, data, extend }, mid));
-		this.#synchronizer.edited(conversation, mid);
-		const { [CONTENT_WITHHELD]: _, ...keys } = edit.extend ?? {};
-		return { ...edit, extend: Object.keys(keys).length > 0 ? keys : undefined };
-	}
-	async react(conversation, mid, text) {
-		return toReactionChange(await this.#annotate(conversation, OdType.Reaction, { text }, mid));
-	}
-	async markRead(conversation, mid) {
-		await this.#request("read", { ...toTarget(conversation), mid });
-		this.#synchronizer.read(conversation, this.account, mid, this.account);
-	}
-	async receipts(conversation) {
-		const positions = new Map();
-		let page = {};
-		do {
-			page = await this.#request("receipts", { ...toTarget(conversation), token: page.token, limit: PAGE_SIZE });
-			for (const { account, mid } of page.receipts ?? [])
-				positions.set(account, mid);
-		} while (page.more);
-		return positions;
-	}
-	async setPreferences(conversation, { pinned, muted }) {
-		await this.#request("preferences", { ...toTarget(conversation), pinned, muted });
-		this.#synchronizer.predict(conversation, (summary) => ({
-			pinned: pinned ?? summary.pinned,
-			muted: muted ?? summary.muted,
-		}));
-	}
-	sendTyping(conversation) {
-		if (this.state !== "online")
-			return false;
-		const [id, at] = [conversationId(conversation), performance.now()];
-		if (this.#lastTyping?.id === id && at - this.#lastTyping.at < TYPING_INTERVAL_MS)
-			return true;
-		this.#lastTyping = { id, at };
-		return this.post(Command.Extension, { id: ++this.#lastRequestId, op: "typing", ...toTarget(conversation) });
-	}
-	async muteMember(room, account, seconds) {
-		await this.#request("muteMember", { room, account, seconds });
-	}
-	async configureRoom(room, { closed, historyHidden }) {
-		await this.#request("configureRoom", { room, closed, historyHidden });
-	}
-	async devices() {
-		const { devices = [] } = await this.#request("devices");
-		return devices.map((device) => ({ ...device, lastLogin: toMillis(device.lastLogin) }));
-	}
-	async removeDevice(device) {
-		await this.#request("removeDevice", { device });
-	}
-	async limits() {
-		return required((await this.#request("info")).limits, "limits");
-	}
-	async pushInfo() {
-		return (await this.#request("info")).push ?? { providers: [] };
-	}
-	async registerPush(provider, address) {
-		await this.#request("registerPush", { provider, address });
-	}
-	async unregisterPush() {
-		await this.#request("unregisterPush");
-	}
-	async deleteAccount(password, name) {
-		await this.#request("deleteAccount", { password, name });
-		this.close();
-		if (await this.e2ee?.keys.exist())
-			await this.e2ee?.keys.delete();
-	}
-	async upload(conversation, file, options = {}) {
-		options.signal?.throwIfAborted();
-		const blob = file instanceof Uint8Array ? new Blob([file]) : file;
-		const { name = blob.name || "file", mediaType = blob.type.replace(/\s*;.*/, "") } = options;
-		if (!(await this.isEncrypted(conversation)))
-			return this.#put(conversation, blob, { ...options, name, mediaType });
-		const encrypted = await encryptFile(blob, name, mediaType || BINARY, options.signal);
-		const { id } = await this.#put(conversation, encrypted.blob, { ...options, name: "encrypted", mediaType: BINARY });
-		return { ...encrypted.description, id };
-	}
-	downloadUrl(conversation, mid) {
-		return this.#access("download", { ...toTarget(conversation), mid });
-	}
-	async download(conversation, mid, options = {}) {
-		const message = (await this.isEncrypted(conversation)) ? await this.#message(conversation, mid) : undefined;
-		if (message?.unreadable)
-			throw new TimError("encryption", message.unreadable.explanation, message.unreadable);
-		const { url, size } = await this.downloadUrl(conversation, mid);
-		if (!message?.encrypted)
-			return get(url, size, options, this.timeoutMs);
-		const attachment = required(message.attachment, "attachment");
-		const range = rangeOf(options, attachment.size);
-		const bytes = await decryptFile(attachment, size, () => get(url, size, { signal: options.signal }, this.timeoutMs));
-		return range[1] - range[0] === bytes.length ? bytes : bytes.slice(...range);
-	}
-	async submit(to, outgoing) {
-		const { odType, content, mid, id } = outgoing;
-		const submit = async (frame) => {
-			const payload = { ...toWire(to, odType, frame), mid, id: id ?? Number(newMessageId()) };
-			const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
-			return toMessage(echo, this.account);
-		};
-		const original = () => this.#message(to, mid ?? 0);
-		const message = await (this.e2ee?.messages.send(to, outgoing, submit, original) ?? submit(content));
-		this.#synchronizer.message(message, this.account);
-		return message;
-	}
-	async complete(event) {
-		if (event[0] !== "edited" || !event[1].extend?.[CONTENT_WITHHELD]) {
-			return this.e2ee ? this.e2ee.messages.decryptEvent(event) : event;
-		}
-		const { conversation, mid } = event[1];
-		try {
-			const message = await this.#message(conversation, mid);
-			if (!message)
-				return undefined;
-			const { editedAt: timestamp = event[1].timestamp, editedAtNs: timestampNs = event[1].timestampNs } = message;
-			return ["edited", { ...toEdit(message), timestamp, timestampNs }];
-		}
-		catch (error) {
-			if (error instanceof TimError && error.kind === "rejected" && !error.temporary)
-				return undefined;
-			throw error;
-		}
-	}
-	async #message(conversation, mid) {
-		const [message] = (await this.historyPage(conversation, { before: mid + 1, limit: 1 })).messages;
-		return message?.mid === mid ? message : undefined;
-	}
-	async #put(conversation, blob, options) {
-		const fields = { ...toTarget(conversation), name: options.name, mediaType: options.mediaType, size: blob.size };
-		const { url, expiresAt: _, ...attachment } = await this.#access("upload", fields);
-		await put(url, blob, options, this.timeoutMs);
-		return attachment;
-	}
-	#setUpEncryption(store, deviceId, isSyncing) {
-		if (!deviceId)
-			throw new TypeError("the option encryption needs device.id, a stable ID of this device");
-		const host = {
-			account: () => this.account,
-			request: (op, fields) => this.#request(op, fields),
-			listedAsEncrypted: (conversation) => isSyncing ? this.#synchronizer.list.get(conversation)?.encrypted : undefined,
-			timeoutMs: this.timeoutMs,
-			outboxSize: this.outboxSize,
-		};
-		const keys = new DeviceKeys(host, store, deviceId);
-		const messages = new EncryptedMessages(keys, host);
-		const api = new Encryption(keys, host, (conversation) => messages.markEncrypted(conversation));
-		this.on("state", async ({ state }) => {
-			try {
-				if (state === "online")
-					await keys.refresh();
-			}
-			catch (error) {
-				if (error instanceof TimError && this.state !== "closed")
-					this.notify(["error", error]);
-			}
-		});
-		return { keys, messages, api, network: new Network(keys, host, store) };
-	}
-	#annotate(to, odType, content, mid) {
-		if (!this.#hasExtensions)
-			throw new TimError("unsupported", "edits and reactions need the option extensions: true");
-		requireIntegers({ mid });
-		return this.submit(to, { odType, content, mid });
-	}
-	async #request(op, fields = {}) {
-		requireIntegers(fields);
-		const payload = { id: ++this.#lastRequestId, op, ...fields };
-		const [response] = await this.call({ kind: "extension", command: Command.Extension, payload });
-		return response;
-	}
-	async #access(op, fields) {
-		const { path, expiresAt, ...attachment } = required((await this.#request(op, fields)).attachment, "attachment");
-		return { ...attachment, url: httpUrl(this.url, `./${path.replace(/^\//, "")}`), expiresAt: toMillis(expiresAt) };
-	}
-	#syncOnEvents(synchronizer) {
-		this.on("state", ({ state }) => (state === "online" ? synchronizer.start() : synchronizer.stop()));
-		this.on("message", (message) => synchronizer.message(message, this.account));
-		this.on("edited", ({ conversation, mid }) => synchronizer.edited(conversation, mid));
-		this.on("read", ({ conversation, account, mid }) => synchronizer.read(conversation, account, mid, this.account));
-		for (const name of ["changed", "notice", "revoked", "burned"])
-			this.on(name, () => synchronizer.invalidate());
-	}
+#hasExtensions;
+#synchronizer;
+#lastRequestId = 0;
+#lastTyping;
+e2ee;
+constructor({ sync, encryption, ...options }) {
+const extensions = Boolean(options.extensions || sync || encryption);
+super({ ...options, extensions });
+this.#hasExtensions = extensions;
+this.#synchronizer = new Synchronizer({
+fetch: (token) => this.#request("conversations", { token, limit: PAGE_SIZE }),
+changed: (items) => this.notify(["conversations", items]),
+failed: (error) => this.notify(["error", error]),
+}, typeof sync === "object" ? sync : undefined);
+this.on("state", ({ state }) => state === "online" && this.#synchronizer.setAccount(this.account));
+if (sync)
+this.#syncOnEvents(this.#synchronizer);
+if (encryption)
+this.e2ee = this.#setUpEncryption(encryption, options.device?.id, Boolean(sync));
+}
+get encryption() {
+if (!this.e2ee)
+throw new TimError("unsupported", "end-to-end encryption needs the option encryption");
+return this.e2ee.api;
+}
+get network() {
+if (!this.e2ee)
+throw new TimError("unsupported", "the network needs the option encryption");
+return this.e2ee.network;
+}
+async isEncrypted(conversation) {
+return (await this.e2ee?.messages.isEncrypted(conversation)) ?? false;
+}
+get conversations() {
+return this.#synchronizer.list.items;
+}
+syncConversations() {
+return this.#synchronizer.sync();
+}
+exportConversations() {
+return this.#synchronizer.list.save();
+}
+async conversationPage({ token, limit } = {}) {
+const page = await this.#request("conversations", { token, limit });
+const conversations = (page.conversations ?? []).map((wire) => toSummary(wire, this.account));
+return { conversations, removed: page.removed ?? [], token: page.token ?? "", more: page.more ?? false };
+}
+async historyPage(conversation, { before, limit } = {}) {
+const { messages = [], more = false } = await this.#request("history", {
+...toTarget(conversation),
+mid: before,
+limit,
+});
+const page = messages.map((item) => toHistoryMessage(item, this.account));
+return { messages: (await this.e2ee?.messages.decryptPage(conversation, page)) ?? page, more };
+}
+async edit(conversation, mid, content) {
+const { text, data, extend } = asContent(content);
+const edit = toEdit(await this.#annotate(conversation, OdType.Edit, { text, data, extend }, mid));
+this.#synchronizer.edited(conversation, mid);
+const { [CONTENT_WITHHELD]: _, ...keys } = edit.extend ?? {};
+return { ...edit, extend: Object.keys(keys).length > 0 ? keys : undefined };
+}
+async react(conversation, mid, text) {
+return toReactionChange(await this.#annotate(conversation, OdType.Reaction, { text }, mid));
+}
+async markRead(conversation, mid) {
+await this.#request("read", { ...toTarget(conversation), mid });
+this.#synchronizer.read(conversation, this.account, mid, this.account);
+}
+async receipts(conversation) {
+const positions = new Map();
+let page = {};
+do {
+page = await this.#request("receipts", { ...toTarget(conversation), token: page.token, limit: PAGE_SIZE });
+for (const { account, mid } of page.receipts ?? [])
+positions.set(account, mid);
+} while (page.more);
+return positions;
+}
+async setPreferences(conversation, { pinned, muted }) {
+await this.#request("preferences", { ...toTarget(conversation), pinned, muted });
+this.#synchronizer.predict(conversation, (summary) => ({
+pinned: pinned ?? summary.pinned,
+muted: muted ?? summary.muted,
+}));
+}
+sendTyping(conversation) {
+if (this.state !== "online")
+return false;
+const [id, at] = [conversationId(conversation), performance.now()];
+if (this.#lastTyping?.id === id && at - this.#lastTyping.at < TYPING_INTERVAL_MS)
+return true;
+this.#lastTyping = { id, at };
+return this.post(Command.Extension, { id: ++this.#lastRequestId, op: "typing", ...toTarget(conversation) });
+}
+async muteMember(room, account, seconds) {
+await this.#request("muteMember", { room, account, seconds });
+}
+async configureRoom(room, { closed, historyHidden }) {
+await this.#request("configureRoom", { room, closed, historyHidden });
+}
+async devices() {
+const { devices = [] } = await this.#request("devices");
+return devices.map((device) => ({ ...device, lastLogin: toMillis(device.lastLogin) }));
+}
+async removeDevice(device) {
+await this.#request("removeDevice", { device });
+}
+async limits() {
+return required((await this.#request("info")).limits, "limits");
+}
+async pushInfo() {
+return (await this.#request("info")).push ?? { providers: [] };
+}
+async registerPush(provider, address) {
+await this.#request("registerPush", { provider, address });
+}
+async unregisterPush() {
+await this.#request("unregisterPush");
+}
+async deleteAccount(password, name) {
+await this.#request("deleteAccount", { password, name });
+this.close();
+if (await this.e2ee?.keys.exist())
+await this.e2ee?.keys.delete();
+}
+async upload(conversation, file, options = {}) {
+options.signal?.throwIfAborted();
+const blob = file instanceof Uint8Array ? new Blob([file]) : file;
+const { name = blob.name || "file", mediaType = blob.type.replace(/\s*;.*/, "") } = options;
+if (!(await this.isEncrypted(conversation)))
+return this.#put(conversation, blob, { ...options, name, mediaType });
+const encrypted = await encryptFile(blob, name, mediaType || BINARY, options.signal);
+const { id } = await this.#put(conversation, encrypted.blob, { ...options, name: "encrypted", mediaType: BINARY });
+return { ...encrypted.description, id };
+}
+downloadUrl(conversation, mid) {
+return this.#access("download", { ...toTarget(conversation), mid });
+}
+async download(conversation, mid, options = {}) {
+const message = (await this.isEncrypted(conversation)) ? await this.#message(conversation, mid) : undefined;
+if (message?.unreadable)
+throw new TimError("encryption", message.unreadable.explanation, message.unreadable);
+const { url, size } = await this.downloadUrl(conversation, mid);
+if (!message?.encrypted)
+return get(url, size, options, this.timeoutMs);
+const attachment = required(message.attachment, "attachment");
+const range = rangeOf(options, attachment.size);
+const bytes = await decryptFile(attachment, size, () => get(url, size, { signal: options.signal }, this.timeoutMs));
+return range[1] - range[0] === bytes.length ? bytes : bytes.slice(...range);
+}
+async submit(to, outgoing) {
+const { odType, content, mid, id } = outgoing;
+const submit = async (frame) => {
+const payload = { ...toWire(to, odType, frame), mid, id: id ?? Number(newMessageId()) };
+const [echo = {}] = await this.call({ kind: "message", command: Command.Message, payload });
+return toMessage(echo, this.account);
+};
+const original = () => this.#message(to, mid ?? 0);
+const message = await (this.e2ee?.messages.send(to, outgoing, submit, original) ?? submit(content));
+this.#synchronizer.message(message, this.account);
+return message;
+}
+async complete(event) {
+if (event[0] !== "edited" || !event[1].extend?.[CONTENT_WITHHELD]) {
+return this.e2ee ? this.e2ee.messages.decryptEvent(event) : event;
+}
+const { conversation, mid } = event[1];
+try {
+const message = await this.#message(conversation, mid);
+if (!message)
+return undefined;
+const { editedAt: timestamp = event[1].timestamp, editedAtNs: timestampNs = event[1].timestampNs } = message;
+return ["edited", { ...toEdit(message), timestamp, timestampNs }];
+}
+catch (error) {
+if (error instanceof TimError && error.kind === "rejected" && !error.temporary)
+return undefined;
+throw error;
+}
+}
+async #message(conversation, mid) {
+const [message] = (await this.historyPage(conversation, { before: mid + 1, limit: 1 })).messages;
+return message?.mid === mid ? message : undefined;
+}
+async #put(conversation, blob, options) {
+const fields = { ...toTarget(conversation), name: options.name, mediaType: options.mediaType, size: blob.size };
+const { url, expiresAt: _, ...attachment } = await this.#access("upload", fields);
+await put(url, blob, options, this.timeoutMs);
+return attachment;
+}
+#setUpEncryption(store, deviceId, isSyncing) {
+if (!deviceId)
+throw new TypeError("the option encryption needs device.id, a stable ID of this device");
+const host = {
+account: () => this.account,
+request: (op, fields) => this.#request(op, fields),
+listedAsEncrypted: (conversation) => isSyncing ? this.#synchronizer.list.get(conversation)?.encrypted : undefined,
+timeoutMs: this.timeoutMs,
+outboxSize: this.outboxSize,
+};
+const keys = new DeviceKeys(host, store, deviceId);
+const messages = new EncryptedMessages(keys, host);
+const api = new Encryption(keys, host, (conversation) => messages.markEncrypted(conversation));
+this.on("state", async ({ state }) => {
+try {
+if (state === "online")
+await keys.refresh();
+}
+catch (error) {
+if (error instanceof TimError && this.state !== "closed")
+this.notify(["error", error]);
+}
+});
+return { keys, messages, api, network: new Network(keys, host, store) };
+}
+#annotate(to, odType, content, mid) {
+if (!this.#hasExtensions)
+throw new TimError("unsupported", "edits and reactions need the option extensions: true");
+requireIntegers({ mid });
+return this.submit(to, { odType, content, mid });
+}
+async #request(op, fields = {}) {
+requireIntegers(fields);
+const payload = { id: ++this.#lastRequestId, op, ...fields };
+const [response] = await this.call({ kind: "extension", command: Command.Extension, payload });
+return response;
+}
+async #access(op, fields) {
+const { path, expiresAt, ...attachment } = required((await this.#request(op, fields)).attachment, "attachment");
+return { ...attachment, url: httpUrl(this.url, `./${path.replace(/^\//, "")}`), expiresAt: toMillis(expiresAt) };
+}
+#syncOnEvents(synchronizer) {
+this.on("state", ({ state }) => (state === "online" ? synchronizer.start() : synchronizer.stop()));
+this.on("message", (message) => synchronizer.message(message, this.account));
+this.on("edited", ({ conversation, mid }) => synchronizer.edited(conversation, mid));
+this.on("read", ({ conversation, account, mid }) => synchronizer.read(conversation, account, mid, this.account));
+for (const name of ["changed", "notice", "revoked", "burned"])
+this.on(name, () => synchronizer.invalidate());
+}
 }
 function requireIntegers(fields) {
-	for (const [name, value] of Object.entries(fields)) {
-		const max = name === "limit" ? 2 ** 31 - 1 : Number.MAX_SAFE_INTEGER;
-		if (typeof value === "number" && !(Number.isInteger(value) && value >= 0 && value <= max)) {
-			throw new RangeError(`${name} must be an integer from 0 to ${max}; got ${value}`);
-		}
-	}
+for (const [name, value] of Object.entries(fields)) {
+const max = name === "limit" ? 2 ** 31 - 1 : Number.MAX_SAFE_INTEGER;
+if (typeof value === "number" && !(Number.isInteger(value) && value >= 0 && value <= max)) {
+throw new RangeError(`${name} must be an integer from 0 to ${max}; got ${value}`);
+}
+}
 }
 function required(value, name) {
-	if (value === undefined)
-		throw new TimError("unsupported", `the server's response has no ${name}`);
-	return value;
+if (value === undefined)
+throw new TimError("unsupported", `the server's response has no ${name}`);
+return value;
 }

@@ -9,166 +9,166 @@ import { Command, confirmation, encode } from "./wire.js";
 const SYNC_RETRY_MS = 2000;
 const RESPONSES = new Set([Command.Ack, Command.History, Command.Nodes, Command.Extension]);
 export class Session {
-	#handlers = new Map();
-	#connection;
-	#outbox;
-	#inbox = new Inbox((event) => this.#dispatch(event), (error) => this.notify(["error", error]));
-	timeoutMs;
-	outboxSize;
-	#timer;
-	#syncTimer;
-	#connected;
-	constructor(options) {
-		const { timeoutMs = 60_000, outboxSize = 1000 } = options;
-		if (!(timeoutMs > 0 && timeoutMs < 2 ** 31 && outboxSize >= 1)) {
-			throw new RangeError("timeoutMs must be positive and below 2^31, and outboxSize at least 1");
-		}
-		this.timeoutMs = timeoutMs;
-		this.outboxSize = outboxSize;
-		this.#outbox = new Outbox(outboxSize, timeoutMs);
-		this.#connection = new Connection(options, {
-			state: (change) => this.#stateChanged(change),
-			frame: (frame) => this.#receive(frame),
-			oversized: (size, error) => this.#outbox.rejectOversized(size, error),
-		});
-	}
-	get account() {
-		return this.#connection.account;
-	}
-	get url() {
-		return this.#connection.url;
-	}
-	get server() {
-		return this.#connection.server;
-	}
-	get state() {
-		return this.#connection.state;
-	}
-	on(name, handler) {
-		const handlers = this.#handlers.get(name) ?? new Set();
-		this.#handlers.set(name, handlers.add(handler));
-		return () => void handlers.delete(handler);
-	}
-	connect() {
-		if (this.state === "closed")
-			return Promise.reject(closed());
-		this.#connected ??= new Promise((resolve, reject) => {
-			let cause;
-			const timer = setTimeout(() => {
-				const text = `no login within ${this.timeoutMs} ms; ${cause?.message ?? "check the URL"}`;
-				this.#connection.close(new TimError("timeout", text, { code: cause?.code, cause }));
-			}, this.timeoutMs);
-			const off = this.on("state", ({ state, error }) => {
-				cause = error;
-				if (state !== "online" && state !== "closed")
-					return;
-				off();
-				clearTimeout(timer);
-				if (state === "online")
-					resolve();
-				else
-					reject(error ?? closed());
-			});
-			this.#connection.start();
-		});
-		return this.#connected;
-	}
-	close() {
-		this.#connection.close();
-	}
-	reconnectNow() {
-		this.#connection.skipBackoff();
-	}
-	updatePassword(password) {
-		this.#connection.updatePassword(password);
-	}
-	call(request) {
-		if (this.state === "closed")
-			return Promise.reject(closed());
-		return new Promise((resolve, reject) => {
-			this.#outbox.add(request, performance.now(), (result) => result instanceof TimError ? reject(result) : resolve(result));
-			this.#pump();
-		});
-	}
-	post(command, payload) {
-		if (this.state === "online")
-			this.#connection.send(encode(command, payload));
-		return this.state === "online";
-	}
-	#pump() {
-		const now = performance.now();
-		if (this.#outbox.expire(now))
-			this.#connection.reconnect(new TimError("timeout", "a request timed out"));
-		if (this.state === "online")
-			for (const frame of this.#outbox.flush(now))
-				this.#connection.send(frame);
-		clearTimeout(this.#timer);
-		const wakeAt = this.#outbox.wakeAt(now);
-		if (wakeAt < Infinity)
-			this.#timer = setTimeout(() => this.#pump(), wakeAt - now);
-	}
-	#stateChanged(change) {
-		clearTimeout(this.#syncTimer);
-		if (change.state === "online")
-			this.post(Command.Offline);
-		if (change.state === "reconnecting")
-			this.#outbox.disconnected();
-		if (change.state === "closed") {
-			this.#outbox.close(change.error ?? closed());
-			this.#inbox.close();
-		}
-		this.#pump();
-		this.notify(["state", change]);
-	}
-	#receive(frame) {
-		const { command, payload, syncId } = frame;
-		const { generation } = this.#connection;
-		const confirm = () => syncId && generation === this.#connection.generation && this.#connection.send(confirmation(syncId));
-		if (command === Command.Message || command === Command.Offline) {
-			const messages = command === Command.Message ? [payload] : (payload.messageList ?? []);
-			const deliveries = messages.map((message) => {
-				const key = identity(message);
-				if (message.fromTid?.node === this.account && this.#outbox.echo(message))
-					this.#inbox.markSeen(key);
-				return { key, event: toEvent(message, this.account) };
-			});
-			this.#inbox.push(deliveries, confirm);
-		}
-		else if (command === Command.Presence || command === Command.OfflineEnd) {
-			this.#inbox.push([{ event: command === Command.Presence ? toPresence(payload) : ["synced", undefined] }], confirm);
-		}
-		else if (command === Command.Stream) {
-			this.#inbox.push([{ event: toStream(payload) }], confirm);
-		}
-		else if (command === Command.Extension && "event" in payload) {
-			const event = toNotification(payload);
-			if (event)
-				this.#inbox.push([{ event }], confirm);
-		}
-		else if (command === Command.Ack && payload.timType === Command.Offline && rejection(payload).temporary) {
-			this.#syncTimer = setTimeout(() => this.post(Command.Offline), SYNC_RETRY_MS);
-		}
-		else if (RESPONSES.has(command)) {
-			const error = this.#outbox.respond(frame, performance.now());
-			if (error)
-				this.notify(["error", error]);
-		}
-		this.#pump();
-	}
-	async #dispatch(delivered) {
-		const event = await this.complete(delivered);
-		if (!event)
-			return;
-		const [name, value] = event;
-		for (const handler of [...(this.#handlers.get(name) ?? [])])
-			await handler(value);
-	}
-	notify([name, value]) {
-		const handlers = [...(this.#handlers.get(name) ?? [])];
-		if (name === "error" && handlers.length === 0)
-			console.error(value);
-		for (const handler of handlers)
-			(async () => handler(value))().catch(console.error);
-	}
+#handlers = new Map();
+#connection;
+#outbox;
+#inbox = new Inbox((event) => this.#dispatch(event), (error) => this.notify(["error", error]));
+timeoutMs;
+outboxSize;
+#timer;
+#syncTimer;
+#connected;
+constructor(options) {
+const { timeoutMs = 60_000, outboxSize = 1000 } = options;
+if (!(timeoutMs > 0 && timeoutMs < 2 ** 31 && outboxSize >= 1)) {
+throw new RangeError("timeoutMs must be positive and below 2^31, and outboxSize at least 1");
+}
+this.timeoutMs = timeoutMs;
+this.outboxSize = outboxSize;
+this.#outbox = new Outbox(outboxSize, timeoutMs);
+this.#connection = new Connection(options, {
+state: (change) => this.#stateChanged(change),
+frame: (frame) => this.#receive(frame),
+oversized: (size, error) => this.#outbox.rejectOversized(size, error),
+});
+}
+get account() {
+return this.#connection.account;
+}
+get url() {
+return this.#connection.url;
+}
+get server() {
+return this.#connection.server;
+}
+get state() {
+return this.#connection.state;
+}
+on(name, handler) {
+const handlers = this.#handlers.get(name) ?? new Set();
+this.#handlers.set(name, handlers.add(handler));
+return () => void handlers.delete(handler);
+}
+connect() {
+if (this.state === "closed")
+return Promise.reject(closed());
+this.#connected ??= new Promise((resolve, reject) => {
+let cause;
+const timer = setTimeout(() => {
+const text = `no login within ${this.timeoutMs} ms; ${cause?.message ?? "check the URL"}`;
+this.#connection.close(new TimError("timeout", text, { code: cause?.code, cause }));
+}, this.timeoutMs);
+const off = this.on("state", ({ state, error }) => {
+cause = error;
+if (state !== "online" && state !== "closed")
+return;
+off();
+clearTimeout(timer);
+if (state === "online")
+resolve();
+else
+reject(error ?? closed());
+});
+this.#connection.start();
+});
+return this.#connected;
+}
+close() {
+this.#connection.close();
+}
+reconnectNow() {
+this.#connection.skipBackoff();
+}
+updatePassword(password) {
+this.#connection.updatePassword(password);
+}
+call(request) {
+if (this.state === "closed")
+return Promise.reject(closed());
+return new Promise((resolve, reject) => {
+this.#outbox.add(request, performance.now(), (result) => result instanceof TimError ? reject(result) : resolve(result));
+this.#pump();
+});
+}
+post(command, payload) {
+if (this.state === "online")
+this.#connection.send(encode(command, payload));
+return this.state === "online";
+}
+#pump() {
+const now = performance.now();
+if (this.#outbox.expire(now))
+this.#connection.reconnect(new TimError("timeout", "a request timed out"));
+if (this.state === "online")
+for (const frame of this.#outbox.flush(now))
+this.#connection.send(frame);
+clearTimeout(this.#timer);
+const wakeAt = this.#outbox.wakeAt(now);
+if (wakeAt < Infinity)
+this.#timer = setTimeout(() => this.#pump(), wakeAt - now);
+}
+#stateChanged(change) {
+clearTimeout(this.#syncTimer);
+if (change.state === "online")
+this.post(Command.Offline);
+if (change.state === "reconnecting")
+this.#outbox.disconnected();
+if (change.state === "closed") {
+this.#outbox.close(change.error ?? closed());
+this.#inbox.close();
+}
+this.#pump();
+this.notify(["state", change]);
+}
+#receive(frame) {
+const { command, payload, syncId } = frame;
+const { generation } = this.#connection;
+const confirm = () => syncId && generation === this.#connection.generation && this.#connection.send(confirmation(syncId));
+if (command === Command.Message || command === Command.Offline) {
+const messages = command === Command.Message ? [payload] : (payload.messageList ?? []);
+const deliveries = messages.map((message) => {
+const key = identity(message);
+if (message.fromTid?.node === this.account && this.#outbox.echo(message))
+this.#inbox.markSeen(key);
+return { key, event: toEvent(message, this.account) };
+});
+this.#inbox.push(deliveries, confirm);
+}
+else if (command === Command.Presence || command === Command.OfflineEnd) {
+this.#inbox.push([{ event: command === Command.Presence ? toPresence(payload) : ["synced", undefined] }], confirm);
+}
+else if (command === Command.Stream) {
+this.#inbox.push([{ event: toStream(payload) }], confirm);
+}
+else if (command === Command.Extension && "event" in payload) {
+const event = toNotification(payload);
+if (event)
+this.#inbox.push([{ event }], confirm);
+}
+else if (command === Command.Ack && payload.timType === Command.Offline && rejection(payload).temporary) {
+this.#syncTimer = setTimeout(() => this.post(Command.Offline), SYNC_RETRY_MS);
+}
+else if (RESPONSES.has(command)) {
+const error = this.#outbox.respond(frame, performance.now());
+if (error)
+this.notify(["error", error]);
+}
+this.#pump();
+}
+async #dispatch(delivered) {
+const event = await this.complete(delivered);
+if (!event)
+return;
+const [name, value] = event;
+for (const handler of [...(this.#handlers.get(name) ?? [])])
+await handler(value);
+}
+notify([name, value]) {
+const handlers = [...(this.#handlers.get(name) ?? [])];
+if (name === "error" && handlers.length === 0)
+console.error(value);
+for (const handler of handlers)
+(async () => handler(value))().catch(console.error);
+}
 }
 const closed = () => new TimError("closed", "the client is closed; create a new one");

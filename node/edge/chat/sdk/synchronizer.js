@@ -3,138 +3,138 @@ import { afterMessage, afterOwnRead, afterPeerRead, ConversationList, } from "./
 import { Code, TimError } from "./errors.js";
 import { OdType } from "./model.js";
 const Delay = {
-	Unknown: 300,
-	Predicted: 5000,
-	Periodic: 60_000,
+Unknown: 300,
+Predicted: 5000,
+Periodic: 60_000,
 };
 const PAGES_MAX = 1000;
 export class Synchronizer {
-	list;
-	#host;
-	#isAutomatic = false;
-	#published;
-	#timer;
-	#dueAt = Infinity;
-	#failures = 0;
-	#backoffUntil = 0;
-	#tail = Promise.resolve();
-	#queued;
-	constructor(host, saved) {
-		this.#host = host;
-		this.list = new ConversationList(saved);
-		this.#published = this.list.items;
-	}
-	setAccount(account) {
-		this.list.setAccount(account);
-		this.#publish();
-	}
-	start() {
-		this.#isAutomatic = true;
-		this.#syncInBackground();
-	}
-	stop() {
-		this.#isAutomatic = false;
-		this.#cancelTimer();
-	}
-	sync() {
-		if (!this.#queued) {
-			this.#queued = this.#tail.then(() => this.#run());
-			this.#tail = this.#queued.catch(() => { });
-		}
-		return this.#queued;
-	}
-	invalidate() {
-		this.#schedule(Delay.Unknown);
-	}
-	predict(conversation, prediction) {
-		if (!this.#isAutomatic)
-			return;
-		this.list.predict(conversation, prediction);
-		this.#schedule(this.list.get(conversation) ? Delay.Predicted : Delay.Unknown);
-		this.#publish();
-	}
-	message(message, me) {
-		if (message.odType === OdType.Message)
-			this.predict(message.conversation, afterMessage(message, me));
-	}
-	edited(conversation, mid) {
-		if (this.list.get(conversation)?.preview?.mid === mid)
-			this.invalidate();
-	}
-	read(conversation, account, mid, me) {
-		if (account === me) {
-			this.predict(conversation, afterOwnRead(mid));
-			if (this.list.get(conversation)?.unread)
-				this.invalidate();
-		}
-		else if (account === conversation.account) {
-			this.predict(conversation, afterPeerRead(mid));
-		}
-	}
-	async #run() {
-		this.#queued = undefined;
-		this.#cancelTimer();
-		const { predicted } = this.list;
-		try {
-			for (let [page, more] = [0, true]; more && page < PAGES_MAX; page++) {
-				const response = await this.#fetch();
-				more = response.more ?? false;
-				this.list.apply(response);
-				if (!more)
-					this.list.confirm(predicted);
-				this.#publish();
-			}
-			this.#failures = this.#backoffUntil = 0;
-			this.#schedule(Delay.Periodic);
-		}
-		catch (error) {
-			const backoff = Math.min(Delay.Predicted * 2 ** this.#failures++, Delay.Periodic);
-			if (error instanceof TimError && error.kind === "unsupported")
-				this.stop();
-			this.#backoffUntil = performance.now() + backoff;
-			this.#cancelTimer();
-			this.#schedule(backoff);
-			throw error;
-		}
-	}
-	async #fetch() {
-		const { token } = this.list;
-		try {
-			return await this.#host.fetch(token);
-		}
-		catch (error) {
-			if (!(token && error instanceof TimError && error.kind === "rejected" && error.code === Code.Invalid))
-				throw error;
-			const response = await this.#host.fetch(undefined);
-			this.list.clear();
-			return response;
-		}
-	}
-	#syncInBackground() {
-		if (this.#queued)
-			return;
-		this.sync().catch((error) => {
-			if (this.#failures === 1 && error.kind !== "closed" && error.kind !== "loggedOut")
-				this.#host.failed(error);
-		});
-	}
-	#schedule(delay) {
-		const now = performance.now();
-		const dueAt = Math.max(now + delay, this.#backoffUntil);
-		if (!this.#isAutomatic || dueAt >= this.#dueAt)
-			return;
-		this.#cancelTimer();
-		this.#dueAt = dueAt;
-		this.#timer = setTimeout(() => this.#syncInBackground(), dueAt - now);
-	}
-	#cancelTimer() {
-		clearTimeout(this.#timer);
-		this.#dueAt = Infinity;
-	}
-	#publish() {
-		if (this.list.items === this.#published)
-			return;
-		this.#published = this.list.items;
-		this.#host.changed(this.#published);
-	}
+list;
+#host;
+#isAutomatic = false;
+#published;
+#timer;
+#dueAt = Infinity;
+#failures = 0;
+#backoffUntil = 0;
+#tail = Promise.resolve();
+#queued;
+constructor(host, saved) {
+this.#host = host;
+this.list = new ConversationList(saved);
+this.#published = this.list.items;
+}
+setAccount(account) {
+this.list.setAccount(account);
+this.#publish();
+}
+start() {
+this.#isAutomatic = true;
+this.#syncInBackground();
+}
+stop() {
+this.#isAutomatic = false;
+this.#cancelTimer();
+}
+sync() {
+if (!this.#queued) {
+this.#queued = this.#tail.then(() => this.#run());
+this.#tail = this.#queued.catch(() => { });
+}
+return this.#queued;
+}
+invalidate() {
+this.#schedule(Delay.Unknown);
+}
+predict(conversation, prediction) {
+if (!this.#isAutomatic)
+return;
+this.list.predict(conversation, prediction);
+this.#schedule(this.list.get(conversation) ? Delay.Predicted : Delay.Unknown);
+this.#publish();
+}
+message(message, me) {
+if (message.odType === OdType.Message)
+this.predict(message.conversation, afterMessage(message, me));
+}
+edited(conversation, mid) {
+if (this.list.get(conversation)?.preview?.mid === mid)
+this.invalidate();
+}
+read(conversation, account, mid, me) {
+if (account === me) {
+this.predict(conversation, afterOwnRead(mid));
+if (this.list.get(conversation)?.unread)
+this.invalidate();
+}
+else if (account === conversation.account) {
+this.predict(conversation, afterPeerRead(mid));
+}
+}
+async #run() {
+this.#queued = undefined;
+this.#cancelTimer();
+const { predicted } = this.list;
+try {
+for (let [page, more] = [0, true]; more && page < PAGES_MAX; page++) {
+const response = await this.#fetch();
+more = response.more ?? false;
+this.list.apply(response);
+if (!more)
+this.list.confirm(predicted);
+this.#publish();
+}
+this.#failures = this.#backoffUntil = 0;
+this.#schedule(Delay.Periodic);
+}
+catch (error) {
+const backoff = Math.min(Delay.Predicted * 2 ** this.#failures++, Delay.Periodic);
+if (error instanceof TimError && error.kind === "unsupported")
+this.stop();
+this.#backoffUntil = performance.now() + backoff;
+this.#cancelTimer();
+this.#schedule(backoff);
+throw error;
+}
+}
+async #fetch() {
+const { token } = this.list;
+try {
+return await this.#host.fetch(token);
+}
+catch (error) {
+if (!(token && error instanceof TimError && error.kind === "rejected" && error.code === Code.Invalid))
+throw error;
+const response = await this.#host.fetch(undefined);
+this.list.clear();
+return response;
+}
+}
+#syncInBackground() {
+if (this.#queued)
+return;
+this.sync().catch((error) => {
+if (this.#failures === 1 && error.kind !== "closed" && error.kind !== "loggedOut")
+this.#host.failed(error);
+});
+}
+#schedule(delay) {
+const now = performance.now();
+const dueAt = Math.max(now + delay, this.#backoffUntil);
+if (!this.#isAutomatic || dueAt >= this.#dueAt)
+return;
+this.#cancelTimer();
+this.#dueAt = dueAt;
+this.#timer = setTimeout(() => this.#syncInBackground(), dueAt - now);
+}
+#cancelTimer() {
+clearTimeout(this.#timer);
+this.#dueAt = Infinity;
+}
+#publish() {
+if (this.list.items === this.#published)
+return;
+this.#published = this.list.items;
+this.#host.changed(this.#published);
+}
 }
