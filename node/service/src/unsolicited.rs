@@ -45,6 +45,12 @@ impl Service {
     /// bound only by the size.
     pub(crate) async fn limit_unsolicited(&self, from: &Principal, command: &Command) -> Result<(), Error> {
         let (addressee, text) = match command {
+            // Each of these undoes a change that was counted.
+            Command::Membership {
+                operation: RoomOperation::Kick | RoomOperation::Refuse | RoomOperation::Leave,
+                text,
+                ..
+            } => (None, text.as_str()),
             Command::Roster { peer, text, .. }
             | Command::Membership {
                 target: Some(peer),

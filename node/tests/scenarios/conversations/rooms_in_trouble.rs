@@ -45,6 +45,7 @@ async fn more(rooms: &[TalkingRoom], count: usize) {
 async fn rooms_move_with_a_split_while_people_talk() {
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
+    cluster.extra += "[limits]\nrelationship_changes_per_minute = 0\n";
     cluster.run_all().await;
     let mut people = People::online_at(cluster, &["a", "b", "c"]).await;
     let mut rooms = Vec::new();

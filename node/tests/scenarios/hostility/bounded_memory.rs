@@ -241,7 +241,8 @@ async fn of_large_requests_that_are_not_answered_the_oldest_yield_and_none_is_in
     let request = TimReq {
         rtype: Some(business::ADD_ROSTER),
         node: Some(bob.clone()),
-        req_str: Some("x".repeat(1_500 * KIB)),
+        req_str: Some(String::new()),
+        req_str2: Some("x".repeat(1_500 * KIB)),
         ..TimReq::default()
     };
     for client in &mut asking {
