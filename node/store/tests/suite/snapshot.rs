@@ -13,7 +13,7 @@ use tim_store::{
     ListedConversation, Removal, Retention, StandingQuery, StorageKeys, Store, StoreConfig,
 };
 
-use crate::annotations::{annotations_of, edit};
+use crate::annotations::edit;
 use crate::member_state;
 use crate::room::Room;
 use crate::support::{
@@ -463,10 +463,10 @@ async fn edit_after_the_copied_head_is_left_to_replication() {
     join.until_rows_in("tim_message").await;
     source.edit(&pair, Mid(1_100), b"later").await;
     join.finish().await;
-    assert_eq!(
-        annotations_of(&target.database, EPOCH, pair.id, 1_100).await,
-        "copied"
-    );
+    let message = [((pair.id, Seq(1_100)), EPOCH)];
+    let copy = target.database.annotations(&message, 0).await.unwrap().remove(0);
+    let edits = copy.unwrap().unwrap().annotations.edits;
+    assert_eq!(Vec::from_iter(edits.into_values()), [Seq(1_203)]);
 }
 
 async fn interrupted_copy_discards_its_partial_conversation(engine: Engine) {
