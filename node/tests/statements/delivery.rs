@@ -390,7 +390,7 @@ async fn history_as_stored(stage: &Stage) {
     let delivered = bob.message().await;
     let stored = bob.pull(&with(&alice.id, 0, 1)).await.remove(0);
     assert_eq!(stored.data_string, delivered.data_string);
-    assert_eq!((stored.id, stored.is_offline), (None, None));
+    assert_eq!((stored.id, stored.is_offline), (delivered.id, None));
     assert_eq!(
         (stored.data_binary, stored.udtype),
         (message.data_binary, Some(5))

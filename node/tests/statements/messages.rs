@@ -19,7 +19,7 @@ statements!(
     "10.3" "a stream message to oneself is answered 4105" => oneself,
     "10.3" "the end of a friendship counts at once" => the_end_of_a_friendship,
     "10.5" "a message is taken back by its sender: an ack, and the message to both" => taken_back,
-    "10.5" "nothing is taken back once the friendship has ended" => taken_back_too_late,
+    "10.5" "once the friendship has ended, only the author can erase a message" => erased_without_friendship,
     "10.5" "taking back without a number, twice, or what another one said is refused" => not_taken_back,
     "10.6" "a message is burnt by its receiver alone" => burnt,
     "10.7" "a stream message reaches who is online, without echo, number or store" => stream_messages,
@@ -245,14 +245,18 @@ async fn taken_back(stage: &Stage) {
     }
 }
 
-async fn taken_back_too_late(stage: &Stage) {
+async fn erased_without_friendship(stage: &Stage) {
     let (mut alice, mut bob) = stage.friends().await;
     let mid = alice.says(&bob.id, "for ever").await;
     bob.asks(business::REMOVE_ROSTER, &alice.id).await;
     assert!(bob.ack(Command::Business).await.ok);
-    let revoke = erasing(operation::REVOKE, &bob.id, Some(mid));
-    assert_eq!(alice.is_refused(Command::RevokeMessage, &revoke).await, 4105);
+    let burn = erasing(operation::BURN, &alice.id, Some(mid));
+    assert_eq!(bob.is_refused(Command::BurnMessage, &burn).await, 4105);
     assert_eq!(bob.history_with(&alice.id).await, [mid]);
+    let revoke = erasing(operation::REVOKE, &bob.id, Some(mid));
+    alice.send_struct(Command::RevokeMessage, &revoke).await;
+    assert!(alice.ack(Command::RevokeMessage).await.ok);
+    assert_eq!(bob.history_with(&alice.id).await, [0; 0]);
 }
 
 async fn not_taken_back(stage: &Stage) {
