@@ -408,7 +408,8 @@ impl Locked<'_> {
                     writes.annotations.add(
                         database,
                         (place, one),
-                        (&verdicts, &state, annotations),
+                        (&verdicts, &state),
+                        annotations,
                         self.targets,
                     )?;
                     writes.announce(database, one, &verdicts, &state)?;

@@ -34,7 +34,8 @@ impl AnnotationWrites {
         &mut self,
         database: &Database,
         (index, one): (usize, &Prepared<'_>),
-        (verdicts, state, decided): (&[Verdict], &ConversationState, Vec<(Seq, Option<Annotations>)>),
+        (verdicts, state): (&[Verdict], &ConversationState),
+        decided: Vec<(Seq, Option<Annotations>)>,
         targets: &[Target],
     ) -> Result<(), StoreError> {
         let mut edits = BTreeMap::new();
