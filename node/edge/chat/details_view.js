@@ -22,7 +22,6 @@ const ACCESS = {
   notAdmitted: "Not admitted",
   identityChanged: "Fingerprint changed",
   noKeys: "No encryption keys",
-  pending: "Keys unavailable for now",
 };
 
 export class DetailsView {

@@ -24,10 +24,10 @@ export interface Attachment {
   sha256?: string;
 }
 
-/** A member of an encrypted room. Those with `granted` receive keys, and those with `pending` after an outage. */
+/** A member of an encrypted room. Only those with `granted` receive keys. */
 export interface Member {
   account: string;
-  access: "granted" | "notAdmitted" | "identityChanged" | "noKeys" | "pending";
+  access: "granted" | "notAdmitted" | "identityChanged" | "noKeys";
   founder: boolean;
 }
 

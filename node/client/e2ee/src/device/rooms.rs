@@ -35,10 +35,8 @@ pub enum Access {
     NotAdmitted,
     /// Its identity is not the listed one, until the founder admits it again, or not the pinned one, until the user accepts it.
     IdentityChanged,
-    /// It has no valid record.
+    /// It has no valid record. If the record is only unavailable, the sending device grants it the messages once it is back.
     NoKeys,
-    /// Its keys are unavailable for now. The sending device grants it the messages once they are back.
-    Pending,
 }
 
 /// A room as `conversationKeys` describes it.
@@ -215,18 +213,18 @@ impl<H: Host> Device<H> {
         audience.list = keys.list.as_ref().map_or(0, |(list, _)| list.version);
         for account in &keys.members {
             let access = match listed(account).filter(|_| standing == Standing::Current) {
-                None => Access::NotAdmitted,
+                None => Some(Access::NotAdmitted),
                 Some(master) => match find_record(&records, account) {
                     // The founder has seen a record, so a missing one is an outage.
                     Err(Error::PeerNotSetUp(_) | Error::KeysUnavailable(_)) => {
                         self.add_listed_reader(&mut audience, &keys, account, master)
                     }
-                    Err(_) => Access::NoKeys,
-                    Ok(record) if record.master != master => Access::IdentityChanged,
+                    Err(_) => Some(Access::NoKeys),
+                    Ok(record) if record.master != master => Some(Access::IdentityChanged),
                     Ok(record) => audience.add(&mut self.state.vault, record),
                 },
             };
-            if let (Access::Pending, Some(master)) = (access, listed(account)) {
+            if let (None, Some(master)) = (access, listed(account)) {
                 audience.pending.push(Entry {
                     account: account.clone(),
                     master,
@@ -234,7 +232,7 @@ impl<H: Host> Device<H> {
             }
             audience.members.push(Member {
                 account: account.clone(),
-                access,
+                access: access.unwrap_or(Access::NoKeys),
                 founder: *account == keys.founder,
             });
         }
@@ -249,25 +247,23 @@ impl<H: Host> Device<H> {
         Ok(audience)
     }
 
-    /// Adds a member with its reader from the list, unless this device knows of a newer one.
+    /// Adds a member with its reader from the list, unless this device knows of a newer one. `None` means a pending grant.
     fn add_listed_reader(
         &mut self,
         audience: &mut Audience,
         keys: &RoomKeys,
         account: &str,
         master: Key,
-    ) -> Access {
+    ) -> Option<Access> {
         let mut readers = keys.list.iter().flat_map(|(list, _)| &list.readers);
-        let Some(listed) = readers.find(|listed| listed.account == account) else {
-            return Access::Pending;
-        };
+        let listed = readers.find(|listed| listed.account == account)?;
         let pin = self.state.vault.pin(account, master);
         let mut named = self.inbound.iter().filter(|(id, _)| id.sender == account);
         if pin.master != master
             || pin.generation > listed.generation
             || named.any(|(_, session)| session.versions.generation > listed.generation)
         {
-            return Access::Pending;
+            return None;
         }
         audience.has_listed_reader = true;
         audience.records.push(Record {
@@ -277,7 +273,7 @@ impl<H: Host> Device<H> {
             reader: listed.reader,
             ..Record::default()
         });
-        Access::Granted
+        Some(Access::Granted)
     }
 
     /// Lists the current reader of each member that is an address. One whose record is unavailable keeps its entry.

@@ -23,7 +23,7 @@ pub(super) struct Audience {
     pub list: u64,
     pub records: Vec<Record>,
     pub members: Vec<Member>,
-    /// The members with [`Access::Pending`].
+    /// The members whose keys are unavailable for now, and who are granted the session later.
     pub pending: Vec<Entry>,
     /// Whether any of `records` holds only the reader from the member list.
     pub has_listed_reader: bool,
@@ -44,14 +44,14 @@ impl Audience {
         }
     }
 
-    /// Adds a recipient if its record agrees with its pin.
-    pub(super) fn add(&mut self, vault: &mut Vault, record: Record) -> Access {
+    /// Adds a recipient if its record agrees with its pin. `None` means a pending grant.
+    pub(super) fn add(&mut self, vault: &mut Vault, record: Record) -> Option<Access> {
         let Err(error) = vault.observe(&record) else {
             if vault.is_removal_lost(&record) {
-                return Access::Pending;
+                return None;
             }
             self.records.push(record);
-            return Access::Granted;
+            return Some(Access::Granted);
         };
         let access = if matches!(error, Error::IdentityChanged(_)) {
             Access::IdentityChanged
@@ -59,7 +59,7 @@ impl Audience {
             Access::NoKeys
         };
         self.obstacle.get_or_insert(error);
-        access
+        Some(access)
     }
 }
 
@@ -218,7 +218,7 @@ impl<H: Host> Device<H> {
                 audience.add(&mut self.state.vault, own.record.clone());
                 if *peer != self.account {
                     let record = self.fetch_record(peer).await?;
-                    if audience.add(&mut self.state.vault, record) == Access::Pending {
+                    if audience.add(&mut self.state.vault, record).is_none() {
                         audience.obstacle = Some(Error::RemovalLost(peer.clone()));
                     }
                 }

@@ -141,7 +141,7 @@ fn member_without_a_record_is_granted_the_session_after_the_outage() {
     let during = bob.send(&room(), "during");
     assert_eq!(
         access(&mut bob),
-        [Access::Granted, Access::Granted, Access::Pending]
+        [Access::Granted, Access::Granted, Access::NoKeys]
     );
     assert_eq!(failure(run(bob.device.contact("CAROL"))), "keysUnavailable");
     server.take_requests();
@@ -172,5 +172,5 @@ fn listed_reader_stands_in_for_a_record_unless_it_is_known_to_be_outdated() {
     dave.remove_device("stolen").unwrap();
     run(bob.device.contact(&address)).unwrap();
     server.data().unavailable.insert(address);
-    assert_eq!(access(&mut bob).pop(), Some(Access::Pending));
+    assert_eq!(access(&mut bob).pop(), Some(Access::NoKeys));
 }

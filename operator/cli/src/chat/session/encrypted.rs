@@ -189,10 +189,7 @@ impl Session<'_> {
             let name = self.accounts.of(&member.account);
             let cause = match member.access {
                 Access::IdentityChanged => "its identity has changed; see /verify",
-                Access::NoKeys => "it has no keys",
-                Access::Pending => {
-                    "its keys are unavailable; this device grants it access once they are back"
-                }
+                Access::NoKeys => "it has no keys, or they are unavailable for now",
                 _ => "the founder has not admitted it",
             };
             format!("{name} cannot read your messages: {cause}")
