@@ -165,11 +165,7 @@ async fn read(
 }
 
 /// Sends one shipment on a stream of its own, as backlog.
-pub(in crate::datacenters) async fn send_one(
-    data_centers: &DataCenters,
-    peer: &Member,
-    shipment: &Shipment,
-) -> Answer {
+pub(crate) async fn send_one(data_centers: &DataCenters, peer: &Member, shipment: &Shipment) -> Answer {
     let request = ShipRequest {
         id: 0,
         backlog: true,
