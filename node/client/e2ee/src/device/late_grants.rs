@@ -78,10 +78,10 @@ impl<H: Host> Device<H> {
             self.outbound.remove(&chat);
         }
         self.state.pending_grants.retain(|pending| {
-            let mut members = audience.members.iter();
+            let (account, mut members) = (&pending.member.account, audience.members.iter());
             pending.room != room
-                || members
-                    .any(|member| member.account == pending.member.account && member.access != Access::NoKeys)
+                || audience.pending.iter().any(|member| member.account == *account)
+                || members.any(|member| member.account == *account && member.access != Access::NoKeys)
         });
         self.save().await
     }
