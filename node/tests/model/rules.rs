@@ -245,7 +245,8 @@ impl Model {
     ) -> Ruling {
         let room = &mut self.rooms[number];
         only_if(!room.has_ended || request != RoomRequest::BlockRoom)?;
-        require(!room.has_ended)?;
+        // An applicant can still withdraw from a room that has ended.
+        require(!room.has_ended || request == RoomRequest::Leave)?;
         let (rank, is_member) = (room.rank(user), room.members.contains(&user));
         match request {
             RoomRequest::Join(Text::Oversized) | RoomRequest::Add(_, Text::Oversized) => return Err(Refused),
@@ -312,8 +313,9 @@ impl Model {
 
     /// Only the notices of a room that has ended are still delivered.
     fn end_room(&mut self, number: RoomNumber) {
-        (0..USERS).for_each(|user| self.rooms[number].part(user));
-        self.rooms[number].has_ended = true;
+        let room = &mut self.rooms[number];
+        room.members.clone().into_iter().for_each(|user| room.part(user));
+        room.has_ended = true;
         self.erase(|_, message| message.chat == Chat::Room(number));
     }
 
