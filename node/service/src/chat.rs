@@ -4,6 +4,9 @@ use tim_core::conversation::{Room, RoomMember, Windows};
 use tim_core::id::{AccountId, ConversationId, RoomId, Seq};
 use tim_core::placement;
 
+/// Maximum messages in one page.
+pub(crate) const PAGE_MESSAGES_MAX: u32 = 100;
+
 /// A conversation from one account's point of view.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Chat {

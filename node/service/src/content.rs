@@ -2,13 +2,12 @@
 
 use crate::chat::Chat;
 use crate::command::Body;
+use crate::edit::RESERVED_PREFIX;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
 use bytes::Bytes;
-use std::collections::BTreeMap;
 use tim_core::id::MessageKey;
-use tim_node_runtime::session::Envelope;
 use tim_peer::federation::REACTION_DATA_BYTES_MAX;
 use tim_wire::TimMessage;
 use tim_wire::extension::message::{
@@ -16,31 +15,6 @@ use tim_wire::extension::message::{
     REACTION, REACTION_BYTES_MAX, REPLY_TO, TRUNCATED,
 };
 use tim_wire::structs::operation::{BURN, NORMAL, REVOKE};
-
-/// An edit cannot change the keys of `extend` with this prefix.
-const RESERVED_PREFIX: &str = "tim.";
-
-/// Returns a message with the content of its edit.
-pub fn merge_edit(original: TimMessage, edit: TimMessage) -> TimMessage {
-    let kept = original.extend.into_iter().flatten();
-    let kept = kept.filter(|(key, _)| key.starts_with(RESERVED_PREFIX));
-    let replaced = edit.extend.into_iter().flatten();
-    let replaced = replaced.filter(|(key, _)| !key.starts_with(RESERVED_PREFIX));
-    let extend: BTreeMap<_, _> = kept.chain(replaced).collect();
-    TimMessage {
-        data_string: edit.data_string,
-        data_binary: edit.data_binary,
-        extend: (!extend.is_empty()).then_some(extend),
-        ..original
-    }
-}
-
-/// [`merge_edit`] for stored bodies.
-pub(crate) fn merge_stored_edit(original: &Bytes, edit: &Bytes) -> Option<Bytes> {
-    let envelope = Envelope::open(original).ok()?;
-    let edit = Envelope::open(edit).ok()?.message().ok()?;
-    Some(envelope.with_content(merge_edit(envelope.clone().message().ok()?, edit)))
-}
 
 /// Returns an edit as other accounts receive it. In a room with hidden history it has no content, because members who cannot read
 /// the original receive it too.
@@ -189,7 +163,7 @@ mod tests {
         };
         let edit = message(EDIT, "new", &[(REPLY_TO, "4"), (ATTACHMENT, "a"), ("new", "1")]);
         let expected = message(NORMAL, "new", &[(REPLY_TO, "3"), ("new", "1")]);
-        assert_eq!(merge_edit(original, edit), expected);
+        assert_eq!(crate::edit::merge_edit(original, edit), expected);
     }
 
     #[test]

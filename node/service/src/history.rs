@@ -1,6 +1,6 @@
 //! Reads stored messages: history, and what has not been delivered yet.
 
-use crate::chat::{Chat, Visibility};
+use crate::chat::{Chat, PAGE_MESSAGES_MAX, Visibility};
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
@@ -12,8 +12,6 @@ use tim_core::placement;
 use tim_node_runtime::databases::Waiting;
 use tim_wire::extension::TimHistoryItem;
 
-/// Maximum messages in one page.
-pub(crate) const PAGE_MESSAGES_MAX: u32 = 100;
 /// Maximum undelivered messages read from one conversation.
 const WAITING_MAX: u32 = 1_000;
 

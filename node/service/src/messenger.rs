@@ -13,7 +13,8 @@ mod push;
 pub mod receipts;
 
 pub use crate::chat::{Chat, Visibility};
-pub use crate::content::{edit_for_others, merge_edit};
+pub use crate::content::edit_for_others;
+pub use crate::edit::merge_edit;
 pub use dispatch::op_name;
 
 use crate::error::Error;

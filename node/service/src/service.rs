@@ -3,12 +3,12 @@
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::audience::Audiences;
-use crate::content::merge_stored_edit;
+use crate::edit::merge_stored_edit;
 use crate::online_news::OnlineNews;
 use crate::pending_events::PendingEvents;
 use crate::push::Push;
+use crate::relationship_rates::RelationshipRates;
 use crate::signal_queue::Signals;
-use crate::unsolicited::RelationshipRates;
 use std::sync::Arc;
 use tim_node_network::Network;
 use tim_node_runtime::Runtime;

@@ -3,42 +3,20 @@
 use crate::command::Command;
 use crate::error::{Error, Limit};
 use crate::principal::Principal;
+use crate::relationship_rates::RelationshipRates;
 use crate::service::Service;
-use parking_lot::Mutex;
-use std::hash::{BuildHasher as _, RandomState};
+use std::hash::BuildHasher as _;
 use std::sync::Arc;
-use std::time::Duration;
 use tim_core::conversation::RoomOperation;
 use tim_core::id::{AccountId, RoomId};
-use tim_core::rate::{Meter, Rate};
+use tim_core::rate::Rate;
 use tim_node_runtime::clock;
-use tim_node_runtime::expiring::ExpiringCache;
 use tim_store::Listed;
 
 /// The longest text of a notice.
 const NOTICE_BYTES_MAX: usize = 1 << 10;
 /// The largest encoded presence that a non-friend receives.
 pub(crate) const PRESENCE_BYTES_MAX: usize = 8 << 10;
-/// The most pairs whose rate is tracked.
-const PAIRS_MAX: u64 = 100_000;
-/// A meter restarts after this time, which allows one more burst.
-const METER_LIFETIME: Duration = Duration::from_mins(10);
-
-/// The rates of relationship changes, by a hash of the sender and the account or room that it addresses.
-#[derive(Debug)]
-pub(crate) struct RelationshipRates {
-    hasher: RandomState,
-    meters: ExpiringCache<u64, Arc<Mutex<Meter>>>,
-}
-
-impl Default for RelationshipRates {
-    fn default() -> Self {
-        Self {
-            hasher: RandomState::new(),
-            meters: ExpiringCache::new(PAIRS_MAX, METER_LIFETIME),
-        }
-    }
-}
 
 impl Service {
     /// Applies the limits on size, rate and count to a command that needs no friendship or membership. Administrators are

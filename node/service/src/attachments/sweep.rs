@@ -3,8 +3,8 @@
 //! A message is looked up behind its range's fence. If that fails, as during an outage or a cutover, the attachment stays.
 
 use super::{Attachments, attachment_id, report};
+use crate::chat::PAGE_MESSAGES_MAX;
 use crate::error::Error;
-use crate::history::PAGE_MESSAGES_MAX;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::conversation::Entry;

@@ -1,8 +1,9 @@
 //! History with edits and reactions.
 
 use super::{Chat, Visibility, merge_edit};
+use crate::chat::PAGE_MESSAGES_MAX;
 use crate::error::Error;
-use crate::history::{Asked, PAGE_MESSAGES_MAX};
+use crate::history::Asked;
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::tim::stored_message;

@@ -1,7 +1,7 @@
 //! Finds the wakes that would bring a device nothing: their messages have been erased, or their account cannot log in.
 
 use super::positions::Positions;
-use crate::history::PAGE_MESSAGES_MAX;
+use crate::chat::PAGE_MESSAGES_MAX;
 use std::collections::HashSet;
 use tim_catalogue::Report;
 use tim_core::conversation::Entry;

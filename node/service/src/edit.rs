@@ -1,0 +1,31 @@
+//! Applies an edit to a message.
+
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use tim_node_runtime::session::Envelope;
+use tim_wire::TimMessage;
+
+/// An edit cannot change the keys of `extend` with this prefix.
+pub(crate) const RESERVED_PREFIX: &str = "tim.";
+
+/// Returns a message with the content of its edit.
+pub fn merge_edit(original: TimMessage, edit: TimMessage) -> TimMessage {
+    let kept = original.extend.into_iter().flatten();
+    let kept = kept.filter(|(key, _)| key.starts_with(RESERVED_PREFIX));
+    let replaced = edit.extend.into_iter().flatten();
+    let replaced = replaced.filter(|(key, _)| !key.starts_with(RESERVED_PREFIX));
+    let extend: BTreeMap<_, _> = kept.chain(replaced).collect();
+    TimMessage {
+        data_string: edit.data_string,
+        data_binary: edit.data_binary,
+        extend: (!extend.is_empty()).then_some(extend),
+        ..original
+    }
+}
+
+/// [`merge_edit`] for stored bodies.
+pub(crate) fn merge_stored_edit(original: &Bytes, edit: &Bytes) -> Option<Bytes> {
+    let envelope = Envelope::open(original).ok()?;
+    let edit = Envelope::open(edit).ok()?.message().ok()?;
+    Some(envelope.with_content(merge_edit(envelope.clone().message().ok()?, edit)))
+}
