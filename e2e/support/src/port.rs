@@ -2,10 +2,10 @@
 
 use anyhow::{Context as _, Result, bail};
 use std::fs::File;
-use std::net::{TcpListener, UdpSocket};
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
+use tokio::net::TcpSocket;
 
 /// Below the ephemeral range and the range in which `tim up` picks at random, so neither takes a reserved port.
 const PORTS: Range<u16> = 10_000..20_000;
@@ -30,11 +30,50 @@ pub fn free_port() -> Result<u16> {
     counter.read_at(&mut next, 0)?;
     let next = u16::from_le_bytes(next).clamp(PORTS.start, PORTS.end);
     for port in (next..PORTS.end).chain(PORTS.start..next) {
-        let address = ("127.0.0.1", port);
-        if TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok() {
+        if is_free(port)? {
             counter.write_all_at(&(port + 1).to_le_bytes(), 0)?;
             return Ok(port);
         }
     }
     bail!("no port of 127.0.0.1 is free in {PORTS:?}")
+}
+
+/// Checks a port without blocking it for its next user.
+///
+/// A process that another thread starts shares every socket until its `exec`. A probe that listens, or binds for UDP,
+/// could therefore outlive this call and keep the port.
+fn is_free(port: u16) -> Result<bool> {
+    let probe = TcpSocket::new_v4()?;
+    probe.set_reuseaddr(true)?;
+    let udp_sockets = std::fs::read_to_string("/proc/net/udp")?;
+    let is_free_for_udp = !udp_sockets.contains(&format!(":{port:04X} "));
+    Ok(is_free_for_udp && probe.bind(([127, 0, 0, 1], port).into()).is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::{TcpListener, UdpSocket};
+    use std::process::Command;
+
+    #[test]
+    fn port_in_use_is_not_free() {
+        let tcp = TcpListener::bind(("127.0.0.1", free_port().unwrap())).unwrap();
+        let udp = UdpSocket::bind(("127.0.0.1", free_port().unwrap())).unwrap();
+        for address in [tcp.local_addr(), udp.local_addr()] {
+            assert!(!is_free(address.unwrap().port()).unwrap());
+        }
+    }
+
+    #[test]
+    fn free_port_can_be_bound_while_processes_start() {
+        let address = ("127.0.0.1", free_port().unwrap());
+        let starter = std::thread::spawn(|| (0..300).all(|_| Command::new("true").status().is_ok()));
+        while !starter.is_finished() {
+            if is_free(address.1).unwrap() {
+                TcpListener::bind(address).unwrap();
+            }
+        }
+        assert!(starter.join().unwrap());
+    }
 }
