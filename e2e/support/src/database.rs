@@ -266,14 +266,8 @@ impl Server {
     /// Sends a signal to the server: `STOP` and `CONT` make it answer nobody for a while, also on connections it has.
     pub fn signal(&self, signal: &str) -> Result<()> {
         let server = self.pid()?;
-        let send = |process: u32| {
-            Command::new("kill")
-                .args(["-s", signal, &process.to_string()])
-                .stderr(Stdio::null())
-                .status()
-        };
-        let status = send(server)?;
-        ensure!(status.success(), "kill -s {signal}: {status}");
+        let send = |process| crate::send_signal(process, signal);
+        ensure!(send(server)?, "send {signal}: the server has ended");
         if matches!(signal, "STOP" | "CONT") {
             // PostgreSQL has a process per connection. One may have ended meanwhile.
             let children = parents()?.into_iter().filter(|(_, parent)| *parent == server);

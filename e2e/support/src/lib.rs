@@ -6,10 +6,12 @@ mod port;
 mod progress;
 mod proxy;
 pub mod push;
+mod signal;
 
 pub use port::free_port;
 pub use progress::{Progress, STALL_LIMIT};
 pub use proxy::Proxy;
+pub use signal::send_signal;
 
 /// A temporary directory for durability tests. `e2e/test-all.sh` puts the default one, `TMPDIR`, in memory.
 pub const DISK_DIRECTORY: &str = "/var/tmp";

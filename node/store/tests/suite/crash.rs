@@ -215,14 +215,7 @@ impl Writer {
     }
 
     fn signal(&self, signal: &str) {
-        let pid = self.process.id().to_string();
-        assert!(
-            Command::new("kill")
-                .args(["-s", signal, &pid])
-                .status()
-                .unwrap()
-                .success()
-        );
+        assert!(tim_test_support::send_signal(self.process.id(), signal).unwrap());
     }
 
     /// Kills the process; what it had said before is still read.
