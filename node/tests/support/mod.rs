@@ -554,6 +554,9 @@ log_filter = "info,tim_node=debug"
         let ids = (self.register(0, one).await, self.register(0, other).await);
         let mut first = self.login(0, one).await;
         let mut second = self.login(0, other).await;
+        // A notice that a login's search finds is held back for seconds, in which a short retention can delete it.
+        first.offline().await;
+        second.offline().await;
         first.add_friend(&ids.1).await;
         second.notice(4).await;
         second.add_friend(&ids.0).await;
