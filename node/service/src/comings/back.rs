@@ -40,6 +40,11 @@ impl Watched {
         if accounts.len() < WATCHED_MAX {
             accounts.insert(account, Watch { cut_off, attempts: 0 });
             self.added.notify_one();
+            if accounts.len() == WATCHED_MAX {
+                tracing::warn!(
+                    "{WATCHED_MAX} accounts are unreachable; further ones will appear offline until they log in again"
+                );
+            }
         }
     }
 }
