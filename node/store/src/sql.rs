@@ -5,6 +5,7 @@
 
 pub(crate) mod admit;
 pub(crate) mod announce;
+pub(crate) mod arrays;
 pub mod connection;
 pub(crate) mod contents;
 pub mod dsn;

@@ -133,7 +133,7 @@ impl Transaction {
         };
         let clause = format!("{conflict} {}", assignments.join(", "));
         while !rows.is_empty() {
-            let rest = rows.split_off(piece(&rows));
+            let rest = rows.split_off(piece(engine, &rows));
             let (insert, values) = table.write(Manner::Merge(""), engine, std::mem::replace(&mut rows, rest));
             self.run(summary("INSERT", table.name), &(insert + &clause), values)
                 .await?;

@@ -6,18 +6,22 @@
 //!
 //! * **Key rows** ([`KeyRows`]): a statement over many keys takes them as one JSON text that every engine unpacks into
 //!   a table, which is joined to the real one.
-//! * **INSERTs** ([`Table::write`]) write up to [`MAX_ROWS_PER_INSERT`] rows at once (see [`piece`]).
+//! * **INSERTs** ([`Table::write`]) write many rows at once (see [`piece`]); on PostgreSQL as [`arrays`].
 
 use std::fmt::Write as _;
 
 use sea_orm::{DbErr, QueryResult, Value};
 
+use super::arrays;
 use crate::dsn::Engine;
 use crate::schema::{Column, Kind, Table};
 
 /// Most rows that one INSERT writes: 256 rows of 10 columns stay under every engine's limit of parameters (SQLite has
 /// the lowest, 32,766).
 pub(crate) const MAX_ROWS_PER_INSERT: usize = 256;
+
+/// The same limit on PostgreSQL, where the number of parameters does not depend on the rows.
+const MAX_ROWS_PER_ARRAY: usize = 2_048;
 
 /// Up to so many rows go into one INSERT, whatever their number.
 pub(crate) const MAX_FEW_ROWS: usize = 16;
@@ -74,6 +78,29 @@ pub(crate) fn key_rows(engine: Engine, columns: &[KeyColumn]) -> String {
             )
         }
     }
+}
+
+/// Returns a FROM item that yields small rows under the alias `k`, and its parameters.
+pub(crate) fn row_source(engine: Engine, columns: &[Column], rows: Vec<Row>) -> (String, Vec<Value>) {
+    if engine == Engine::Postgres {
+        return (
+            format!("({}) AS k", arrays::select(columns)),
+            arrays::values(columns, rows),
+        );
+    }
+    let mut keys = KeyRows::new();
+    for row in rows {
+        keys.row();
+        for cell in &row {
+            match cell {
+                Cell::Number(number) => keys.number(*number),
+                Cell::Bytes(bytes) => keys.bytes(bytes),
+                Cell::Nothing => keys.nothing(),
+            };
+        }
+    }
+    let columns: Vec<KeyColumn> = columns.iter().map(Column::as_key_column).collect();
+    (key_rows(engine, &columns), vec![keys.finish()])
 }
 
 /// Joins a table to key rows so that the keys are read first and the table is searched by them.
@@ -250,11 +277,13 @@ pub(crate) fn read_cell(kind: Kind, result: &QueryResult, index: usize) -> Resul
     })
 }
 
-/// How many of the next rows go into one INSERT: all of a few, else a power of two, so that not many different texts occur,
-/// and not more bytes than [`MAX_INSERT_BYTES`] unless it is a single row.
-pub(crate) fn piece(rows: &[Row]) -> usize {
+/// How many of the next rows go into one INSERT: at most [`MAX_INSERT_BYTES`], unless it is a single row. Where the text depends
+/// on their number, all of a few or else a power of two, so that few statements are prepared.
+pub(crate) fn piece(engine: Engine, rows: &[Row]) -> usize {
     let mut size = MAX_ROWS_PER_INSERT.min(rows.len());
-    if size > MAX_FEW_ROWS && !size.is_power_of_two() {
+    if engine == Engine::Postgres {
+        size = MAX_ROWS_PER_ARRAY.min(rows.len());
+    } else if size > MAX_FEW_ROWS && !size.is_power_of_two() {
         size = size.next_power_of_two() / 2;
     }
     while size > 1 && bytes_of(&rows[..size]) > MAX_INSERT_BYTES {
@@ -292,6 +321,7 @@ impl Table {
     pub(crate) fn write(&self, manner: Manner, engine: Engine, rows: Vec<Row>) -> (String, Vec<Value>) {
         let sources = match engine {
             Engine::Sqlite if self.is_small() => return self.write_small(manner, rows),
+            Engine::Postgres => arrays::select(self.columns),
             _ => self.placeholders(rows.len()),
         };
         let text = match manner {
@@ -308,33 +338,25 @@ impl Table {
             Manner::New => self.insert(&sources),
             Manner::Merge(clause) => format!("{} {clause}", self.insert(&sources)),
         };
-        (text, self.values(rows.into_iter()))
+        match engine {
+            Engine::Postgres => (text, arrays::values(self.columns, rows)),
+            Engine::Sqlite | Engine::MySql => (text, self.values(rows.into_iter())),
+        }
     }
 
     /// Rows without anything large come as key rows, so that there is one text for any number of them: SQLite runs several
     /// statements as one text, and there would be too many different ones to keep.
     fn write_small(&self, manner: Manner, rows: Vec<Row>) -> (String, Vec<Value>) {
-        let columns: Vec<KeyColumn> = self.columns.iter().map(Column::as_key_column).collect();
+        let (source, values) = row_source(Engine::Sqlite, self.columns, rows);
         // Without a condition "ON CONFLICT" would be read as that of a join.
-        let sources = format!("SELECT * FROM {} WHERE true", key_rows(Engine::Sqlite, &columns));
-        let mut keys = KeyRows::new();
-        for row in rows {
-            keys.row();
-            for cell in &row {
-                match cell {
-                    Cell::Number(number) => keys.number(*number),
-                    Cell::Bytes(bytes) => keys.bytes(bytes),
-                    Cell::Nothing => keys.nothing(),
-                };
-            }
-        }
+        let sources = format!("SELECT * FROM {source} WHERE true");
         let text = match manner {
             Manner::Upsert => self.upsert(Engine::Sqlite, &sources),
             Manner::Absent => self.insert_absent(Engine::Sqlite, &sources),
             Manner::New => self.insert(&sources),
             Manner::Merge(clause) => format!("{} {clause}", self.insert(&sources)),
         };
-        (text, vec![keys.finish()])
+        (text, values)
     }
 
     /// `VALUES` with so many rows of parameters.

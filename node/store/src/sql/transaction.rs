@@ -240,7 +240,7 @@ impl Transaction {
         rows.sort_unstable_by(|one, other| one[..table.key_columns].cmp(&other[..table.key_columns]));
         let mut touched = 0;
         while !rows.is_empty() {
-            let piece = piece(&rows);
+            let piece = piece(self.engine(), &rows);
             let rest = rows.split_off(piece);
             let (text, values) = table.write(manner, self.engine(), std::mem::replace(&mut rows, rest));
             let summary = summary("INSERT", table.name);

@@ -36,14 +36,14 @@ fn an_upsert_compares_versions_in_every_dialect() {
         "{postgres}"
     );
     assert!(
-        postgres.contains("VALUES (?,?,?,?,?,?),(?,?,?,?,?,?) ON CONFLICT (slot, conversation)"),
+        postgres.contains("relations, version) ON CONFLICT (slot, conversation)"),
         "{postgres}"
     );
     assert!(
         postgres.ends_with("WHERE excluded.version > tim_conversation.version"),
         "{postgres}"
     );
-    assert_eq!(values.len(), 12);
+    assert_eq!(values.len(), CONVERSATION.columns.len());
     let (mysql, _) = CONVERSATION.write(Manner::Upsert, Engine::MySql, rows(1));
     assert!(
         mysql.ends_with("version = IF(VALUES(version) > version, VALUES(version), version)"),
@@ -73,7 +73,9 @@ fn sqlite_takes_any_number_of_small_rows_by_one_text() {
 #[test]
 fn a_single_large_row_is_a_piece() {
     let rows = vec![vec![Cell::Bytes(vec![0; MAX_INSERT_BYTES + 1])]; 2];
-    assert_eq!(piece(&rows), 1);
+    for engine in [Engine::Postgres, Engine::MySql] {
+        assert_eq!(piece(engine, &rows), 1);
+    }
 }
 
 proptest! {
@@ -83,7 +85,7 @@ proptest! {
         let total = rows.len();
         let mut pieces = Vec::new();
         while !rows.is_empty() {
-            let piece = piece(&rows);
+            let piece = piece(Engine::MySql, &rows);
             prop_assert!(piece <= MAX_FEW_ROWS || piece.is_power_of_two());
             prop_assert!(piece == 1 || piece * bytes <= MAX_INSERT_BYTES);
             rows.drain(..piece);
