@@ -185,6 +185,10 @@ fn formats(node: &Arc<Layers>) {
         &names::STORAGE_ENTRY_SKIPPED,
         one(node, |node| node.databases.store().skipped_entries()),
     );
+    observe_u64_counter(
+        &names::STORAGE_COMMIT_CACHED,
+        one(node, |node| node.databases.store().cached_batches()),
+    );
 }
 
 fn repartition(node: &Arc<Layers>) {

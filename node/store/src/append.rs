@@ -3,9 +3,10 @@
 //! The order inside is that of [`tim_core::conversation`]: fences, conversation rows locked in key order, entries that
 //! are there already, the decision, the writes, the members' cursors. The number of statements depends on neither the
 //! number of conversations nor, but for the size of an INSERT, on the number of messages. Only grants and member lists
-//! take statements of their own.
+//! take statements of their own. On PostgreSQL, ordinary messages skip the reads ([`cached`]).
 
 mod annotations;
+mod cached;
 mod disk_full;
 mod events;
 mod load;
@@ -13,10 +14,11 @@ mod signed;
 mod write;
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::atomic::Ordering;
 
 use tim_core::conversation::{
-    BatchResult, ConversationBatch, ConversationOutcome, Decision, FenceRefusal, Found, KnownEntry,
-    Operation, Replication, RoomMember, Submission, decide,
+    BatchResult, ConversationBatch, ConversationOutcome, ConversationState, Decision, FenceRefusal, Found,
+    KnownEntry, Operation, Replication, RoomMember, Submission, decide,
 };
 use tim_core::feature::Feature;
 use tim_core::id::{ConversationId, DataCenterNumber, Slot};
@@ -48,6 +50,7 @@ pub struct AppendTime {
 }
 
 /// A conversation's batch with what is the same in every attempt: its keys, and the sealed bodies.
+#[derive(Clone)]
 struct Prepared<'a> {
     batch: &'a ConversationBatch,
     slot: Slot,
@@ -57,6 +60,7 @@ struct Prepared<'a> {
     is_signed: bool,
 }
 
+#[derive(Clone)]
 struct PreparedMessage {
     client_key: Option<RowKey>,
     /// The sealed part of its entry; of a room or an event it is made with the decision.
@@ -203,11 +207,16 @@ impl Database {
         now: AppendTime,
     ) -> Result<Vec<ConversationOutcome>, StoreError> {
         let mut transaction = self.begin(Access::Write).await?;
-        let outcomes = transaction.append(prepared, now).await?;
+        let outcomes = transaction.append_cached(prepared, now).await?;
         if outcomes.changed {
             transaction.commit().await?;
         } else {
             transaction.rollback().await;
+        }
+        if let Some(cache) = self.state_cache() {
+            cache.extend(outcomes.states);
+            let count = &self.inner.shared.cached_batches;
+            count.fetch_add(outcomes.cached as u64, Ordering::Relaxed);
         }
         Ok(outcomes.outcomes)
     }
@@ -258,6 +267,10 @@ struct Outcomes {
     outcomes: Vec<ConversationOutcome>,
     /// Whether there is anything to commit.
     changed: bool,
+    /// The states after the commit.
+    states: Vec<(ConversationId, ConversationState)>,
+    /// How many batches were decided on the cache.
+    cached: usize,
 }
 
 impl Transaction {
@@ -300,8 +313,14 @@ impl Transaction {
         if has_signed {
             Box::pin(self.write_signed(std::mem::take(&mut writes.signed))).await?;
         }
+        let states = std::mem::take(&mut writes.states);
         self.write_appended(writes).await?;
-        Ok(Outcomes { outcomes, changed })
+        Ok(Outcomes {
+            outcomes,
+            changed,
+            states,
+            cached: 0,
+        })
     }
 }
 
@@ -423,9 +442,11 @@ impl Locked<'_> {
                     };
                     writes.replication.add(database, peers, one, &decided)?;
                 }
+                let version = state.version;
+                writes.states.push((one.batch.conversation, state));
                 Ok(ConversationOutcome::Done {
                     verdicts,
-                    version: state.version,
+                    version,
                     cursors: at(&loaded.cursors, place).to_vec(),
                 })
             }

@@ -1,5 +1,7 @@
 //! Moving delivered cursors: batched, each conditional on the value its session saw last.
 
+mod conditional;
+
 use std::collections::HashMap;
 
 use sea_orm::{DbErr, QueryResult};
@@ -15,7 +17,7 @@ use crate::projection::{Projection, Selected};
 use crate::queries::Query;
 use crate::replication::{CursorId, Subject};
 use crate::schema::MEMBER;
-use crate::statement::{Cell, KeyColumn, KeyRows, join, key_rows};
+use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
@@ -102,6 +104,19 @@ struct MemberKey {
     class: i8,
 }
 
+impl MemberKey {
+    /// Returns the key's columns, followed by `numbers`.
+    fn row<const N: usize>(&self, numbers: [i64; N]) -> Row {
+        let key = [
+            Cell::Number(i64::from(self.slot.0)),
+            Cell::bytes(&self.conversation),
+            Cell::bytes(&self.account),
+            Cell::Number(i64::from(self.class)),
+        ];
+        key.into_iter().chain(numbers.map(Cell::Number)).collect()
+    }
+}
+
 const HELD_COLUMNS: Projection<3> = Projection([
     Selected::Big("k.place"),
     Selected::Big("m.position"),
@@ -120,9 +135,13 @@ impl Transaction {
             .zip(advances)
             .map(|(key, advance)| (key.slot, advance.epoch))
             .collect();
+        let is_moved = match (self.engine(), rule) {
+            (Engine::Postgres, Rule::Local) => self.move_expected_cursors(advances, &rows, &uses).await?,
+            _ => vec![false; advances.len()],
+        };
         let (admitted, [members]) = self
             .admit_and_read(&uses, Access::Write, |transaction, is_read| {
-                [transaction.member_query(&rows, is_read)]
+                [transaction.member_query(&rows, |place| is_read(place) && !is_moved[place])]
             })
             .await?;
         let held = self.members_held(&rows, &members);
@@ -135,6 +154,10 @@ impl Transaction {
             .map(|(place, admitted)| {
                 admitted?;
                 let (advance, key) = (&advances[place], rows[place]);
+                if is_moved[place] {
+                    moved.push(advance);
+                    return Ok(Advanced::Moved);
+                }
                 let version = match held.get(&key) {
                     Some((position, _)) if !rule.allows(*position, advance) => {
                         return Ok(Advanced::Elsewhere(*position));
@@ -151,16 +174,7 @@ impl Transaction {
             .collect();
         let writes = writes
             .into_iter()
-            .map(|(key, (position, version))| {
-                vec![
-                    Cell::Number(i64::from(key.slot.0)),
-                    Cell::bytes(&key.conversation),
-                    Cell::bytes(&key.account),
-                    Cell::Number(i64::from(key.class)),
-                    Cell::Number(position.0 as i64),
-                    Cell::Number(version),
-                ]
-            })
+            .map(|(key, (position, version))| key.row([position.0 as i64, version]))
             .collect();
         self.upsert(&MEMBER, writes).await?;
         self.owe_cursors(&moved, rule).await?;

@@ -112,6 +112,10 @@ impl Database {
         self.transact(Access::Read, &|mut transaction| {
             Box::pin(async move {
                 let states = transaction.states(conversations).await?;
+                if let Some(cache) = self.state_cache() {
+                    let found = conversations.iter().zip(&states);
+                    cache.extend(found.filter_map(|((id, _), state)| Some((*id, state.clone().ok()?))));
+                }
                 Ok((transaction, states))
             })
         })

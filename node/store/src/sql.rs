@@ -6,6 +6,7 @@
 pub(crate) mod admit;
 pub(crate) mod announce;
 pub(crate) mod arrays;
+pub(crate) mod conditional;
 pub mod connection;
 pub(crate) mod contents;
 pub mod dsn;
@@ -22,6 +23,7 @@ pub(crate) mod queries;
 pub(crate) mod read;
 pub(crate) mod schema;
 pub mod seal;
+pub(crate) mod state_cache;
 pub(crate) mod statement;
 pub mod store;
 pub(crate) mod topology;

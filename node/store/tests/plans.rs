@@ -76,13 +76,15 @@ const WALKS: [&str; 3] = [
     "until_ms > ? AND version > ?",
 ];
 /// Searches that have to use these indexes: with another one they would read a conversation from its beginning.
-const SEARCHES: [(&str, &str); 6] = [
+const SEARCHES: [(&str, &str); 8] = [
     ("message = ? AND erased", "tim_signed_event_message"),
     ("e.mid = k.mid", "tim_event_order"),
     ("e.mid <= ?", "tim_event_order"),
     ("WHERE peer = ? AND kind = ?", "tim_owed_order"),
     ("m.message = k.wanted", "tim_message_key"),
     ("m.client_key = k.wanted", "tim_message_client"),
+    ("m.message = e.message", "tim_message_key"),
+    ("m.client_key = e.client_key", "tim_message_client"),
 ];
 /// No index knows times: a statement with such a condition reads every newer entry.
 const WITHOUT_INDEX: &str = "m.timestamp_ns <=";

@@ -24,6 +24,8 @@ mod append;
 mod attachments;
 #[path = "suite/binding.rs"]
 mod binding;
+#[path = "suite/cached.rs"]
+mod cached;
 #[path = "suite/concurrency.rs"]
 mod concurrency;
 #[path = "suite/connections.rs"]

@@ -1,7 +1,7 @@
 //! What a group commit writes.
 
 use tim_core::conversation::{ConversationState, Entry, EntryKind, RoomMember, Verdict};
-use tim_core::id::{AccountId, ContentHash, MessageKey, Seq, Version};
+use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey, Seq, Version};
 
 use super::Prepared;
 use super::annotations::AnnotationWrites;
@@ -15,7 +15,7 @@ use crate::outbox::Stored;
 use crate::push::NoticeWrites;
 use crate::read;
 use crate::schema::{CONVERSATION, KEY_EPOCH, LANE, MESSAGE, OUTBOX, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
-use crate::statement::{Cell, Row};
+use crate::statement::{Cell, Manner, Row};
 use crate::store::Database;
 use crate::transaction::Transaction;
 
@@ -34,6 +34,8 @@ pub(super) struct Writes {
     pub(super) replication: EventWrites,
     pub(super) signed: SignedWrites,
     pub(super) notices: NoticeWrites,
+    /// For the cache.
+    pub(super) states: Vec<(ConversationId, ConversationState)>,
 }
 
 impl Writes {
@@ -229,6 +231,16 @@ fn entry_row(one: &Prepared<'_>, columns: Columns, version: Version) -> Row {
 }
 
 impl Transaction {
+    /// Writes the rest of a commit whose conversations are updated already, and whose entries are known to be new.
+    pub(super) async fn write_behind_heads(&mut self, mut writes: Writes) -> Result<(), StoreError> {
+        self.note_changes(&CONVERSATION, &std::mem::take(&mut writes.again));
+        let entries = std::mem::take(&mut writes.entries);
+        self.note_changes(&MESSAGE, &entries);
+        // Without a conflict clause, which would search each index twice.
+        self.write(&MESSAGE, entries, Manner::New).await?;
+        Box::pin(self.write_appended(writes)).await
+    }
+
     pub(super) async fn write_appended(&mut self, writes: Writes) -> Result<(), StoreError> {
         // Where one is there all the same, somebody made it since we looked, or the second net has caught something: it is
         // decided anew.

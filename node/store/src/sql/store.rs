@@ -20,6 +20,7 @@ use crate::keys::{RowKey, StorageKeys};
 use crate::seal::{MAX_SEALED_BYTES, Place, Unsealable};
 use crate::sql::announce::Announce;
 use crate::sql::key_state::KeyState;
+use crate::sql::state_cache::StateCache;
 use crate::sql::topology::Topology;
 use crate::statement::placeholders;
 use crate::transaction::{Summary, count};
@@ -53,6 +54,8 @@ pub(crate) struct Shared {
     /// The newest key generation that any database has shown as active.
     pub(crate) ticket_key: AtomicU32,
     pub(crate) skipped_entries: AtomicU64,
+    state_cache: StateCache,
+    pub(crate) cached_batches: AtomicU64,
     pub(crate) topology: RwLock<Option<Arc<Topology>>>,
     pub(crate) federation: OnceLock<Arc<Identity>>,
     pub(crate) merge_edit: OnceLock<MergeEdit>,
@@ -134,6 +137,8 @@ impl Store {
             features: FeatureGate::default(),
             ticket_key: AtomicU32::new(1),
             skipped_entries: AtomicU64::default(),
+            state_cache: StateCache::default(),
+            cached_batches: AtomicU64::default(),
             topology: RwLock::default(),
             federation: OnceLock::new(),
             merge_edit: OnceLock::new(),
@@ -154,6 +159,12 @@ impl Store {
     #[must_use]
     pub fn skipped_entries(&self) -> u64 {
         self.shared.skipped_entries.load(Ordering::Relaxed)
+    }
+
+    /// Returns how often a commit has stored a conversation's messages without reading the conversation.
+    #[must_use]
+    pub fn cached_batches(&self) -> u64 {
+        self.shared.cached_batches.load(Ordering::Relaxed)
     }
 
     /// Calls [`Self::add`] with the default limits for each database.
@@ -339,6 +350,12 @@ impl Database {
             }
             _ => self.corrupt(place.table, error.reason()),
         })
+    }
+
+    /// Only PostgreSQL commits from the cache, and only without other data centres, whose events need more state.
+    pub(crate) fn state_cache(&self) -> Option<&StateCache> {
+        let is_used = self.engine() == Engine::Postgres && self.topology().is_none();
+        is_used.then_some(&self.inner.shared.state_cache)
     }
 
     pub(crate) fn features(&self) -> &FeatureGate {

@@ -18,7 +18,7 @@ on_every_engine!(
     a_refused_retry_raises_the_version,
     the_number_of_statements_does_not_grow_with_the_batch,
     a_large_batch_is_stored_whole,
-    cursors_come_with_the_outcome,
+    cursors_come_with_a_commit_that_reads,
     large_messages_are_stored_and_too_large_ones_refused,
     a_dropped_append_leaves_all_or_nothing_and_can_be_repeated,
     an_erased_message_leaves_its_place_and_nothing_else,
@@ -238,7 +238,7 @@ async fn a_large_batch_is_stored_whole(engine: Engine) {
     assert_eq!(last[499].body.as_ref(), 1_110_u32.to_be_bytes());
 }
 
-async fn cursors_come_with_the_outcome(engine: Engine) {
+async fn cursors_come_with_a_commit_that_reads(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -252,7 +252,8 @@ async fn cursors_come_with_the_outcome(engine: Engine) {
         to: Seq(2),
     };
     database.advance_cursors(&[advance]).await.unwrap();
-    let outcome = append_one(&database, pair.batch(2, vec![pair.message(b"text")])).await;
+    let without_cache = fresh.node().await;
+    let outcome = append_one(&without_cache, pair.batch(2, vec![pair.message(b"text")])).await;
     let ConversationOutcome::Done { cursors, .. } = outcome else {
         panic!("{outcome:?}")
     };

@@ -1,13 +1,16 @@
 //! The group commit against a model: the pure decision over plain memory must say the same, batch after batch.
 
+use std::cell::Cell;
 use std::collections::HashMap;
 
 use proptest::prelude::*;
+use proptest::test_runner::{TestRng, TestRunner};
 use tim_core::conversation::{
     Annotations, ConversationBatch, ConversationOutcome, ConversationState, Decision, EntryKind, Found,
     KnownEntry, Operation, RoomMember, RoomOperation, Submission, Verdict, concerned, decide,
 };
 use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey, Mid, Seq, Version};
+use tim_store::Store;
 
 use crate::room::Room;
 use crate::support::{Engine, Fresh, NOW_NS, Pair, submission};
@@ -36,9 +39,9 @@ fn operation() -> impl Strategy<Value = Operation> {
     ]
 }
 
-fn sent() -> impl Strategy<Value = Sent> {
+fn sent(keys: u8, operation: impl Strategy<Value = Operation>) -> impl Strategy<Value = Sent> {
     let client_id = prop::option::weighted(0.4, 1_i64..4);
-    (0_u8..24, any::<bool>(), operation(), client_id, 0_u8..2, 1_u32..4).prop_map(
+    (0..keys, any::<bool>(), operation, client_id, 0_u8..2, 1_u32..4).prop_map(
         |(key, by_other, operation, client_id, content, attempt)| Sent {
             key,
             by_other,
@@ -52,8 +55,21 @@ fn sent() -> impl Strategy<Value = Sent> {
 
 /// Per batch: which conversations, what is sent to each, and whether the home believes in a stale version.
 fn batches() -> impl Strategy<Value = Vec<Vec<(Vec<Sent>, bool)>>> {
-    let of_one = (prop::collection::vec(sent(), 0..4), prop::bool::weighted(0.1));
+    let of_one = (
+        prop::collection::vec(sent(24, operation()), 0..4),
+        prop::bool::weighted(0.1),
+    );
     prop::collection::vec(prop::collection::vec(of_one, 3), 1..8)
+}
+
+/// Long histories in which most batches can be decided on a cached state.
+fn mostly_messages() -> impl Strategy<Value = Vec<Vec<(Vec<Sent>, bool)>>> {
+    let operation = prop_oneof![3 => Just(Operation::Message), 1 => operation()];
+    let of_one = (
+        prop::collection::vec(sent(64, operation), 1..3),
+        prop::bool::weighted(0.1),
+    );
+    prop::collection::vec(prop::collection::vec(of_one, 3), 60)
 }
 
 #[derive(Default)]
@@ -160,53 +176,95 @@ fn in_room(room: &Room, mut made: Submission, sent: &Sent) -> Submission {
     made
 }
 
+/// Runs the batches on two nodes in turn, so that each finds its cache stale. Returns how many the caches have decided.
+async fn compare(engine: Engine, batches: &[Vec<(Vec<Sent>, bool)>]) -> Result<u64, TestCaseError> {
+    let fresh = Fresh::new(engine).await;
+    fresh.node().await.close().await;
+    let (stores, nodes): (Vec<_>, Vec<_>) = (0..2).map(|_| fresh.raw_node()).unzip();
+    let room = Room::named("room");
+    let mut pairs = ["x", "y", "z"].map(|name| Pair::new("hub", name));
+    pairs[2].id = room.conversation;
+    let mut model = Model::default();
+    for (round, batch) in batches.iter().enumerate() {
+        let now_ns = NOW_NS - i64::try_from(round % 3).unwrap();
+        let batches: Vec<ConversationBatch> = pairs
+            .iter()
+            .zip(batch)
+            .map(|(pair, (sent, stale))| {
+                let version = model
+                    .states
+                    .get(&pair.id)
+                    .map_or(Version(0), |state| state.version);
+                let version = if *stale { version.0 + 1 } else { version.0 };
+                let made = sent.iter().map(|sent| match made(pair, sent) {
+                    submission if pair.id == room.conversation => in_room(&room, submission, sent),
+                    submission => submission,
+                });
+                pair.batch(version, made.collect())
+            })
+            .collect();
+        let database = &nodes[round / 3 % nodes.len()];
+        let outcomes = database.append(&batches, now_ns).await.unwrap();
+        for (batch, outcome) in batches.iter().zip(outcomes) {
+            match (model.append(batch, now_ns), outcome) {
+                (Decision::Conflict { known }, ConversationOutcome::Conflict { known: found }) => {
+                    prop_assert_eq!(known, found);
+                }
+                (
+                    Decision::Apply { verdicts, state, .. },
+                    ConversationOutcome::Done {
+                        verdicts: found,
+                        version,
+                        ..
+                    },
+                ) => {
+                    prop_assert_eq!(verdicts, found);
+                    prop_assert_eq!(state.version, version);
+                }
+                (expected, found) => prop_assert!(false, "{:?} / {:?}", expected, found),
+            }
+        }
+    }
+    for database in nodes {
+        database.close().await;
+    }
+    Ok(stores.iter().map(Store::cached_batches).sum())
+}
+
+fn block_on<T>(future: impl Future<Output = T>) -> T {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.unwrap().block_on(future)
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 
     #[test]
     fn the_store_decides_as_the_model_does(batches in batches()) {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        runtime.block_on(async {
-            let fresh = Fresh::new(Engine::Sqlite).await;
-            let database = fresh.node().await;
-            let room = Room::named("room");
-            let mut pairs = ["x", "y", "z"].map(|name| Pair::new("hub", name));
-            pairs[2].id = room.conversation;
-            let mut model = Model::default();
-            for (round, batch) in batches.iter().enumerate() {
-                let now_ns = NOW_NS - round as i64 % 3;
-                let batches: Vec<ConversationBatch> = pairs
-                    .iter()
-                    .zip(batch)
-                    .map(|(pair, (sent, stale))| {
-                        let version = model.states.get(&pair.id).map_or(Version(0), |state| state.version);
-                        let version = if *stale { version.0 + 1 } else { version.0 };
-                        let made = sent.iter().map(|sent| match made(pair, sent) {
-                            submission if pair.id == room.conversation => in_room(&room, submission, sent),
-                            submission => submission,
-                        });
-                        pair.batch(version, made.collect())
-                    })
-                    .collect();
-                let outcomes = database.append(&batches, now_ns).await.unwrap();
-                for (batch, outcome) in batches.iter().zip(outcomes) {
-                    match (model.append(batch, now_ns), outcome) {
-                        (Decision::Conflict { known }, ConversationOutcome::Conflict { known: found }) => {
-                            prop_assert_eq!(known, found);
-                        }
-                        (
-                            Decision::Apply { verdicts, state, .. },
-                            ConversationOutcome::Done { verdicts: found, version, .. },
-                        ) => {
-                            prop_assert_eq!(verdicts, found);
-                            prop_assert_eq!(state.version, version);
-                        }
-                        (expected, found) => prop_assert!(false, "{:?} / {:?}", expected, found),
-                    }
-                }
-            }
-            database.close().await;
-            Ok(())
-        })?;
+        block_on(compare(Engine::Sqlite, &batches))?;
     }
+}
+
+#[test]
+fn commits_from_the_cache_decide_as_the_model_does() {
+    let config = ProptestConfig {
+        cases: 6,
+        max_shrink_iters: 50,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    };
+    let random = TestRng::deterministic_rng(config.rng_algorithm);
+    let cached = Cell::new(0);
+    let run = |batches: Vec<_>| {
+        cached.set(cached.get() + block_on(compare(Engine::Postgres, &batches))?);
+        Ok(())
+    };
+    TestRunner::new_with_rng(config, random)
+        .run(&mostly_messages(), run)
+        .unwrap();
+    assert!(
+        cached.get() >= 30,
+        "only {} batches were decided on a cache",
+        cached.get()
+    );
 }

@@ -754,6 +754,16 @@ pub static STORAGE_ENTRY_SKIPPED: Metric = Metric {
     stability: Stability::Development,
 };
 
+/// `tim.storage.commit.cached`
+pub static STORAGE_COMMIT_CACHED: Metric = Metric {
+    name: "tim.storage.commit.cached",
+    unit: "{conversation}",
+    kind: MetricKind::Counter,
+    description: "conversations whose messages a commit stored in PostgreSQL without reading their state",
+    attributes: &[],
+    stability: Stability::Development,
+};
+
 /// `tim.drain.session.remaining`
 pub static DRAIN_SESSION_REMAINING: Metric = Metric {
     name: "tim.drain.session.remaining",
@@ -1005,6 +1015,7 @@ pub static METRICS: &[&Metric] = &[
     &STORAGE_KEY_ROWS,
     &STORAGE_COMMIT_DURATION,
     &STORAGE_COMMIT_BATCH_SIZE,
+    &STORAGE_COMMIT_CACHED,
     &DATABASE_REACHABLE,
     &FEATURE_LEVEL,
     &FEATURE_LEVEL_SUPPORTED,

@@ -1,0 +1,225 @@
+//! Commits ordinary messages to PostgreSQL without reading their conversations first.
+//!
+//! The decision is made on the cached state. One statement then moves each head, if the row still equals that state and no
+//! message is stored already. Every other conversation is loaded and decided again in the same transaction.
+
+use std::sync::LazyLock;
+
+use tim_core::conversation::{
+    ConversationOutcome, ConversationState, Decision, Found, Operation, Submission, Verdict, decide,
+};
+
+use super::write::Writes;
+use super::{AppendTime, Outcomes, Prepared};
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::read;
+use crate::schema::{CONVERSATION, Column, Kind};
+use crate::sql::arrays;
+use crate::sql::conditional::{ConditionalUpdate, INDEX, parameter};
+use crate::statement::{Cell, Row};
+use crate::store::Database;
+use crate::transaction::Transaction;
+
+/// Compares the whole row: after a failover that lost commits, a version can stand for another state.
+static MOVE_HEADS: ConditionalUpdate = ConditionalUpdate {
+    table: &CONVERSATION,
+    columns: &[
+        parameter("slot", Kind::Int),
+        parameter("conversation", Kind::Key),
+        parameter("version", Kind::Big),
+        parameter("head", Kind::Big),
+        parameter("last_timestamp_ns", Kind::Big),
+        parameter("relations", Kind::Small),
+        parameter("new_head", Kind::Big),
+        parameter("new_timestamp_ns", Kind::Big),
+        INDEX,
+    ],
+    assignments: "version = k.version + 1, head = k.new_head, last_timestamp_ns = k.new_timestamp_ns",
+    condition: "t.version = k.version AND t.head = k.head AND t.last_timestamp_ns = k.last_timestamp_ns \
+        AND t.relations = k.relations",
+};
+
+/// What identifies a message that is sent again: its client key or, without one, its message key.
+const MESSAGE_KEYS: [Column; 4] = [
+    INDEX,
+    parameter("conversation", Kind::Key),
+    parameter("message", Kind::Key),
+    parameter("client_key", Kind::KeyOptional),
+];
+
+/// A duplicate that commits after the statement's snapshot has raised the version. The subqueries are scalar, because
+/// PostgreSQL may run `EXISTS` by hashing the whole table.
+static TEXT: LazyLock<String> = LazyLock::new(|| {
+    let stored = |column: &str| {
+        format!(
+            "(SELECT 1 FROM tim_message m WHERE m.conversation = e.conversation AND m.{column} = e.{column})"
+        )
+    };
+    MOVE_HEADS.text(&format!(
+        " AND k.index NOT IN (SELECT e.index FROM ({keys}) AS e \
+         WHERE CASE WHEN e.client_key IS NULL THEN {by_message} ELSE {by_client} END IS NOT NULL)",
+        keys = arrays::select(&MESSAGE_KEYS),
+        by_message = stored("message"),
+        by_client = stored("client_key"),
+    ))
+});
+
+/// A decision that holds if the cached state is current.
+struct Tentative {
+    index: usize,
+    before: ConversationState,
+    after: ConversationState,
+    verdicts: Vec<Verdict>,
+}
+
+impl Tentative {
+    fn row(&self, one: &Prepared<'_>) -> Row {
+        let Self { before, after, .. } = self;
+        vec![
+            Cell::Number(i64::from(one.slot.0)),
+            Cell::bytes(&one.conversation),
+            Cell::Number(before.version.0.cast_signed()),
+            Cell::Number(before.head.0.cast_signed()),
+            Cell::Number(before.last_timestamp_ns),
+            Cell::Number(i64::from(
+                i16::from(before.relations.to_byte()) | read::flags(before),
+            )),
+            Cell::Number(after.head.0.cast_signed()),
+            Cell::Number(after.last_timestamp_ns),
+            Cell::Number(self.index as i64),
+        ]
+    }
+
+    fn message_keys<'a>(&self, one: &'a Prepared<'_>) -> impl Iterator<Item = Row> + use<'a> {
+        let (index, conversation) = (self.index as i64, one.conversation);
+        let messages = one.batch.submissions.iter().zip(&one.messages);
+        messages.map(move |(submission, message)| {
+            vec![
+                Cell::Number(index),
+                Cell::bytes(&conversation),
+                Cell::bytes(&submission.key.0),
+                message.client_key.map_or(Cell::Nothing, |key| Cell::bytes(&key)),
+            ]
+        })
+    }
+}
+
+/// Whether storing it changes nothing but the head of its conversation.
+fn is_ordinary(submission: &Submission) -> bool {
+    use Operation::{Application, Message, System};
+    matches!(submission.operation, Message | Application | System)
+        && submission.replicated.is_none()
+        && submission.federated.is_none()
+}
+
+impl Database {
+    /// Never rejects: only the database can tell that a message is not a retry of a stored one.
+    fn decide_on_cache(&self, index: usize, one: &Prepared<'_>, now: AppendTime) -> Option<Tentative> {
+        let before = self.state_cache()?.take(&one.batch.conversation)?;
+        if !one
+            .batch
+            .submissions
+            .iter()
+            .all(|submission| is_ordinary(submission))
+        {
+            return None;
+        }
+        let is_stored = |verdict: &Verdict| matches!(verdict, Verdict::Store { .. });
+        match decide(&before, Found::default(), one.batch, now.wall_ns) {
+            Decision::Apply {
+                verdicts,
+                state: after,
+                changed: true,
+                ..
+            } if verdicts.iter().all(is_stored) => Some(Tentative {
+                index,
+                before,
+                after,
+                verdicts,
+            }),
+            _ => None,
+        }
+    }
+}
+
+impl Transaction {
+    /// Stores the batches that the cache can decide, and the others through [`Self::append`].
+    pub(super) async fn append_cached(
+        &mut self,
+        prepared: &[Prepared<'_>],
+        now: AppendTime,
+    ) -> Result<Outcomes, StoreError> {
+        let confirmed = self.move_heads(prepared, now).await?;
+        if confirmed.is_empty() {
+            return Box::pin(self.append(prepared, now)).await;
+        }
+        let mut decided = vec![None; prepared.len()];
+        let (mut writes, mut states) = (Writes::default(), Vec::with_capacity(prepared.len()));
+        let cached = confirmed.len();
+        for Tentative {
+            index,
+            before,
+            after,
+            verdicts,
+        } in confirmed
+        {
+            let (database, one) = (&self.database, &prepared[index]);
+            writes.add(database, one, &verdicts, &after, Some(&before))?;
+            writes.announce(database, one, &verdicts, &after)?;
+            let decision = (verdicts.as_slice(), &after);
+            writes.notices.add(database, one.batch, decision, now.wall_ns)?;
+            decided[index] = Some(ConversationOutcome::Done {
+                verdicts,
+                version: after.version,
+                cursors: Vec::new(),
+            });
+            states.push((one.batch.conversation, after));
+        }
+        self.write_behind_heads(writes).await?;
+        let others = prepared.iter().zip(&decided).filter(|(_, done)| done.is_none());
+        let others: Vec<Prepared<'_>> = others.map(|(one, _)| one.clone()).collect();
+        let mut loaded = Vec::new().into_iter();
+        if !others.is_empty() {
+            let others = Box::pin(self.append(&others, now)).await?;
+            states.extend(others.states);
+            loaded = others.outcomes.into_iter();
+        }
+        let outcomes = decided
+            .into_iter()
+            .filter_map(|done| done.or_else(|| loaded.next()));
+        Ok(Outcomes {
+            outcomes: outcomes.collect(),
+            changed: true,
+            states,
+            cached,
+        })
+    }
+
+    /// Returns the decisions that the database has confirmed. Their conversations are locked and updated.
+    async fn move_heads(
+        &mut self,
+        prepared: &[Prepared<'_>],
+        now: AppendTime,
+    ) -> Result<Vec<Tentative>, StoreError> {
+        let decide = |(index, one)| self.database.decide_on_cache(index, one, now);
+        let mut decisions: Vec<Tentative> = prepared.iter().enumerate().filter_map(decide).collect();
+        if decisions.is_empty() {
+            return Ok(decisions);
+        }
+        let uses: Vec<_> = prepared.iter().map(|one| (one.slot, one.batch.epoch)).collect();
+        let admitted = self.admit(&uses, Access::Write).await?;
+        decisions.retain(|decision| admitted[decision.index].is_ok());
+        let (mut rows, mut keys) = (Vec::with_capacity(decisions.len()), Vec::new());
+        for decision in &decisions {
+            rows.push(decision.row(&prepared[decision.index]));
+            keys.extend(decision.message_keys(&prepared[decision.index]));
+        }
+        let keys = arrays::values(&MESSAGE_KEYS, keys);
+        let is_moved = self
+            .update_if((&MOVE_HEADS, &TEXT), rows, keys, prepared.len())
+            .await?;
+        decisions.retain(|decision| is_moved[decision.index]);
+        Ok(decisions)
+    }
+}

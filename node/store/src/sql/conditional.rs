@@ -1,0 +1,73 @@
+//! Compare-and-set for many rows in one PostgreSQL statement.
+
+use sea_orm::Value;
+
+use super::arrays;
+use crate::error::StoreError;
+use crate::schema::{Column, Kind, Table};
+use crate::statement::Row;
+use crate::transaction::{Transaction, summary};
+
+/// The last column of a [`ConditionalUpdate`]: the caller's number for the row.
+pub(crate) const INDEX: Column = parameter("index", Kind::Int);
+
+pub(crate) const fn parameter(name: &'static str, kind: Kind) -> Column {
+    Column { name, kind }
+}
+
+/// An `UPDATE` of a table `t` from parameter rows `k`.
+pub(crate) struct ConditionalUpdate {
+    pub(crate) table: &'static Table,
+    /// The columns of `k`: the table's key, any others, and [`INDEX`].
+    pub(crate) columns: &'static [Column],
+    pub(crate) assignments: &'static str,
+    pub(crate) condition: &'static str,
+}
+
+impl ConditionalUpdate {
+    /// Returns the statement. `more` is appended to the condition.
+    pub(crate) fn text(&self, more: &str) -> String {
+        let key = self.table.key().iter();
+        let key: Vec<String> = key.map(|column| format!("t.{0} = k.{0}", column.name)).collect();
+        format!(
+            "WITH updated AS (UPDATE {table} t SET {assignments} FROM ({rows}) AS k \
+             WHERE {key} AND {condition}{more} RETURNING k.index) \
+             SELECT coalesce(array_agg(index), '{{}}') FROM updated",
+            table = self.table.name,
+            assignments = self.assignments,
+            rows = arrays::select(self.columns),
+            key = key.join(" AND "),
+            condition = self.condition,
+        )
+    }
+}
+
+impl Transaction {
+    /// Runs a [`ConditionalUpdate::text`], locking rows in key order. Returns for each index below `count` whether its row
+    /// was updated. Keys must be distinct. `more` are the parameters of the appended condition.
+    pub(crate) async fn update_if(
+        &self,
+        (update, text): (&ConditionalUpdate, &str),
+        mut rows: Vec<Row>,
+        more: Vec<Value>,
+        count: usize,
+    ) -> Result<Vec<bool>, StoreError> {
+        let mut is_updated = vec![false; count];
+        if rows.is_empty() {
+            return Ok(is_updated);
+        }
+        rows.sort_unstable();
+        let mut values = arrays::values(update.columns, rows);
+        values.extend(more);
+        for row in self
+            .rows(summary("UPDATE", update.table.name), text, values)
+            .await?
+        {
+            let indexes = row.try_get_by_index::<Vec<i32>>(0);
+            for index in indexes.map_err(|error| self.database.error(error))? {
+                is_updated[index.unsigned_abs() as usize] = true;
+            }
+        }
+        Ok(is_updated)
+    }
+}
