@@ -8,6 +8,7 @@ use tim_catalogue::{Report, node as causes};
 use tim_cluster::control::OutageDetector;
 use tim_cluster::links::Handshaker;
 use tim_cluster::membership::{MemberState, Members, MembershipEvent};
+use tim_core::feature::Feature;
 use tim_core::session;
 use tim_node_runtime::board::{Effect, Place};
 use tim_node_runtime::clock::JumpDetector;
@@ -18,6 +19,8 @@ use tokio::sync::mpsc;
 
 /// How often clock, certificate and control group are looked at.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the feature level is checked while it keeps homes from being grouped.
+const LEVEL_INTERVAL: Duration = Duration::from_millis(500);
 /// A jump of the clock is shown for this long.
 const CLOCK_SHOWN: Duration = Duration::from_secs(60);
 /// Expired login tokens and blocks are swept this often, by one node after the other.
@@ -34,26 +37,32 @@ pub(crate) async fn members(node: Arc<Layers>) {
     let mut members = node.members.clone();
     loop {
         let present = members.borrow_and_update().clone();
-        view_of(&node, &present);
-        if members.changed().await.is_err() {
-            return;
+        let groups_homes = node.databases.store().features().enables(Feature::GroupedHomes);
+        view_of(&node, &present, groups_homes);
+        tokio::select! {
+            changed = members.changed() => if changed.is_err() {
+                return;
+            },
+            () = tokio::time::sleep(LEVEL_INTERVAL), if !groups_homes => {}
         }
     }
 }
 
-fn view_of(node: &Layers, members: &Members) {
+fn view_of(node: &Layers, members: &Members, groups_homes: bool) {
     let known = members.clone();
     node.peers.keep_only(|name| known.get(name).is_some());
     node.streams.keep_only(|name| known.get(name).is_some());
     let before = node.view.load_full();
-    if *before == *members.view() {
+    let connections = node.config.storage.connections_per_node(members.nodes().len());
+    node.databases.limit_connections(connections);
+    let view = Arc::new(members.view().clone().with_grouped_homes(groups_homes));
+    if before == view {
         return;
     }
-    let view = Arc::new(members.view().clone());
     node.view.store(Arc::clone(&view));
     node.engine.post(Input::View(Arc::clone(&view)));
     if before.hash() == view.hash() {
-        // One that was on its way out has gone: its sessions are forgotten, and nobody's place changes.
+        // The serving nodes are the same, so no session has to register again.
         return;
     }
     node.streams.view_changed(view);

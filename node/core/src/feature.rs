@@ -32,6 +32,8 @@ pub enum Feature {
     WebhookReferences,
     /// A home refuses submissions that a full disk rejects, instead of retrying them.
     DiskFullRefusal,
+    /// The homes of a database server's conversations are on few nodes.
+    GroupedHomes,
 }
 
 impl Feature {
@@ -45,9 +47,11 @@ impl Feature {
             | Self::Messenger
             | Self::Privacy
             | Self::Federation => FeatureLevel(2),
-            Self::UnchangedRequests | Self::Convergence | Self::WebhookReferences | Self::DiskFullRefusal => {
-                FeatureLevel(3)
-            }
+            Self::UnchangedRequests
+            | Self::Convergence
+            | Self::WebhookReferences
+            | Self::DiskFullRefusal
+            | Self::GroupedHomes => FeatureLevel(3),
         }
     }
 }

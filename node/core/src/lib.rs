@@ -40,6 +40,7 @@ pub mod feature;
 #[cfg(test)]
 mod fixture;
 pub mod home;
+pub mod homes;
 pub mod id;
 pub mod inbox;
 pub mod map;

@@ -2,16 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::id::{ConversationId, DatabaseName, Epoch, NodeName, Slot};
+use crate::id::{DatabaseName, Epoch, Slot};
 use crate::placement::{self, SLOT_COUNT};
-use crate::view::View;
 
 /// How the homes of a range's conversations are chosen. All nodes must agree, so it is part of the map.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HomePlacement {
     /// All conversations of the database share one home: for SQLite, which has one writer.
     PerDatabase,
-    /// Every conversation has its own home.
+    /// Conversations are spread over the database's writers; see [`crate::homes`].
     PerConversation,
 }
 
@@ -157,17 +156,6 @@ impl PartitionMap {
             }
         }
         found
-    }
-
-    /// The home of a conversation in a view; `None` only for an empty view.
-    #[must_use]
-    pub fn home<'a>(&self, conversation: &ConversationId, view: &'a View) -> Option<&'a NodeName> {
-        let range = self.range_of_id(&conversation.0);
-        let best = match range.homes {
-            HomePlacement::PerDatabase => placement::best(range.database.as_bytes(), view),
-            HomePlacement::PerConversation => placement::best(&conversation.0, view),
-        };
-        best.map(|node| &node.name)
     }
 
     /// The map after the range of `at` was split there and the upper part moved to `database`.

@@ -174,7 +174,7 @@ fn digest(parts: &[&[u8]]) -> ConversationId {
 }
 
 /// Ties go to the smaller name, so that every node decides alike.
-fn highest<'a>(key: &[u8], nodes: impl Iterator<Item = &'a NodeInfo>) -> Option<&'a NodeInfo> {
+pub(crate) fn highest<'a>(key: &[u8], nodes: impl Iterator<Item = &'a NodeInfo>) -> Option<&'a NodeInfo> {
     nodes
         .map(|node| (score(key, &node.name), node))
         .max_by(|(a, one), (b, other)| a.cmp(b).then_with(|| other.name.cmp(&one.name)))

@@ -32,6 +32,9 @@ pub struct View {
     #[serde(default)]
     leaving: Vec<NodeName>,
     hash: ViewHash,
+    /// Whether all nodes place homes by [`crate::feature::Feature::GroupedHomes`].
+    #[serde(skip)]
+    groups_homes: bool,
     /// Owners of every presence shard, as places in `nodes`; made when first asked for.
     #[serde(skip)]
     owners: OnceLock<Vec<[Option<u16>; SHARD_REPLICAS]>>,
@@ -39,7 +42,7 @@ pub struct View {
 
 impl PartialEq for View {
     fn eq(&self, other: &Self) -> bool {
-        self.nodes == other.nodes && self.leaving == other.leaving
+        self.nodes == other.nodes && self.leaving == other.leaving && self.groups_homes == other.groups_homes
     }
 }
 
@@ -60,6 +63,7 @@ impl View {
             nodes,
             leaving: Vec::new(),
             hash,
+            groups_homes: false,
             owners: OnceLock::new(),
         }
     }
@@ -71,6 +75,18 @@ impl View {
         leaving.sort_unstable();
         leaving.dedup();
         Self { leaving, ..self }
+    }
+
+    /// Sets whether each database's homes are on few nodes; see [`crate::homes`].
+    #[must_use]
+    pub fn with_grouped_homes(self, groups_homes: bool) -> Self {
+        Self { groups_homes, ..self }
+    }
+
+    /// See [`Self::with_grouped_homes`].
+    #[must_use]
+    pub fn groups_homes(&self) -> bool {
+        self.groups_homes
     }
 
     /// The nodes, sorted by name.

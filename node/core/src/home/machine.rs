@@ -11,6 +11,7 @@ use std::sync::Arc;
 use crate::home::batch::{Database, Running};
 use crate::home::hosted::{Hosted, Queued, Stage, Waiting};
 use crate::home::{Config, Effect, Event, RequestId};
+use crate::homes::Homes;
 use crate::id::{ConversationId, DatabaseName, NodeName, Tenure};
 use crate::map::PartitionMap;
 use crate::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
@@ -27,6 +28,7 @@ pub struct Home {
     name: NodeName,
     view: Arc<View>,
     map: Arc<PartitionMap>,
+    homes: Homes,
     hosted: BTreeMap<ConversationId, Hosted>,
     databases: BTreeMap<DatabaseName, Database>,
     batches: BTreeMap<RequestId, Running>,
@@ -50,6 +52,7 @@ impl Home {
         Self {
             config,
             name,
+            homes: Homes::new(&map, &view),
             view,
             map,
             hosted: BTreeMap::new(),
@@ -147,7 +150,7 @@ impl Home {
     }
 
     fn is_mine(&self, conversation: &ConversationId) -> bool {
-        self.map.home(conversation, &self.view) == Some(&self.name)
+        self.homes.of(conversation) == Some(&self.name)
     }
 
     fn open(&mut self, now: Moment, waiting: Waiting, effects: &mut Vec<Effect>) {
@@ -206,6 +209,7 @@ impl Home {
 
     /// Ends the tenures of conversations that have another home now.
     fn give_up_foreign(&mut self, effects: &mut Vec<Effect>) {
+        self.homes = Homes::new(&self.map, &self.view);
         let foreign: Vec<ConversationId> = self
             .hosted
             .keys()

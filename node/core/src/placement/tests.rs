@@ -88,7 +88,12 @@ fn conversations_of_one_sqlite_database_share_a_home() {
     let homes = |map: &PartitionMap| {
         let mut homes: Vec<NodeName> = (0..50)
             .map(|number| direct_conversation(&account("a"), &account(&format!("b{number}"))))
-            .map(|conversation| map.home(&conversation, &view).unwrap().clone())
+            .map(|conversation| {
+                crate::homes::Homes::new(map, &view)
+                    .of(&conversation)
+                    .unwrap()
+                    .clone()
+            })
             .collect();
         homes.sort();
         homes.dedup();

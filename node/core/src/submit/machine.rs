@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::backoff::Backoff;
 use crate::conversation::Submission;
+use crate::homes::Homes;
 use crate::id::{ConversationId, NodeName, SessionId};
 use crate::map::PartitionMap;
 use crate::submit::lane::{Lane, Stage};
@@ -21,6 +22,7 @@ pub struct Submitter {
     config: Config,
     view: Arc<View>,
     map: Arc<PartitionMap>,
+    homes: Homes,
     lanes: BTreeMap<LaneId, Lane>,
     pending: BTreeMap<SessionId, usize>,
     last_attempt: u64,
@@ -33,6 +35,7 @@ impl Submitter {
     pub fn new(config: Config, view: Arc<View>, map: Arc<PartitionMap>) -> Self {
         Self {
             config,
+            homes: Homes::new(&map, &view),
             view,
             map,
             lanes: BTreeMap::new(),
@@ -84,11 +87,11 @@ impl Submitter {
             }
             Event::ViewChanged(view) => {
                 self.view = view;
-                self.reopen_where(now, effects, |lane, home| lane.home.as_ref() != home);
+                self.follow_homes(now, effects);
             }
             Event::MapChanged(map) => {
                 self.map = map;
-                self.reopen_where(now, effects, |lane, home| lane.home.as_ref() != home);
+                self.follow_homes(now, effects);
             }
             Event::SessionClosed(session) => self.session_closed(session),
             Event::Timer => self.timer(now, effects),
@@ -268,7 +271,7 @@ impl Submitter {
     }
 
     fn open(&mut self, now: Moment, id: LaneId, effects: &mut Vec<Effect>) {
-        let home = self.map.home(&id.conversation, &self.view).cloned();
+        let home = self.homes.of(&id.conversation).cloned();
         let Some(lane) = self.lanes.get_mut(&id) else {
             return;
         };
@@ -283,6 +286,11 @@ impl Submitter {
         }
     }
 
+    fn follow_homes(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+        self.homes = Homes::new(&self.map, &self.view);
+        self.reopen_where(now, effects, |lane, home| lane.home.as_ref() != home);
+    }
+
     /// Opens anew those lanes that fit, given the home that the present view and map name.
     fn reopen_where(
         &mut self,
@@ -293,12 +301,12 @@ impl Submitter {
         let chosen: Vec<LaneId> = self
             .lanes
             .iter()
-            .filter(|(id, lane)| fits(lane, self.map.home(&id.conversation, &self.view)))
+            .filter(|(id, lane)| fits(lane, self.homes.of(&id.conversation)))
             .map(|(id, _)| *id)
             .collect();
         for id in chosen {
             // Another home deserves a prompt attempt; the same one after a broken stream only a few.
-            let home = self.map.home(&id.conversation, &self.view);
+            let home = self.homes.of(&id.conversation);
             if let Some(lane) = self.lanes.get_mut(&id).filter(|lane| lane.home.as_ref() != home) {
                 lane.fruitless = 0;
             }

@@ -5,10 +5,11 @@ use super::keeper::{Keeper, keep};
 use parking_lot::RwLock;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tim_config::Storage;
 use tim_core::id::DatabaseName;
-use tim_store::Limits;
+use tim_store::{Database, Limits};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -18,6 +19,8 @@ pub(super) struct Declared {
     /// Each database with the task that keeps it open, in the order in which they were declared.
     tasks: RwLock<Vec<(DatabaseName, JoinHandle<()>)>>,
     opened: watch::Sender<BTreeSet<DatabaseName>>,
+    /// The size of each pool for the current number of nodes; 0 until that is known.
+    connections: AtomicU32,
 }
 
 impl Databases {
@@ -37,7 +40,7 @@ impl Databases {
                 name: name.clone(),
                 retry_interval: Duration::from_millis(storage.retry_interval_millis),
                 limits: Limits {
-                    connections: storage.connections_max,
+                    connections: storage.connections_per_node(1),
                     connect: Duration::from_millis(storage.connect_timeout_millis),
                     statement: Duration::from_millis(storage.statement_timeout_millis),
                 },
@@ -46,6 +49,18 @@ impl Databases {
             tasks.push((name, tokio::spawn(keep(keeper))));
         }
         self.board.set_parts(tasks.len());
+    }
+
+    /// Sets the size of every pool. It takes effect with the next probe.
+    pub fn limit_connections(&self, most: u32) {
+        self.declared.connections.store(most, Ordering::Relaxed);
+    }
+
+    pub(super) fn resize_pool(&self, database: &Database) {
+        match self.declared.connections.load(Ordering::Relaxed) {
+            0 => {}
+            most => database.limit_connections(most),
+        }
     }
 
     /// Stops using a database and closes its connections. Its content is left as it is.

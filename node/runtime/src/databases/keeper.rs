@@ -99,6 +99,7 @@ impl Keeper {
     async fn monitor(&self, database: &Database, used: &mut Option<String>) {
         let mut seen = used.clone();
         loop {
+            self.databases.resize_pool(database);
             if let Err(error) = Box::pin(self.probe(database)).await {
                 self.remove_if_foreign(&error, used);
             }

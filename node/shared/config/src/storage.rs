@@ -13,7 +13,8 @@ pub struct Storage {
     pub databases: Vec<String>,
     /// Directory with one DSN file per database, named after the database.
     pub dsn_directory: PathBuf,
-    /// Maximum number of connections per PostgreSQL or MySQL database, on each node.
+    /// Maximum number of connections per PostgreSQL or MySQL database, on each node. 0 divides 90 among the nodes,
+    /// with at least 4 and at most 16 for each.
     pub connections_max: u32,
     /// Timeout for connecting to a host and for beginning a transaction, in milliseconds.
     pub connect_timeout_millis: u64,
@@ -30,7 +31,7 @@ impl Default for Storage {
         Self {
             databases: Vec::new(),
             dsn_directory: PathBuf::from("/etc/tim/databases"),
-            connections_max: 16,
+            connections_max: 0,
             connect_timeout_millis: 3_000,
             statement_timeout_millis: 5_000,
             retry_interval_millis: 2_000,
@@ -39,7 +40,19 @@ impl Default for Storage {
     }
 }
 
+/// What all nodes together open by default. PostgreSQL allows 100 connections by default, and others need some too.
+const CLUSTER_CONNECTIONS: usize = 90;
+
 impl Storage {
+    /// Returns the size of a node's pool for each database, in a cluster of so many nodes.
+    #[must_use]
+    pub fn connections_per_node(&self, nodes: usize) -> u32 {
+        match self.connections_max {
+            0 => (CLUSTER_CONNECTIONS / nodes.max(1)).clamp(4, 16) as u32,
+            configured => configured,
+        }
+    }
+
     pub(crate) fn validate(&self) -> Result<(), LoadError> {
         if self.databases.is_empty() {
             return Err(LoadError::missing("storage.databases"));
@@ -61,7 +74,7 @@ impl Storage {
         self.retention.validate()?;
         LoadError::in_range(
             "storage.connections_max",
-            u64::from(self.connections_max),
+            u64::from(self.connections_per_node(1)),
             2..=1_000,
         )?;
         LoadError::in_range(

@@ -38,6 +38,15 @@ fn later_sources_win() {
     assert_eq!(config.node.name, "chat-7");
 }
 
+#[test]
+fn default_pools_fit_a_default_postgresql_and_a_configured_size_holds() {
+    let mut storage = Storage::default();
+    assert_eq!(storage.connections_per_node(3), 16);
+    assert!((1..=22).all(|nodes| storage.connections_per_node(nodes) as usize * nodes <= 90));
+    storage.connections_max = 40;
+    assert_eq!(storage.connections_per_node(16), 40);
+}
+
 const OLD_KEYS: [&str; 3] = [
     "accounts.strangers_may_write",
     "accounts.passwords.remembered_seconds",

@@ -306,6 +306,13 @@ impl Database {
         self.inner.statements.load(Ordering::Relaxed)
     }
 
+    /// Lowers the maximum size of a server's pool below [`Limits::connections`], or restores it.
+    pub fn limit_connections(&self, most: u32) {
+        if let Connections::Server(pool) = &self.inner.connections {
+            pool.limit(most);
+        }
+    }
+
     /// Closes every connection.
     pub async fn close(&self) {
         self.inner.connections.close().await;

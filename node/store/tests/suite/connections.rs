@@ -127,6 +127,13 @@ async fn pool_stays_within_its_limit(engine: Engine) {
         result.unwrap();
     }
     assert!(proxy.open() <= 2, "{}", proxy.open());
+    let accepted = proxy.accepted();
+    database.limit_connections(1);
+    for result in join_all((0..50).map(|_| database.ping())).await {
+        result.unwrap();
+    }
+    until("the surplus is closed", || async { proxy.open() <= 1 }).await;
+    assert!(proxy.accepted() <= accepted + 1);
     database.close().await;
     until("all connections are closed", || async { proxy.open() == 0 }).await;
 }

@@ -3,6 +3,7 @@
 use rand::Rng;
 use tim_core::conversation::Operation;
 use tim_core::engine::Input;
+use tim_core::homes::Homes;
 
 use crate::client::Line;
 use crate::event::{ClientAction, ClientIndex, DatabaseIndex, Event, Fault, NodeIndex};
@@ -265,7 +266,8 @@ impl World {
         let of = |(one, other): (usize, usize)| {
             let clients = (self.online(one)?, self.online(other)?);
             let view = &self.nodes[self.clients[clients.0].node].view;
-            let home = self.map.home(&self.conversation_of(one, other), view)?;
+            let homes = Homes::new(&self.map, view);
+            let home = homes.of(&self.conversation_of(one, other))?;
             Some(Race {
                 accounts: (one, other),
                 clients,

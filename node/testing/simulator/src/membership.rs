@@ -39,7 +39,7 @@ impl Views {
         }
     }
 
-    fn build(&mut self, names: &[NodeName], observer: NodeIndex) -> Arc<View> {
+    fn build(&mut self, names: &[NodeName], observer: NodeIndex, groups_homes: bool) -> Arc<View> {
         let opinions = &self.opinions[observer];
         let nodes = opinions.iter().enumerate().filter_map(|(node, life)| {
             life.map(|boot| NodeInfo {
@@ -48,7 +48,7 @@ impl Views {
                 boot_generation: Generation(boot),
             })
         });
-        let view = View::new(nodes.collect());
+        let view = View::new(nodes.collect()).with_grouped_homes(groups_homes);
         self.known
             .entry(view.hash())
             .or_insert_with(|| Arc::new(view))
@@ -59,7 +59,7 @@ impl Views {
 impl World {
     /// The view of a node as its opinions are now.
     pub(crate) fn view_of(&mut self, observer: NodeIndex) -> Arc<View> {
-        self.views.build(&self.names, observer)
+        self.views.build(&self.names, observer, self.options.has_load())
     }
 
     /// Something about a node's reachability changed: everybody forms an opinion after a while.

@@ -232,6 +232,11 @@ impl Options {
         self.mutation.is_none()
     }
 
+    /// Whether nodes behave as under load: they group homes, pace commits and defer cursors. Half of the seeds do.
+    pub(crate) fn has_load(&self) -> bool {
+        self.mutation.is_none() && self.seed % 4 >= 2
+    }
+
     /// Whether friendships end, people are blocked and a room is private. A bug that shows without is looked for without.
     #[must_use]
     pub(crate) fn has_quarrels(&self) -> bool {

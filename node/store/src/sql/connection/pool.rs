@@ -45,6 +45,8 @@ struct State {
     /// With the time of their release. The newest is used first, so that surplus connections expire.
     idle: Vec<(Connection, Instant)>,
     leased: u32,
+    /// The current maximum size.
+    limit: u32,
     connecting: bool,
     /// The latest connection attempt, if it failed.
     failure: Option<Failure>,
@@ -52,6 +54,15 @@ struct State {
     retired: Option<Instant>,
     sweeping: bool,
     closed: bool,
+}
+
+impl State {
+    fn close_surplus(&mut self) {
+        let kept = self.limit.saturating_sub(self.leased) as usize;
+        for (connection, _) in self.idle.drain(..self.idle.len().saturating_sub(kept)) {
+            close_later(connection);
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -68,12 +79,22 @@ impl Pool {
             connector: Connector::new(server, limits, purpose),
             queue: tokio::sync::Mutex::default(),
             changed: Notify::new(),
-            state: Mutex::default(),
+            state: Mutex::new(State {
+                limit: limits.connections,
+                ..State::default()
+            }),
         }))
     }
 
     pub(super) fn connector(&self) -> &Connector {
         &self.0.connector
+    }
+
+    /// Changes the maximum size, up to the configured one. Surplus connections are closed once they are idle.
+    pub(crate) fn limit(&self, most: u32) {
+        let mut state = self.state();
+        state.limit = most.min(self.connector().limits.connections).max(1);
+        state.close_surplus();
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -130,7 +151,7 @@ impl Pool {
                 return Ok(None);
             }
         }
-        if !state.connecting && state.leased < self.connector().limits.connections {
+        if !state.connecting && state.leased < state.limit {
             state.connecting = true;
             if !std::mem::replace(&mut state.sweeping, true) {
                 tokio::spawn(sweep(Arc::downgrade(&self.0)));
@@ -187,6 +208,7 @@ impl Pool {
                 close_later(connection);
             } else {
                 state.idle.push((connection, Instant::now()));
+                state.close_surplus();
             }
         }
         self.0.changed.notify_one();

@@ -1,0 +1,121 @@
+//! Which node is the home of a conversation. A contract between nodes and versions, like [`crate::placement`].
+//!
+//! A database's *writers* are the nodes that hold its homes. Each database server gets as many as its share of the slots
+//! is of the nodes, so its transactions stay large when nodes and databases are added together.
+
+use std::cmp::Reverse;
+
+use crate::id::{ConversationId, DatabaseName, NodeName, Slot};
+use crate::map::{HomePlacement, PartitionMap};
+use crate::placement::{self, SLOT_COUNT};
+use crate::view::{NodeInfo, View};
+
+/// The homes under one map and one view.
+#[derive(Debug)]
+pub struct Homes {
+    /// The first slot of each range, and the index of its database.
+    ranges: Vec<(Slot, usize)>,
+    databases: Vec<Writers>,
+}
+
+#[derive(Debug)]
+struct Writers {
+    database: DatabaseName,
+    nodes: Vec<NodeInfo>,
+    /// How many it still lacks.
+    vacancies: usize,
+}
+
+impl Homes {
+    /// Chooses the writers of every database.
+    #[must_use]
+    pub fn new(map: &PartitionMap, view: &View) -> Self {
+        let names = map.databases();
+        let index_of = |database| names.iter().position(|name| *name == database).unwrap_or(0);
+        let ranges = map.ranges().iter();
+        let mut homes = Self {
+            ranges: ranges
+                .map(|range| (range.from, index_of(&range.database)))
+                .collect(),
+            databases: names.iter().map(|name| Writers::new(name, map, view)).collect(),
+        };
+        homes.fill_vacancies(view.nodes());
+        homes
+    }
+
+    /// Rendezvous hashing with bounded loads: no node writes to another database while one that could take it writes to fewer.
+    fn fill_vacancies(&mut self, nodes: &[NodeInfo]) {
+        let mut candidates = Vec::new();
+        for (database, writers) in self.databases.iter().enumerate() {
+            let score = |node: &NodeInfo| Reverse(placement::score(writers.database.as_bytes(), &node.name));
+            candidates.extend((0..nodes.len()).map(|node| (score(&nodes[node]), database, node)));
+        }
+        candidates.sort_unstable();
+        let mut loads = vec![0; nodes.len()];
+        for load_max in 1..=self.databases.len() {
+            candidates.retain(|(_, database, node)| {
+                let writers = &mut self.databases[*database];
+                if writers.vacancies == 0 || loads[*node] >= load_max {
+                    return writers.vacancies > 0;
+                }
+                writers.nodes.push(nodes[*node].clone());
+                writers.vacancies -= 1;
+                loads[*node] += 1;
+                false
+            });
+        }
+    }
+
+    /// Returns the home of a conversation; `None` only for an empty view.
+    #[must_use]
+    pub fn of(&self, conversation: &ConversationId) -> Option<&NodeName> {
+        let slot = placement::slot(&conversation.0);
+        let range = self
+            .ranges
+            .partition_point(|(from, _)| *from <= slot)
+            .checked_sub(1)?;
+        let writers = &self.databases[self.ranges[range].1].nodes;
+        placement::highest(&conversation.0, writers.iter()).map(|node| &node.name)
+    }
+
+    /// Returns the number of nodes that commit messages to a database.
+    #[must_use]
+    pub fn writers(&self, database: &DatabaseName) -> usize {
+        let writers = self
+            .databases
+            .iter()
+            .find(|writers| writers.database == *database);
+        writers.map_or(0, |writers| writers.nodes.len())
+    }
+}
+
+impl Writers {
+    fn new(database: &DatabaseName, map: &PartitionMap, view: &View) -> Self {
+        let is_file = map
+            .ranges_of(database)
+            .any(|range| range.homes == HomePlacement::PerDatabase);
+        let (nodes, vacancies) = if is_file {
+            (
+                Vec::from_iter(placement::best(database.as_bytes(), view).cloned()),
+                0,
+            )
+        } else if view.groups_homes() {
+            let slots = map
+                .ranges_of(database)
+                .map(|range| map.end_of(range.from).0 - range.from.0);
+            // Rounds up, but not for the odd slot of an even division.
+            let share = u64::from(slots.sum::<u32>() - 1) * view.nodes().len() as u64;
+            (Vec::new(), share.div_ceil(SLOT_COUNT.into()).max(1) as usize)
+        } else {
+            (view.nodes().to_vec(), 0)
+        };
+        Self {
+            database: database.clone(),
+            nodes,
+            vacancies,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
