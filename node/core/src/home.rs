@@ -11,6 +11,7 @@ mod held_back;
 mod hosted;
 mod machine;
 mod members;
+mod pacing;
 #[cfg(test)]
 mod tests;
 
@@ -26,6 +27,7 @@ use crate::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
 use crate::view::View;
 
 pub use machine::Home;
+pub use pacing::PacingConfig;
 
 /// Names a batch or load under way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -177,6 +179,8 @@ pub struct Config {
     pub ready_for_another: usize,
     /// After so long another is started all the same, in milliseconds: the one under way may wait for a lock.
     pub another_after_ms: u64,
+    /// The wait between transactions under load.
+    pub pacing: PacingConfig,
     /// First wait after a failed transaction, in milliseconds; doubles.
     pub retry_min_ms: u64,
     /// Longest wait after a failed transaction, in milliseconds.
@@ -210,6 +214,7 @@ impl Default for Config {
             in_flight_per_server: 4,
             ready_for_another: 64,
             another_after_ms: 100,
+            pacing: PacingConfig::default(),
             retry_min_ms: 10,
             retry_max_ms: 1_000,
             fence_retry_ms: 20,

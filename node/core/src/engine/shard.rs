@@ -86,6 +86,10 @@ impl Shard {
             max_conversations: share(config.home.max_conversations),
             max_room_members_held: share(config.home.max_room_members_held),
             in_flight_per_server: share(config.home.in_flight_per_server).max(IN_FLIGHT_PER_SERVER_MIN),
+            pacing: home::PacingConfig {
+                busy_conversations: share(config.home.pacing.busy_conversations),
+                ..config.home.pacing
+            },
             ..config.home
         };
         let shard = |index| Self {

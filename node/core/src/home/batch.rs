@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use crate::backoff::Backoff;
 use crate::home::Config;
+use crate::home::pacing::Pacing;
 use crate::id::{ConversationId, DatabaseName};
 use crate::map::HomePlacement;
 use crate::time::Moment;
@@ -19,8 +20,9 @@ pub(super) struct Database {
     /// Conversations with something in their queue, each once.
     pub(super) ready: VecDeque<ConversationId>,
     pub(super) in_flight: usize,
-    /// When the newest transaction under way was started.
+    /// When the newest transaction was started.
     pub(super) started: Moment,
+    pub(super) pacing: Pacing,
     pub(super) to_load: VecDeque<ConversationId>,
     pub(super) loading: bool,
     /// Failed transactions or loads in a row.
@@ -40,12 +42,14 @@ impl Database {
         self.not_before = Moment(0);
     }
 
-    /// From when on another transaction may start beside those under way; nothing when none may.
-    pub(super) fn may_start(&self, limit: usize, config: &Config) -> Option<Moment> {
+    /// From when on another transaction may start; nothing when none may.
+    pub(super) fn may_start(&self, limit: usize, interval_ms: u64, config: &Config) -> Option<Moment> {
         if self.in_flight >= limit {
             None
-        } else if self.in_flight == 0 || self.ready.len() >= config.ready_for_another {
+        } else if self.ready.len() >= config.ready_for_another {
             Some(Moment(0))
+        } else if self.in_flight == 0 {
+            Some(self.started.plus_ms(interval_ms))
         } else {
             Some(self.started.plus_ms(config.another_after_ms))
         }

@@ -65,6 +65,8 @@ pub(super) struct Hosted {
     /// A fence refused; not before this moment again.
     pub(super) not_before: Moment,
     pub(super) last_used: Moment,
+    /// When it was last put into a transaction.
+    pub(super) last_taken: Option<Moment>,
     /// Stands in its database's list of conversations with work.
     pub(super) listed: bool,
 }
@@ -85,6 +87,7 @@ impl Hosted {
             failures: 0,
             not_before: Moment(0),
             last_used: now,
+            last_taken: None,
             listed: false,
         }
     }

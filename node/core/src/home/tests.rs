@@ -1,5 +1,6 @@
 mod forgetting;
 mod limits;
+mod pacing;
 mod room_news;
 
 use bytes::Bytes;

@@ -33,6 +33,9 @@ pub struct Limits {
     pub outbound_bytes_per_node_max: u32,
     /// Maximum messages per transaction on a home (a conversation's owner node).
     pub batch_messages_max: u32,
+    /// Longest time between the starts of two transactions that a home waits under load, in milliseconds, so that they grow.
+    /// Higher values save CPU time and add latency. 0 never waits.
+    pub batch_interval_millis_max: u32,
     /// Maximum messages queued for commit on a node, across all databases.
     pub home_queue_max: u32,
     /// Maximum conversations whose head and version a home caches. The least recently used are evicted. If all are in
@@ -108,6 +111,7 @@ impl Default for Limits {
             outbound_bytes_max: 1 << 20,
             outbound_bytes_per_node_max: 256 << 20,
             batch_messages_max: 512,
+            batch_interval_millis_max: 20,
             home_queue_max: 16_384,
             home_conversations_max: 200_000,
             home_room_members_max: 2_000_000,
@@ -135,6 +139,12 @@ impl Default for Limits {
 
 impl Limits {
     pub(crate) fn validate(&self) -> Result<(), LoadError> {
+        let interval = u64::from(self.batch_interval_millis_max);
+        LoadError::in_range("limits.batch_interval_millis_max", interval, 0..=100)?;
+        self.validate_sizes()
+    }
+
+    fn validate_sizes(&self) -> Result<(), LoadError> {
         const MOST: u64 = u32::MAX as u64;
         /// What fits into a message between nodes, and below any length that a short frame could seem to announce.
         const BIG_DATA_MOST: u64 = 8 << 20;

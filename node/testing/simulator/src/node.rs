@@ -89,6 +89,9 @@ impl World {
         if index.is_multiple_of(2) {
             config.home.ready_for_another = 1;
         }
+        if self.options.has_load() {
+            config.home.pacing.busy_conversations = 1;
+        }
         config.home.mutations = self.options.core_mutations();
         config.home.cursor_sets = client::cursor_sets();
         config.delivery.mutations = self.options.core_mutations();

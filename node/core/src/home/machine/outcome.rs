@@ -111,7 +111,10 @@ impl Home {
         if let Some(database) = self.databases.get_mut(&batch.database) {
             database.in_flight = database.in_flight.saturating_sub(1);
             match &result {
-                BatchResult::Committed(_) => database.succeeded(),
+                BatchResult::Committed(_) => {
+                    database.succeeded();
+                    database.pacing.committed(now.since_ms(database.started));
+                }
                 BatchResult::Failed | BatchResult::Unknown => database.failed(now, &self.config),
             }
         }

@@ -90,7 +90,14 @@ impl Home {
             .databases
             .get(name)
             .filter(|database| !database.ready.is_empty())
-            .and_then(|database| database.may_start(limit, &self.config))
+            .and_then(|database| {
+                let (writers, nodes) = (self.homes.writers(name), self.view.nodes().len());
+                let interval_ms = database
+                    .pacing
+                    .interval_ms(now, writers, nodes, &self.config.pacing);
+                let is_large = self.queued >= self.config.max_batch / 4;
+                database.may_start(limit, if is_large { 0 } else { interval_ms }, &self.config)
+            })
         else {
             return false;
         };
@@ -125,6 +132,11 @@ impl Home {
         if let Some(database) = self.databases.get_mut(name) {
             database.in_flight += 1;
             database.started = now;
+            for batch in &batches {
+                if let Some(hosted) = self.hosted.get_mut(&batch.conversation) {
+                    database.pacing.count(now, hosted.last_taken.replace(now));
+                }
+            }
         }
         effects.push(Effect::RunBatch {
             request,
