@@ -83,6 +83,9 @@ pub enum Event {
     UndeliveredFailed,
     /// Any frame came from the client; given before what the frame says.
     Frame,
+    /// [`Self::Frame`] on a busy node. A cursor that passes only the session's own echoes is saved with the next real confirmation,
+    /// the next search, a drain or the end of the session.
+    FrameUnderLoad,
     /// The client confirmed a sync id, or its connection gave the receipt that [`Effect::SendCopy`] asks for.
     Confirmed(u32),
     /// What was sent under this sync id, and what came after it, still waits for the client's connection: it cannot have been

@@ -22,6 +22,8 @@ pub(super) struct Channel {
     pub(super) confirmed: Seq,
     /// The newest entry that the client itself confirmed.
     told: Seq,
+    /// Echoes are confirmed that have not asked for the cursor to be saved.
+    has_deferred: bool,
     /// The durable cursor, as last seen.
     pub(super) cursor: Seq,
     /// Notices that need not be told again.
@@ -186,6 +188,27 @@ impl Channel {
             self.join(place);
             self.settle();
         }
+    }
+
+    /// The client has its own entry. That alone does not save the cursor until [`Self::end_deferral`].
+    pub(super) fn confirm_deferred(&mut self, seq: Seq) {
+        let told = self.told;
+        self.confirm(seq);
+        (self.told, self.has_deferred) = (told, true);
+    }
+
+    /// Returns whether there were deferred confirmations.
+    pub(super) fn end_deferral(&mut self) -> bool {
+        if self.has_deferred {
+            self.told = self.told.max(self.confirmed);
+        }
+        std::mem::take(&mut self.has_deferred)
+    }
+
+    /// Returns the last entry, if the client has confirmed everything that the session knows of.
+    pub(super) fn caught_up_at(&self) -> Option<Seq> {
+        self.position
+            .filter(|position| *position == self.confirmed && !self.is_behind())
     }
 
     /// The client never confirms this entry.

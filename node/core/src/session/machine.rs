@@ -133,7 +133,8 @@ impl Session {
                 self.undelivered(now, &positions, complete, effects);
             }
             Event::UndeliveredFailed => self.search.failed(now, &self.config),
-            Event::Frame => self.frame(now, effects),
+            Event::Frame => self.frame(now, false, effects),
+            Event::FrameUnderLoad => self.frame(now, !self.stopped, effects),
             Event::Confirmed(sync_id) => self.confirmed(now, sync_id, effects),
             Event::Unwritten(sync_id) => {
                 let due = now.plus_ms(self.config.confirm_timeout_ms);
@@ -152,7 +153,7 @@ impl Session {
                 channel.moving_until = None;
             }),
             Event::CommitsLost(conversation) => self.commits_lost(now, conversation, effects),
-            Event::StopDelivery => self.stopped = true,
+            Event::StopDelivery => self.stop(now, effects),
             Event::ResumeDelivery => {
                 self.stopped = false;
                 self.offline_step(now, effects);
@@ -207,7 +208,27 @@ impl Session {
             .and_then(|channel| channel.position)
     }
 
-    fn frame(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+    /// Returns the conversations in which the client has confirmed everything, in order, each with its last entry. A search need
+    /// not report one of them unless it has grown.
+    pub fn caught_up(&self) -> impl Iterator<Item = (ConversationId, Seq)> {
+        let channels = self.channels.iter();
+        channels.filter_map(|(conversation, channel)| Some((*conversation, channel.caught_up_at()?)))
+    }
+
+    fn stop(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+        self.stopped = true;
+        self.save_deferred(now, effects);
+    }
+
+    fn save_deferred(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+        let channels = self.channels.iter_mut();
+        let deferred = channels.filter_map(|(id, channel)| channel.end_deferral().then_some(*id));
+        for conversation in deferred.collect::<Vec<_>>() {
+            self.move_cursor(now, conversation, effects);
+        }
+    }
+
+    fn frame(&mut self, now: Moment, defers: bool, effects: &mut Vec<Effect>) {
         let was_away = now.since_ms(self.heard) >= self.patience_ms();
         self.heard = now;
         if self.silent && was_away {
@@ -219,7 +240,10 @@ impl Session {
         let mut touched: Vec<ConversationId> = Vec::new();
         for echo in echoes {
             if let Some(channel) = self.channels.get_mut(&echo.conversation) {
-                channel.confirm(echo.seq);
+                match defers {
+                    true => channel.confirm_deferred(echo.seq),
+                    false => channel.confirm(echo.seq),
+                }
                 touched.push(echo.conversation);
             }
         }

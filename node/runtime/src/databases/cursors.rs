@@ -13,12 +13,12 @@ use tokio::time::Instant;
 /// How long confirmations are gathered. Until then a device that breaks off is given its last messages again, which it
 /// knows by their ids; in return a transaction carries the confirmations of many.
 const GATHER: Duration = Duration::from_millis(50);
-/// A transaction with more cursors than this indicates a busy node: about 2,000 updates per second.
-const BUSY_ABOVE: usize = 100;
+/// The same on a busy node, because every node sends these transactions to every database.
+const BUSY_GATHER: Duration = Duration::from_millis(250);
 /// How long a busy node withholds the results of updates. A session has one update in flight per conversation, so its next
 /// one covers all confirmations of this period. A crash redelivers them; a session that ends saves them without this delay.
-/// Two delays fit into the default `drain.confirmation_wait_millis`.
-const BUSY_DELAY: Duration = Duration::from_millis(800);
+/// Two gatherings and delays fit into the default `drain.confirmation_wait_millis`.
+const BUSY_DELAY: Duration = Duration::from_millis(600);
 /// Most cursors in one transaction.
 const CURSORS_PER_TRANSACTION: usize = 2_000;
 /// For this long after a failed transaction, cursors are checked against their conversation's head. The failure may have been a
@@ -76,15 +76,34 @@ impl Databases {
             last,
         };
         let databases = Arc::clone(self);
-        let queue = Arc::clone(&self.queues(&name).cursors);
-        queue.add(job, GATHER, CURSORS_PER_TRANSACTION, move |jobs| {
+        let queues = self.queues(&name);
+        let queue = if last {
+            &queues.last_cursors
+        } else {
+            &queues.cursors
+        };
+        queue.add(job, self.gather(last), CURSORS_PER_TRANSACTION, move |jobs| {
             let (databases, name) = (Arc::clone(&databases), name.clone());
             async move {
                 Box::pin(databases.move_cursors(&name, jobs)).await;
                 // The next transaction takes what is confirmed until then.
-                tokio::time::sleep(GATHER).await;
+                tokio::time::sleep(databases.gather(last)).await;
             }
         });
+    }
+
+    /// Returns whether the node saves cursors less often because of its load.
+    pub fn is_busy_with_cursors(&self) -> bool {
+        self.cursor_load.is_busy(crate::clock::now())
+    }
+
+    /// The client of a session that has ended may reconnect at once.
+    fn gather(&self, last: bool) -> Duration {
+        if !last && self.is_busy_with_cursors() {
+            BUSY_GATHER
+        } else {
+            GATHER
+        }
     }
 
     /// Returns the jobs whose entries exist in the database, and answers the others.
@@ -173,7 +192,8 @@ impl Databases {
             };
             tell(&job.mailbox, event);
         }
-        report_moved(moved);
+        self.cursor_load.record(crate::clock::now(), moved.len());
+        report_moved(moved, self.is_busy_with_cursors());
     }
 
     /// The last move of a session, once more from where the cursor stands now.
@@ -191,9 +211,8 @@ impl Databases {
     }
 }
 
-/// Notifies sessions that their cursors are durable: at once, or after [`BUSY_DELAY`] if there are many.
-fn report_moved(moved: Vec<(Arc<Mailbox>, ConversationId, Seq)>) {
-    let is_busy = moved.len() > BUSY_ABOVE;
+/// Notifies sessions that their cursors are durable: at once, or after [`BUSY_DELAY`] on a busy node.
+fn report_moved(moved: Vec<(Arc<Mailbox>, ConversationId, Seq)>, is_busy: bool) {
     let report = move || {
         for (mailbox, conversation, cursor) in moved {
             tell(&mailbox, Event::CursorMoved { conversation, cursor });
@@ -218,16 +237,16 @@ mod tests {
     async fn results_are_delayed_only_on_a_busy_node() {
         let mailbox = Arc::new(Mailbox::default());
         let moved = |count| vec![(Arc::clone(&mailbox), ConversationId([1; 16]), Seq(1)); count];
-        report_moved(moved(BUSY_ABOVE));
-        assert_eq!(mailbox.length(), BUSY_ABOVE);
+        report_moved(moved(2), false);
+        assert_eq!(mailbox.length(), 2);
         let mut inputs = Vec::new();
         poll_fn(|context| mailbox.poll_take(context, &mut inputs)).await;
 
         let start = Instant::now();
-        report_moved(moved(BUSY_ABOVE + 1));
+        report_moved(moved(3), true);
         inputs.clear();
         poll_fn(|context| mailbox.poll_take(context, &mut inputs)).await;
-        assert_eq!(inputs.len(), BUSY_ABOVE + 1);
+        assert_eq!(inputs.len(), 3);
         assert!(start.elapsed() >= BUSY_DELAY);
     }
 }

@@ -12,6 +12,7 @@ mod batcher;
 mod blocks;
 mod changes;
 mod comings;
+mod cursor_load;
 mod cursors;
 mod declared;
 mod deletion;
@@ -88,6 +89,7 @@ pub struct Databases {
     pub owed_to_router: tokio::sync::watch::Sender<()>,
     /// Dates the events of replicated conversations.
     pub event_clock: crate::clock::SharedEventClock,
+    cursor_load: cursor_load::CursorLoad,
     declared: Declared,
     initial_layout: parking_lot::RwLock<founding::InitialLayout>,
     board: Arc<Board>,
@@ -105,6 +107,8 @@ struct Queues {
     checks: Arc<Batcher<UndeliveredJob>>,
     fetches: Arc<Batcher<FetchJob>>,
     cursors: Arc<Batcher<MoveJob>>,
+    /// Of sessions that have ended.
+    last_cursors: Arc<Batcher<MoveJob>>,
     cursor_failure: cursors::LastFailure,
     member_states: Arc<Batcher<MemberStateJob>>,
 }
@@ -117,6 +121,7 @@ impl Default for Queues {
             fetches: Arc::new(Batcher::new(reads::FETCH_WORKERS)),
             // One at a time: each transaction carries everything that was confirmed meanwhile.
             cursors: Arc::new(Batcher::new(1)),
+            last_cursors: Arc::new(Batcher::new(1)),
             cursor_failure: cursors::LastFailure::default(),
             member_states: Arc::new(Batcher::new(1)),
         }
@@ -135,6 +140,7 @@ impl Databases {
             cancellations: CoalescingQueue::default(),
             owed_to_router: tokio::sync::watch::Sender::new(()),
             event_clock: crate::clock::SharedEventClock::default(),
+            cursor_load: cursor_load::CursorLoad::default(),
             declared: Declared::default(),
             initial_layout: parking_lot::RwLock::default(),
             troubles: Troubles::new(Arc::clone(&board)),

@@ -79,6 +79,7 @@ impl Session {
             self.search.running_until = Some(until);
             self.search.due = now.plus_ms(self.config.check_ms);
             self.schedule(until);
+            self.save_deferred(now, effects);
             effects.push(Effect::FetchUndelivered {
                 all: !self.search.answered,
             });

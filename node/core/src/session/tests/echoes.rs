@@ -18,6 +18,30 @@ fn an_echo_counts_as_confirmed_at_the_next_frame() {
     assert_eq!(rig.event(Event::Frame), [moved(0, 1)]);
 }
 
+#[test]
+fn cursor_behind_echoes_waits_under_load_until_something_saves_it() {
+    let echoed = || {
+        let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 0, 0)]);
+        rig.event(Event::Accepted {
+            conversation: CHAT,
+            entry: from("me", 1),
+            cursor: None,
+            repeated: false,
+        });
+        assert_eq!(rig.event(Event::FrameUnderLoad), []);
+        rig
+    };
+    let at_the_end: Vec<_> = echoed().session.unsaved().collect();
+    assert_eq!(at_the_end, [(CHAT, Seq(0), Seq(1))]);
+    assert_eq!(echoed().event(Event::StopDelivery), [moved(0, 1)]);
+    assert!(echoed().at(Config::default().check_ms).contains(&moved(0, 1)));
+    let mut rig = echoed();
+    assert_eq!(written(&rig.push(2..=2, 0)), [(2, Some(1))]);
+    assert_eq!(rig.session.caught_up().count(), 0);
+    assert_eq!(rig.confirm(1), [moved(0, 2)]);
+    assert!(rig.session.caught_up().eq([(CHAT, Seq(2))]));
+}
+
 /// Said again after a break, by a session that does not know yet where it begins.
 fn repeated(seq: u64) -> Event {
     Event::Accepted {

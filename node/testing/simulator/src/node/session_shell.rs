@@ -51,7 +51,11 @@ impl World {
             self.session_event(node, session, session::Event::Confirmed(sync_id));
             return;
         }
-        self.session_event(node, session, session::Event::Frame);
+        let event = match self.options.has_load() {
+            true => session::Event::FrameUnderLoad,
+            false => session::Event::Frame,
+        };
+        self.session_event(node, session, event);
         let Some(held) = self.nodes[node].sessions.get_mut(&session) else {
             return;
         };
