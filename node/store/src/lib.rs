@@ -24,6 +24,7 @@ pub mod erase;
 pub mod figures;
 pub mod foreign;
 mod grant;
+mod heads;
 pub mod history;
 mod host;
 pub mod hosting_task;

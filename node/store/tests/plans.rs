@@ -333,6 +333,7 @@ async fn deliver(database: &Database, pair: &Pair) {
         })
         .into();
     database.positions(&positions).await.unwrap();
+    database.ends_by(&[(pair.id, EPOCH, Seq(3))]).await.unwrap();
     let wanted = EntriesAfter {
         conversation: pair.id,
         epoch: EPOCH,

@@ -343,6 +343,7 @@ impl Live {
                     self.account.clone(),
                     self.cursor_class,
                     all,
+                    self.core.caught_up().collect(),
                 );
             }
         }

@@ -8,11 +8,12 @@ use crate::session::Mailbox;
 use futures::future::join_all;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tim_core::id::{AccountId, DatabaseName, DeviceClass, Epoch, Seq};
+use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq};
 use tim_core::placement;
 use tim_core::session::{Event, Position};
-use tim_store::{Admitted, ClassEntry, CursorAdvance, PositionQuery};
+use tim_store::{Admitted, ClassEntry, CursorAdvance, Database, PositionQuery, StoreError};
 
 /// Searches that run at once per database.
 pub(super) const UNDELIVERED_WORKERS: usize = 2;
@@ -23,6 +24,8 @@ const GATHER: Duration = Duration::from_millis(2);
 const GATHER_CHECKS: Duration = Duration::from_millis(200);
 /// A database that says nothing for so long is left out: clients wait for the end of their offline messages.
 const POSITIONS_LIMIT: Duration = Duration::from_secs(3);
+/// Most conversations in one statement, so that it ends well within that limit.
+const CONVERSATIONS_PER_QUERY_MAX: usize = 4_096;
 
 /// A session that looks for undelivered messages.
 #[derive(Debug)]
@@ -32,6 +35,16 @@ pub(super) struct UndeliveredJob {
     class: DeviceClass,
     epoch: Epoch,
     all: bool,
+    /// See [`tim_core::session::Session::caught_up`].
+    caught_up: Vec<(ConversationId, Seq)>,
+}
+
+impl UndeliveredJob {
+    /// Returns the entry up to which the session needs no report on a conversation.
+    fn known(&self, conversation: &ConversationId) -> Seq {
+        let index = self.caught_up.binary_search_by_key(conversation, |(id, _)| *id);
+        index.map_or(Seq(0), |index| self.caught_up[index].1)
+    }
 }
 
 /// What is known of one session's search.
@@ -41,6 +54,24 @@ struct Search {
     is_new: bool,
     positions: Vec<Position>,
     complete: bool,
+}
+
+impl Search {
+    fn report(self) {
+        let Self {
+            job,
+            positions,
+            complete,
+            ..
+        } = self;
+        tracing::trace!(
+            all = job.all,
+            complete,
+            ?positions,
+            "looked for undelivered messages"
+        );
+        tell(&job.mailbox, Event::Undelivered { positions, complete });
+    }
 }
 
 /// What became of one conversation of a search.
@@ -60,7 +91,12 @@ impl Databases {
         account: AccountId,
         class: DeviceClass,
         all: bool,
+        caught_up: Vec<(ConversationId, Seq)>,
     ) {
+        // A session asks again when it has waited too long. In a wave of logins, that would lengthen the queue without end.
+        if mailbox.awaits_search.swap(true, Ordering::AcqRel) {
+            return;
+        }
         let (name, epoch) = self.place(account.as_bytes());
         let job = UndeliveredJob {
             mailbox: Arc::clone(mailbox),
@@ -68,6 +104,7 @@ impl Databases {
             class,
             epoch,
             all,
+            caught_up,
         };
         let databases = Arc::clone(self);
         let queues = self.queues(&name);
@@ -83,6 +120,9 @@ impl Databases {
     }
 
     async fn undelivered(&self, name: &DatabaseName, jobs: Vec<UndeliveredJob>) {
+        for job in &jobs {
+            job.mailbox.awaits_search.store(false, Ordering::Release);
+        }
         let accounts: Vec<(AccountId, Epoch)> =
             jobs.iter().map(|job| (job.account.clone(), job.epoch)).collect();
         let lists = match self.store.database(name) {
@@ -132,22 +172,46 @@ impl Databases {
         for stand in stands.into_iter().flatten() {
             let search = &mut searches[stand.search];
             search.complete &= stand.done;
-            search.positions.extend(stand.position);
+            // One that never had an entry costs the session nothing: its first one is found like any other.
+            let all = search.job.all;
+            let is_wanted =
+                |position: &Position| (all && position.head > Seq(0)) || position.cursor < position.head;
+            search.positions.extend(stand.position.filter(is_wanted));
         }
         self.list_newcomers(name, &mut searches).await;
-        for search in searches {
-            tracing::trace!(
-                all = search.job.all,
-                complete = search.complete,
-                positions = ?search.positions,
-                "looked for undelivered messages"
-            );
-            let event = Event::Undelivered {
-                positions: search.positions,
-                complete: search.complete,
+        searches.into_iter().for_each(Search::report);
+    }
+
+    /// Removes the conversations that repeated searches know to be unchanged. Returns `false` if the database does not respond.
+    async fn skip_unchanged(
+        &self,
+        name: &DatabaseName,
+        searches: &[Search],
+        queries: &mut Vec<(usize, PositionQuery)>,
+    ) -> bool {
+        let is_repeated = |search: usize| !searches[search].job.all && !searches[search].is_new;
+        let known: Vec<_> = queries
+            .iter()
+            .filter(|(search, _)| is_repeated(*search))
+            .map(|(search, query)| {
+                (
+                    query.conversation,
+                    query.epoch,
+                    searches[*search].job.known(&query.conversation),
+                )
+            })
+            .collect();
+        let mut unchanged = Vec::with_capacity(known.len());
+        for chunk in known.chunks(CONVERSATIONS_PER_QUERY_MAX) {
+            let read = |database: Database| async move { database.ends_by(chunk).await };
+            let Some(found) = Box::pin(self.read_in_time(name, read)).await else {
+                return false;
             };
-            tell(&search.job.mailbox, event);
+            unchanged.extend(found);
         }
+        let mut unchanged = unchanged.into_iter();
+        queries.retain(|(search, _)| !(is_repeated(*search) && unchanged.next() == Some(true)));
+        true
     }
 
     /// Where conversations of one database stand for those who search.
@@ -155,15 +219,21 @@ impl Databases {
         &self,
         name: DatabaseName,
         searches: &[Search],
-        queries: Vec<(usize, PositionQuery)>,
+        mut queries: Vec<(usize, PositionQuery)>,
     ) -> Vec<Stand> {
+        let responds = self.skip_unchanged(&name, searches, &mut queries).await;
         let (places, queries): (Vec<usize>, Vec<PositionQuery>) = queries.into_iter().unzip();
         let unread = |search: usize| Stand {
             search,
             position: None,
             done: false,
         };
-        let Some(answers) = self.positions(&name, &queries).await else {
+        let answers = if responds {
+            self.positions(&name, &queries).await
+        } else {
+            None
+        };
+        let Some(answers) = answers else {
             return places.into_iter().map(unread).collect();
         };
         let mut stands = Vec::with_capacity(places.len());
@@ -209,14 +279,6 @@ impl Databases {
                 position.cursor = cursor;
             }
         }
-        for stand in &mut stands {
-            let all = searches[stand.search].job.all;
-            // One that never had an entry costs the session nothing: its first one is found like any other.
-            stand.position = stand
-                .position
-                .take()
-                .filter(|position| (all && position.head > Seq(0)) || position.cursor < position.head);
-        }
         stands
     }
 
@@ -225,12 +287,25 @@ impl Databases {
         name: &DatabaseName,
         queries: &[PositionQuery],
     ) -> Option<Vec<Admitted<tim_store::Position>>> {
+        let mut positions = Vec::with_capacity(queries.len());
+        for chunk in queries.chunks(CONVERSATIONS_PER_QUERY_MAX) {
+            let read = |database: Database| async move { database.positions(chunk).await };
+            positions.extend(Box::pin(self.read_in_time(name, read)).await?);
+        }
+        Some(positions)
+    }
+
+    async fn read_in_time<T, F: Future<Output = Result<T, StoreError>>>(
+        &self,
+        name: &DatabaseName,
+        read: impl FnOnce(Database) -> F,
+    ) -> Option<T> {
         if self.troubles.refuses_reads(name, crate::clock::now()) {
             return None;
         }
         let database = self.store.database(name).ok()?;
         // That it is silent is told by who looks after it.
-        let result = tokio::time::timeout(POSITIONS_LIMIT, database.positions(queries));
+        let result = tokio::time::timeout(POSITIONS_LIMIT, read(database));
         let result = result.await.ok()?;
         self.note(name, &result, false);
         result.ok()

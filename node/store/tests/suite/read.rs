@@ -14,6 +14,7 @@ on_every_engine!(
     entries_are_limited_by_count_and_by_bytes,
     history_is_newest_first_and_has_messages_only,
     positions_of_many_sessions_take_one_query,
+    grown_conversations_are_told_from_the_others,
     a_cursor_moves_from_the_value_that_was_seen,
     two_writers_of_one_cursor_do_not_both_win,
     lists_are_read_back_for_many_accounts_at_once,
@@ -168,6 +169,23 @@ async fn positions_of_many_sessions_take_one_query(engine: Engine) {
             assert_eq!((position.head, position.cursors.len()), (Seq(0), 0));
         }
     }
+}
+
+async fn grown_conversations_are_told_from_the_others(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    let (friends, strangers) = (Pair::new("alice", "bob"), Pair::new("alice", "carol"));
+    friends.befriend(&database).await;
+    let known = [
+        (friends.id, EPOCH, Seq(1)),
+        (friends.id, EPOCH, Seq(2)),
+        (strangers.id, EPOCH, Seq(0)),
+        (friends.id, Epoch(9), Seq(2)),
+    ];
+    assert_eq!(
+        database.ends_by(&known).await.unwrap(),
+        [false, true, true, false]
+    );
 }
 
 async fn a_cursor_moves_from_the_value_that_was_seen(engine: Engine) {

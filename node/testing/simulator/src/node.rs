@@ -57,6 +57,8 @@ pub(crate) struct Search {
     pub(crate) member: Member,
     pub(crate) remaining: usize,
     pub(crate) positions: Vec<Position>,
+    /// Conversations that are reported only if they have grown beyond this entry.
+    pub(crate) caught_up: BTreeMap<ConversationId, Seq>,
     /// The class of devices has never logged in, and is to be listed when it has its cursors.
     pub(crate) is_new: bool,
     /// Nothing is missing so far.

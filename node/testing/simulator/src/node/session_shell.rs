@@ -342,11 +342,16 @@ impl World {
                 };
                 self.ask_database(node, database, statement);
             }
-            Effect::FetchUndelivered { .. } => self.search(node, session, member),
+            Effect::FetchUndelivered { all } => self.search(node, session, member, all),
         }
     }
 
-    fn search(&mut self, node: NodeIndex, session: SessionId, member: Member) {
+    fn search(&mut self, node: NodeIndex, session: SessionId, member: Member, all: bool) {
+        let held = self.nodes[node].sessions.get(&session).filter(|_| !all);
+        let caught_up = held
+            .into_iter()
+            .flat_map(|held| held.machine.caught_up())
+            .collect();
         self.nodes[node].last_search += 1;
         let number = self.nodes[node].last_search;
         let search = Search {
@@ -354,6 +359,7 @@ impl World {
             member,
             remaining: 0,
             positions: Vec::new(),
+            caught_up,
             is_new: false,
             complete: true,
         };
@@ -433,7 +439,15 @@ impl World {
         };
         running.remaining -= 1;
         match positions {
-            Some(mut found) => running.positions.append(&mut found),
+            Some(mut found) => {
+                found.retain(|one| {
+                    running
+                        .caught_up
+                        .get(&one.conversation)
+                        .is_none_or(|known| one.head > *known)
+                });
+                running.positions.append(&mut found);
+            }
             None => running.complete = false,
         }
         self.search_progressed(node, search);
