@@ -6,7 +6,9 @@ use bytes::Bytes;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::change::{Change, Scope};
-use tim_core::conversation::{Operation, Refusal, RoomOperation, Submission};
+use tim_core::conversation::{
+    EventRef, Operation, Refusal, RoomBody as _, RoomMute, RoomOperation, Submission,
+};
 use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass, RoomId, Seq};
 use tim_core::placement;
 use tim_core::submit::Outcome;
@@ -112,24 +114,52 @@ async fn detach_from_room(runtime: &Runtime, room: &RoomId, deletion: &Deletion)
 /// Replicates this data centre's choice of a successor. The store reports the replacement until that has happened, and the
 /// room stays in the account's list until then, so a crash in between loses nothing.
 async fn restate(runtime: &Runtime, room: &RoomId) -> Result<(), Stopped> {
+    // The store has ended the successor's mute without an event. A data centre that receives the new founder before it
+    // deletes the old one would keep the mute.
+    if let Some(found) = runtime.databases.room(room).await?
+        && let Some(successor) = runtime.databases.room_member(room, &found.founder).await?
+        && successor.standing.is_member()
+        && successor.muted_until_ms == 0
+        && successor
+            .registers
+            .is_some_and(|registers| registers.muted.stamp != EventRef::default())
+    {
+        let unmute = (RoomOperation::Mute, RoomMute { until_ms: 0 }.to_body());
+        submit_as_system(runtime, room, successor.account, unmute).await?;
+    }
+    submit_as_system(
+        runtime,
+        room,
+        AccountId::system(),
+        (RoomOperation::Restate, Bytes::new()),
+    )
+    .await
+}
+
+async fn submit_as_system(
+    runtime: &Runtime,
+    room: &RoomId,
+    peer: AccountId,
+    (operation, body): (RoomOperation, Bytes),
+) -> Result<(), Stopped> {
     let submission = Submission {
         key: random::message_key(),
         conversation: placement::room_conversation(room),
         sender: AccountId::system(),
-        peer: AccountId::system(),
+        peer,
         sender_class: DeviceClass(0),
-        operation: Operation::Room(RoomOperation::Restate),
+        operation: Operation::Room(operation),
         client_id: None,
         content_hash: ContentHash::default(),
         attempt: 1,
         vouched: false,
         key_epoch: None,
-        body: Bytes::new(),
+        body,
         replicated: None,
         federated: None,
     };
     match runtime.engine.tell(submission).await {
-        Some(Outcome::Stored { .. } | Outcome::Refused(Refusal::NoSuchRoom)) => Ok(()),
+        Some(Outcome::Stored { .. } | Outcome::Refused(Refusal::NoSuchRoom | Refusal::Cancelled)) => Ok(()),
         Some(Outcome::Refused(_) | Outcome::Busy) | None => Err(Stopped::NotRestated),
     }
 }
